@@ -24,14 +24,16 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import several
 
 # Seconds until the kubelet sees an image that containerd has. containerd tells it in an event.
-_SEEN = 30
+_KUBELET_SECONDS = 30
 # Label in containerd of each name that `distribute` gives. Its value is how the user named it.
-LABEL, BY_TAG, BY_DIGEST = "kubedrill.loaded", "tag", "digest"
+LABEL = "kubedrill.loaded"
+BY_TAG = "tag"
+BY_DIGEST = "digest"
 CTR_IMAGES = ("ctr", "--namespace", "k8s.io", "images")
 
 
 def platform() -> str:
-    """Return what nodes run, out of the platforms in an archive."""
+    """Return the platform of nodes, such as linux/amd64. An archive may have several."""
     return f"linux/{processor.of_nodes()}"
 
 
@@ -47,6 +49,7 @@ def load(
     Args:
         image: an archive, a directory with an OCI layout, or the name or ID of an image in Docker.
         nodes: load balancers and nodes of an external etcd are skipped.
+        into: gets the nodes and the archive's file instead, to push the image to a registry.
 
     Raises:
         NotFound: no such file or image exists.
@@ -81,7 +84,10 @@ class Archive:
 
     def all_names(self) -> list[str]:
         """Return each name under which pods find the images."""
-        return [other for name in self.names for other in (name, *self.pinned_names(name))]
+        names = []
+        for name in self.names:
+            names += [name, *self.pinned_names(name)]
+        return names
 
 
 @old_parameters(engine="docker")
@@ -112,26 +118,40 @@ def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
             evidence=evidence,
             todo=["see all images: docker images; a name without a tag means :latest"],
         )
-    pinned = list(filter(None, map(archives.full_name, docker.image_digests(image))))
-    names = [*filter(None, map(archives.full_name, docker.image_names(image))), *pinned]
-    if not name and not names:
+    with _exported(docker, image, name) as archive:
+        yield archive
+
+
+@contextlib.contextmanager
+def _exported(docker: Docker, image: str, new_name: str) -> Iterator[Archive]:
+    """Yield an image of Docker as an archive, with the digests that Docker knows for it."""
+    pinned_names = _to_full_names(docker.image_digests(image))
+    names = [*_to_full_names(docker.image_names(image)), *pinned_names]
+    if not new_name and not names:
         raise InvalidSpec(
             f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"]
         )
-    # Whoever types an ID gets the image's first name.
-    typed = archives.full_name(image)
+    if not new_name:
+        # A user who types an ID gets the image's first name.
+        typed_name = archives.full_name(image)
+        new_name = typed_name if typed_name in names else names[0]
     with cache.workplace(paths.cache()) as directory:
-        saved = directory / "image.tar"
-        with saved.open("wb") as sink:
+        export = directory / "image.tar"
+        with export.open("wb") as sink:
             for piece in docker.export_image(image):
                 sink.write(piece)
-        with _converted(
-            saved, name or (typed if typed in names else names[0]), trusted=True
-        ) as archive:
-            saved.unlink()  # before the kernel writes it to the disk, on which etcd waits
-            (only,) = archive.names
-            digests = [*archive.digests[only], *(other.partition("@")[2] for other in pinned)]
-            yield replace(archive, digests={only: digests})
+        with _converted(export, new_name, trusted=True) as archive:
+            export.unlink()  # before the kernel writes it to the disk, on which etcd waits
+            (only_name,) = archive.names
+            docker_digests = [name.partition("@")[2] for name in pinned_names]
+            digests = [*archive.digests[only_name], *docker_digests]
+            yield replace(archive, digests={only_name: digests})
+
+
+def _to_full_names(names: Sequence[str]) -> list[str]:
+    """Return the full form of each name that is valid."""
+    full_names = [archives.full_name(name) for name in names]
+    return [name for name in full_names if name]
 
 
 def archive(file: Path, nodes: Sequence[Node]) -> None:
@@ -167,11 +187,11 @@ def distribute(
     nodes: Sequence[Node],
     into: Callable[[Sequence[Node], Path], object] | None = None,
 ) -> str:
-    """Import an archive into the container runtime of nodes,
-    and wait until pods there find its images.
+    """Import an archive into the container runtime of nodes, and wait until pods find its images.
 
     Args:
         nodes: load balancers and nodes of an external etcd are skipped.
+        into: gets the nodes and the archive's file instead, to push the image to a registry.
 
     Returns:
         A line on why nodes that can share layers did not; '' if they did.
@@ -205,7 +225,7 @@ def distribute(
             if pinned := archive.pinned_names(name):
                 node.run([*CTR_IMAGES, "tag", "--local", "--force", name, *pinned], show=False)
 
-    _on_each(targets, give, archive.all_names())
+    _give_to_each(targets, give, archive.all_names())
     if not reasons:
         return ""
     return f"containerd unpacked {archive.names[0]} itself, which is slower: {reasons[0]}"
@@ -227,12 +247,14 @@ def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_b
 def link_into_each(image: shared_images.LayeredImage, nodes: Sequence[Node], named_by: str) -> None:
     """Give nodes an image that is unpacked in their shared volume."""
     label = f"{LABEL}={named_by}"
-    _on_each(nodes, lambda node: shared_images.link(node, image, platform(), label), image.names)
+    _give_to_each(
+        nodes, lambda node: shared_images.link(node, image, platform(), label), image.names
+    )
 
 
 def import_into_each(archive: Archive, nodes: Sequence[Node], named_by: str = "") -> None:
     """Let the containerd of each node unpack an archive. Its images get LABEL if it has a value."""
-    _on_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
+    _give_to_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
 
 
 def _import(node: Node, file: Path, named_by: str) -> None:
@@ -247,18 +269,20 @@ def _import(node: Node, file: Path, named_by: str) -> None:
             node.run(["rm", "-f", path], check=False, show=False)
 
 
-def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]) -> None:
+def _give_to_each(
+    nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]
+) -> None:
     """Give images to all nodes at once, and wait until their kubelets see them."""
 
     def find_problem(node: Node) -> str | None:
         try:
             give(node)
             for name in names:
-                look = ["crictl", "inspecti", "--quiet", name]
+                inspect = ["crictl", "inspecti", "--quiet", name]
                 until(
-                    partial(node.run, look, check=False, show=False),
-                    lambda said: (said.status == 0, said.output.strip()),
-                    within=_SEEN,
+                    partial(node.run, inspect, check=False, show=False),
+                    lambda result: (result.status == 0, result.output.strip()),
+                    within=_KUBELET_SECONDS,
                     what=f"the kubelet sees {name}",
                 )
         except KubedrillError as error:
@@ -268,9 +292,10 @@ def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequenc
     with ThreadPoolExecutor(max_workers=8) as pool:
         problems = [problem for problem in pool.map(find_problem, nodes) if problem]
     if problems:
-        have = len(nodes) - len(problems)
+        successes = len(nodes) - len(problems)
         raise KubedrillError(
-            f"{several(len(problems), 'node')} refused the image, {have} have it", evidence=problems
+            f"{several(len(problems), 'node')} refused the image, {successes} have it",
+            evidence=problems,
         )
 
 

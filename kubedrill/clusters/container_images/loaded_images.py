@@ -31,16 +31,16 @@ _T = TypeVar("_T")
 # Seconds by which a layer may seem younger than a checkpoint that has it: two clocks are compared.
 _CLOCK_ERROR = 5
 # Images of image stores. After an upgrade, nodes have different ones, and need no others.
-_OF_STORES = re.compile(
+_STORE_IMAGE = re.compile(
     r"(registry\.k8s\.io/(kube-(apiserver|controller-manager|scheduler|proxy)|etcd|pause|coredns/coredns)"
     r"|ghcr\.io/flannel-io/[a-z-]+|kubedrill\.local/(hello|addon-manager|local-path-provisioner|network-policies)):"
 )
 # A node's file is read into memory, so a large archive travels in pieces.
-_PIECE = "128M"
+_PIECE_SIZE = "128M"
 
 
 @dataclass(frozen=True)
-class _Name:
+class _ImageName:
     """A name in a node's containerd.
 
     Args:
@@ -57,7 +57,7 @@ class _Name:
         return "@" not in self.text and not self.text.startswith("sha256:")
 
 
-_Names = Mapping[str, _Name]
+_ImageNames = Mapping[str, _ImageName]
 
 
 def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Reporter) -> None:
@@ -70,23 +70,25 @@ def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Re
             other content.
     """
     members = [*of_role(nodes, "control-plane"), *of_role(nodes, "worker")]
-    have = dict(zip(names(members), _on_all(members, _list_names), strict=True))
+    names_by_node = dict(zip(names(members), _map_in_parallel(members, _list_names), strict=True))
 
-    def lacks(node: Node, name: _Name) -> bool:
-        own = have[node.name].get(name.text)
-        return own is None or (node in new and own.digest != name.digest)
+    def lacks(node: Node, name: _ImageName) -> bool:
+        present = names_by_node[node.name].get(name.text)
+        return present is None or (node in new and present.digest != name.digest)
 
-    for source, image in _list_loaded(sorted(members, key=lambda node: node in new), have):
-        lacking = [node for node in members if any(lacks(node, name) for name in image)]
-        if not lacking:
+    old_nodes_first = sorted(members, key=lambda node: node in new)
+    for source, image in _list_loaded(old_nodes_first, names_by_node):
+        targets = [node for node in members if any(lacks(node, name) for name in image)]
+        if not targets:
             continue
-        where, title = ", ".join(names(lacking)), image[0].text
+        target_names = ", ".join(names(targets))
+        title = image[0].text
         try:
-            with console.step(f"{where}: {title} copied from {source.name}"):
-                _give(image, source, lacking)
+            with console.step(f"{target_names}: {title} copied from {source.name}"):
+                _give(image, source, targets)
         except (KubedrillError, OSError) as error:
-            why = error.what if isinstance(error, KubedrillError) else error.strerror
-            console.say(f"{title} could not be copied to {where}: {why}")
+            reason = error.what if isinstance(error, KubedrillError) else error.strerror
+            console.say(f"{title} could not be copied to {target_names}: {reason}")
             console.say(f"to load it again: invoke load {shlex.quote(title)} --name {cluster}")
 
 
@@ -97,15 +99,17 @@ def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> 
     """
     members = of_role(cluster.nodes, *KUBERNETES)
     try:
-        replaced = _on_all(members, _list_replaced)
+        replaced = _map_in_parallel(members, _list_replaced)
         if any(replaced):
-            containers = "".join(_on_all(members, _describe_containers))
+            containers = "".join(_map_in_parallel(members, _describe_containers))
             by_node = dict(zip(names(members), replaced, strict=True))
-            _on_all(members, lambda node: _remove_unused(node, by_node[node.name], containers))
+            _map_in_parallel(
+                members, lambda node: _remove_unused(node, by_node[node.name], containers)
+            )
         # The disk of a missing node may have links to any layer.
-        is_whole = len(members) == cluster.spec.control_planes + cluster.spec.workers
-        if is_whole and shared_images.are_sharing(members[:1]):
-            linked = set[str]().union(*_on_all(members, shared_images.list_linked))
+        has_all_nodes = len(members) == cluster.spec.control_planes + cluster.spec.workers
+        if has_all_nodes and shared_images.are_sharing(members[:1]):
+            linked = set[str]().union(*_map_in_parallel(members, shared_images.list_linked))
             age = _seconds_since_checkpoint(provider, cluster.spec.name)
             shared_images.remove_layers(members[0], but=linked, younger_than=age)
     except KubedrillError as error:
@@ -113,16 +117,16 @@ def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> 
 
 
 def _seconds_since_checkpoint(provider: Provider, cluster: str) -> float:
-    """A checkpoint has only links, to any layer that is older than itself."""
-    saved = provider.saved(cluster) if isinstance(provider, CheckpointStore) else ()
-    taken = max((checkpoint.taken for checkpoint in saved), default=0)
-    return max(0, time.time() - taken - _CLOCK_ERROR)
+    """Return the age of the last checkpoint. It may have links to any layer that is older."""
+    checkpoints = provider.saved(cluster) if isinstance(provider, CheckpointStore) else ()
+    taken_at = max((checkpoint.taken for checkpoint in checkpoints), default=0)
+    return max(0, time.time() - taken_at - _CLOCK_ERROR)
 
 
 def _list_replaced(node: Node) -> list[list[str]]:
     """Return the names of each image that was loaded by a tag, and has none now."""
     replaced = []
-    for image in _by_image(list(_list_names(node).values())):
+    for image in _group_by_image(list(_list_names(node).values())):
         labels = {name.named_by for name in image} - {""}
         if labels == {load.BY_TAG} and not any(name.is_tag for name in image):
             replaced.append([name.text for name in image])
@@ -140,55 +144,58 @@ def _remove_unused(node: Node, images: Sequence[Sequence[str]], containers: str)
         node.run([*load.CTR_IMAGES, "delete", "--sync", *all_names], show=False, timeout=120)
 
 
-def _on_all(nodes: Sequence[Node], do: Callable[[Node], _T]) -> list[_T]:
+def _map_in_parallel(nodes: Sequence[Node], function: Callable[[Node], _T]) -> list[_T]:
     with ThreadPoolExecutor(max_workers=8) as pool:
-        return list(pool.map(do, nodes))
+        return list(pool.map(function, nodes))
 
 
-def _list_names(node: Node) -> _Names:
-    found = {}
-    for line in node.run([*load.CTR_IMAGES, "list"], show=False, timeout=60).stdout.splitlines():
+def _list_names(node: Node) -> _ImageNames:
+    image_names = {}
+    output = node.run([*load.CTR_IMAGES, "list"], show=False, timeout=60).stdout
+    for line in output.splitlines():
         if row := re.match(r"(\S+) +\S+ +(sha256:\w+)", line):
+            text, digest = row.groups()
             label = re.search(rf"\b{re.escape(load.LABEL)}=(\w+)", line)
-            found[row[1]] = _Name(row[1], row[2], label[1] if label else "")
-    return found
+            image_names[text] = _ImageName(text, digest, named_by=label[1] if label else "")
+    return image_names
 
 
 def _list_loaded(
-    nodes: Sequence[Node], have: Mapping[str, _Names]
-) -> Iterator[tuple[Node, list[_Name]]]:
-    """Yield the names of each loaded image, with the first of some nodes that has them."""
+    nodes: Sequence[Node], names_by_node: Mapping[str, _ImageNames]
+) -> Iterator[tuple[Node, list[_ImageName]]]:
+    """Yield the names of each loaded image, tags first, with the first node that has them."""
     seen: set[str] = set()
     for node in nodes:
-        own = have[node.name]
-        trusts_all = node is nodes[0] and node.role == "control-plane"
-        loaded = [
-            name
-            for name in own.values()
-            if name.text not in seen and (name.named_by or (trusts_all and _is_imported(name, own)))
-        ]
+        image_names = names_by_node[node.name]
+        counts_unlabelled = node is nodes[0] and node.role == "control-plane"
+        loaded = []
+        for name in image_names.values():
+            is_loaded = name.named_by or (counts_unlabelled and _is_imported(name, image_names))
+            if is_loaded and name.text not in seen:
+                loaded.append(name)
         seen.update(name.text for name in loaded)
-        for image in _by_image(loaded):
+        for image in _group_by_image(loaded):
             yield node, sorted(image, key=lambda name: not name.is_tag)
 
 
-def _is_imported(name: _Name, all_names: _Names) -> bool:
+def _is_imported(name: _ImageName, all_names: _ImageNames) -> bool:
     """Return whether a tag came from no registry and no store.
 
     A pull also stores REPOSITORY@DIGEST.
     """
     was_pulled = f"{name.text.rpartition(':')[0]}@{name.digest}" in all_names
-    return name.is_tag and not was_pulled and not _OF_STORES.match(name.text)
+    return name.is_tag and not was_pulled and not _STORE_IMAGE.match(name.text)
 
 
-def _by_image(all_names: Sequence[_Name]) -> list[list[_Name]]:
-    images: dict[str, list[_Name]] = {}
+def _group_by_image(all_names: Sequence[_ImageName]) -> list[list[_ImageName]]:
+    images: dict[str, list[_ImageName]] = {}
     for name in all_names:
         images.setdefault(name.digest, []).append(name)
     return list(images.values())
 
 
-def _give(image: Sequence[_Name], source: Node, targets: Sequence[Node]) -> None:
+def _give(image: Sequence[_ImageName], source: Node, targets: Sequence[Node]) -> None:
+    """Give nodes an image of another node: as links to shared layers, or else as a copy."""
     texts = [name.text for name in image]
     is_pinned = any(name.named_by == load.BY_DIGEST for name in image)
     named_by = load.BY_DIGEST if is_pinned else load.BY_TAG
@@ -204,16 +211,14 @@ def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by:
     export = f'{" ".join(load.CTR_IMAGES)} export --local --platform {load.platform()} - "$@"'
     script = (
         f"set -eo pipefail; mkdir {pieces}; "
-        f"{export} | split --bytes={_PIECE} - {pieces}/; ls {pieces}"
+        f"{export} | split --bytes={_PIECE_SIZE} - {pieces}/; ls {pieces}"
     )
     try:
-        listed = source.run(
-            ["bash", "-c", script, "bash", *image], show=False, timeout=600
-        ).stdout.split()
+        result = source.run(["bash", "-c", script, "bash", *image], show=False, timeout=600)
         with cache.workplace(paths.cache()) as directory:
             archive = directory / "image.tar"
             with archive.open("wb") as sink:
-                for name in listed:
+                for name in result.stdout.split():
                     logs.unpack(source.read_tree(f"{pieces}/{name}"), directory)
                     sink.write((directory / name).read_bytes())
                     (directory / name).unlink()

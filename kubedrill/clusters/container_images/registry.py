@@ -33,7 +33,7 @@ CERTS = "/etc/containerd/certs.d"
 LAB = "lab"
 PORT = 5000
 # Registries whose URL differs from the name that image names begin with.
-_DOCKER = {"docker.io": "https://registry-1.docker.io"}
+_SPECIAL_URLS = {"docker.io": "https://registry-1.docker.io"}
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]*")
 
 
@@ -111,8 +111,7 @@ WantedBy=multi-user.target
 
 
 def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
-    """Return the hosts.toml that makes containerd ask registries in the cluster before
-    the original one.
+    """Return the hosts.toml with which containerd tries registries in the cluster first.
 
     Args:
         source: the original registry, as image names begin: 'docker.io'.
@@ -136,16 +135,14 @@ def host(nodes: Sequence[Node]) -> Node:
     Registries stay on their node if the cluster gets a load balancer later. The first one starts on
     the load balancer, or on the first control plane if there is none.
     """
-    able = [
-        node for role in ("load-balancer", "control-plane") for node in nodes if node.role == role
-    ]
-    return next((node for node in able if registries_on(node)), able[0])
+    candidates = [*of_role(nodes, "load-balancer"), *of_role(nodes, "control-plane")]
+    return next((node for node in candidates if registries_on(node)), candidates[0])
 
 
 def registries_on(node: Node) -> tuple[Registry, ...]:
     """Return the registries of a node, as its configuration files describe them."""
     registries = []
-    for path, text in sorted(_texts(node, FOLDER).items()):
+    for path, text in sorted(_read_texts(node, FOLDER).items()):
         content = yaml.safe_load(text)
         address, _, port = content["http"]["addr"].rpartition(":")
         upstream = content.get("proxy", {}).get("remoteurl", "")
@@ -156,48 +153,52 @@ def registries_on(node: Node) -> tuple[Registry, ...]:
 def serve(
     node: Node, registry: Registry, say: Callable[[str], None], binary: Path | None = None
 ) -> None:
-    """Run a registry on a node, and wait until it answers. Repeating the call is harmless.
+    """Run a registry on a node, and wait until it responds. Repeating the call is harmless.
 
     Args:
         binary: upstream's binary. None: it is compiled.
     """
-    built = binary or push.program("registry", say)
+    binary = binary or push.program("registry", say)
     dry_run.stop_before_change(details=[f"it would run on {node.name}, at {registry.url}"])
-    path = services.place(node, built)
-    node.write([File(UNIT, unit(path)), File(f"{FOLDER}/{registry.name}.yml", config(registry))])
+    path = services.place(node, binary)
+    config_path = f"{FOLDER}/{registry.name}.yml"
+    node.write([File(UNIT, unit(path)), File(config_path, config(registry))])
     services.start(node, registry.unit)
+    request = ["curl", "--silent", "--fail", f"{registry.url}/v2/"]
     try:
         until(
-            lambda: node.run(
-                ["curl", "--silent", "--fail", f"{registry.url}/v2/"], check=False, show=False
-            ),
-            lambda said: (said.status == 0, f"curl ends with {said.status}"),
+            lambda: node.run(request, check=False, show=False),
+            lambda result: (result.status == 0, f"curl ends with {result.status}"),
             within=30,
             every=0.2,
             what=f"the registry at {registry.url}",
         )
     except TimedOut as error:
-        said = node.run(
-            ["journalctl", "--unit", registry.unit, "--lines", "40", "--output", "cat"], check=False
-        )
-        why = [line for line in said.stdout.splitlines() if "panic" in line or "fatal" in line]
+        fatal_lines = _read_fatal_lines(node, registry)
         # Remove the failed registry, so that no node asks it and a later try starts from the
         # beginning.
         node.run(["systemctl", "disable", "--now", registry.unit], check=False)
-        node.run(["rm", "-f", f"{FOLDER}/{registry.name}.yml"])
-        advice = (
-            f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: "
-            f"curl {registry.upstream}/v2/"
-        )
+        node.run(["rm", "-f", config_path])
         raise KubedrillError(
             f"the registry {registry.name} on {node.name} does not respond",
-            evidence=[*error.evidence, *why[-1:]],
-            todo=[
-                advice
-                if registry.upstream
-                else f"journalctl --unit {registry.unit}     (on {node.name})"
-            ],
+            evidence=[*error.evidence, *fatal_lines[-1:]],
+            todo=[_suggest_diagnosis(node, registry)],
         ) from error
+
+
+def _read_fatal_lines(node: Node, registry: Registry) -> list[str]:
+    command = ["journalctl", "--unit", registry.unit, "--lines", "40", "--output", "cat"]
+    lines = node.run(command, check=False).stdout.splitlines()
+    return [line for line in lines if "panic" in line or "fatal" in line]
+
+
+def _suggest_diagnosis(node: Node, registry: Registry) -> str:
+    if not registry.upstream:
+        return f"journalctl --unit {registry.unit}     (on {node.name})"
+    return (
+        f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: "
+        f"curl {registry.upstream}/v2/"
+    )
 
 
 def require_valid_mirror(source: str, upstream: str) -> None:
@@ -224,12 +225,12 @@ def point(
     dry_run.stop_before_change(f"point the nodes at the cache of {source}")
     addresses = [registry.address for registry in (lab, mirror) if registry]
     for node in of_role(nodes, *KUBERNETES):
-        before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
-        text = _with_hosts(before, hosts(source, lab, mirror), addresses)
+        old_text = _read_texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
+        text = _with_hosts(old_text, hosts(source, lab, mirror), addresses)
         node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
 
 
-def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
+def _with_hosts(text: str, new_entries: str, addresses: Sequence[str]) -> str:
     """Return a hosts.toml with new entries for the registries at some addresses, before all others.
 
     The rest stays. It may be the user's, with mirrors, certificates and logins.
@@ -242,14 +243,14 @@ def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
         text = re.sub(entry, "", text, flags=re.MULTILINE)
     # Keys without a table, such as `server`, must stay above the first table.
     head, *tables = re.split(r"^(?=[ \t]*\[[ \t]*host\b)", text, maxsplit=1, flags=re.MULTILINE)
-    return "\n".join(f"{part.rstrip()}\n" for part in (head, ours, *tables) if part.strip())
+    return "\n".join(f"{part.rstrip()}\n" for part in (head, new_entries, *tables) if part.strip())
 
 
 def point_like(node: Node, others: Sequence[Node]) -> None:
     """Copy the registry settings of a node to nodes that joined the cluster later."""
     files = [
         File(f"{PurePosixPath(CERTS).parent}/{path}", text)
-        for path, text in _texts(node, CERTS).items()
+        for path, text in _read_texts(node, CERTS).items()
     ]
     for other in others:
         if files and other.role in KUBERNETES:
@@ -259,15 +260,15 @@ def point_like(node: Node, others: Sequence[Node]) -> None:
 def forget(nodes: Sequence[Node], address: str) -> None:
     """Make nodes ask the original registries again, since the node with this address is gone."""
     for node in of_role(nodes, *KUBERNETES):
-        rest = {
+        new_texts = {
             f"{PurePosixPath(CERTS).parent}/{path}": _with_hosts(text, "", [address])
-            for path, text in _texts(node, CERTS).items()
+            for path, text in _read_texts(node, CERTS).items()
             if f"//{address}:" in text
         }
-        if empty := [path for path, text in rest.items() if not text]:
-            node.run(["rm", "-f", *empty])
-        if others := [File(path, text) for path, text in rest.items() if text]:
-            node.write(others)
+        if empty_paths := [path for path, text in new_texts.items() if not text]:
+            node.run(["rm", "-f", *empty_paths])
+        if changed_files := [File(path, text) for path, text in new_texts.items() if text]:
+            node.write(changed_files)
 
 
 def lab_registry(
@@ -296,14 +297,15 @@ def mirror(
         upstream: URL of the original registry; '' for the usual one.
     """
     node = host(nodes)
-    there = registries_on(node)
-    url = upstream or _DOCKER.get(source, f"https://{source}")
-    known = _find(there, source)
-    port = known.port if known else max([PORT, *(registry.port for registry in there)]) + 1
+    registries = registries_on(node)
+    url = upstream or _SPECIAL_URLS.get(source, f"https://{source}")
+    old_cache = _find(registries, source)
+    used_ports = [PORT, *(registry.port for registry in registries)]
+    port = old_cache.port if old_cache else max(used_ports) + 1
     registry = Registry(source, node.address, port, url)
-    if registry not in there or not _is_enabled(node, registry):
+    if registry not in registries or not _is_enabled(node, registry):
         serve(node, registry, say, binary)
-    point(nodes, source, _find(there, LAB), registry)
+    point(nodes, source, _find(registries, LAB), registry)
     return registry
 
 
@@ -314,7 +316,8 @@ def bring(
     image = push.name_of(file)
     registry = lab_registry(nodes, say)
     push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)
-    point(nodes, image.host, registry, _find(registries_on(host(nodes)), image.host))
+    cache = _find(registries_on(host(nodes)), image.host)
+    point(nodes, image.host, registry, cache)
     return image
 
 
@@ -325,19 +328,16 @@ def _find(registries: Sequence[Registry], name: str) -> Registry | None:
 def _is_enabled(node: Node, registry: Registry) -> bool:
     """Return whether a registry runs, now and after a boot.
 
-    An interrupted `serve` leaves its files alone.
+    An interrupted `serve` leaves only the registry's files.
     """
-    look = (
-        f"systemctl --quiet is-enabled {registry.unit} && systemctl --quiet is-active "
-        f"{registry.unit}"
-    )
-    return node.run(["sh", "-c", look], check=False, show=False).status == 0
+    is_enabled = f"systemctl --quiet is-enabled {registry.unit}"
+    is_active = f"systemctl --quiet is-active {registry.unit}"
+    command = ["sh", "-c", f"{is_enabled} && {is_active}"]
+    return node.run(command, check=False, show=False).status == 0
 
 
-def _texts(node: Node, directory: str) -> dict[str, str]:
-    """Return the files in a directory of a node, running or not;
-    none if the directory is missing.
-    """
+def _read_texts(node: Node, directory: str) -> dict[str, str]:
+    """Return the files in a directory of a node, running or not; none if it is missing."""
     try:
         return logs.texts_of(node.read_tree(directory))
     except NotFound:

@@ -165,9 +165,9 @@ class LayeredImage:
 
 def are_sharing(nodes: Sequence[Node]) -> bool:
     """Return whether all nodes can use the volume. VMs and nodes of older releases cannot."""
-    look = ["sh", "-c", f"mountpoint --quiet {LOADED_IMAGES} && test -x {_OWN_LAYERS}"]
+    command = ["sh", "-c", f"mountpoint --quiet {LOADED_IMAGES} && test -x {_OWN_LAYERS}"]
     try:
-        return all(node.run(look, check=False, show=False).status == 0 for node in nodes)
+        return all(node.run(command, check=False, show=False).status == 0 for node in nodes)
     except KubedrillError:  # the import tells of a node that is down
         return False
 
@@ -176,57 +176,65 @@ def unpack(archive: Path, node: Node) -> list[LayeredImage]:
     """Unpack the images of an OCI archive, and return them.
 
     Raises:
-        NotShared: only containerd unpacks them right. It also has the better words for a broken
-            layer.
+        NotShared: only containerd unpacks the images correctly. It also has the better message for
+            a broken layer.
     """
-    there = _list_unpacked(node)
-    images = read_images(archive, there)
+    unpacked = _list_unpacked(node)
+    images = read_images(archive, unpacked)
     if not images:
         raise NotShared("a layer is not in the form that Docker writes")
-    layers = {layer.chain: str(layer) for image in images for layer in image.layers}
-    missing = [layer for chain, layer in layers.items() if chain not in there]
+    layers: dict[str, str] = {}
+    for image in images:
+        layers |= {layer.chain: str(layer) for layer in image.layers}
+    missing = [layer for chain, layer in layers.items() if chain not in unpacked]
     if not missing:
         return images
-    sent = f"{LOADED_IMAGES}/load-{uuid.uuid4().hex}.tar"
+    path_in_node = f"{LOADED_IMAGES}/load-{uuid.uuid4().hex}.tar"
     try:
-        node.send(archive, sent)
-        node.run(["bash", "-c", UNPACK, "bash", sent, *missing], timeout=_TIMEOUT, show=False)
+        node.send(archive, path_in_node)
+        command = ["bash", "-c", UNPACK, "bash", path_in_node, *missing]
+        node.run(command, timeout=_TIMEOUT, show=False)
     except CommandFailed as error:
         raise NotShared.after("unpacking it once for all nodes", error) from error
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone
-            node.run(["rm", "-f", sent], check=False, show=False)
+            node.run(["rm", "-f", path_in_node], check=False, show=False)
     return images
 
 
 def find(node: Node, names: Sequence[str], digest: str) -> LayeredImage | None:
     """Return an image of a node's containerd, if the volume has all its layers."""
 
-    def read(wanted: str) -> bytes:
+    def read_blob(blob_digest: str) -> bytes:
         script = 'set -o pipefail; ctr --namespace k8s.io content get "$1" | base64'
-        return base64.b64decode(node.run(["bash", "-c", script, "bash", wanted], show=False).stdout)
+        result = node.run(["bash", "-c", script, "bash", blob_digest], show=False)
+        return base64.b64decode(result.stdout)
 
-    there = _list_unpacked(node)
-    image = _read_image(names, digest, read) if there else None
-    return image if image and all(layer.chain in there for layer in image.layers) else None
+    unpacked = _list_unpacked(node)
+    if not unpacked:
+        return None
+    image = _read_image(names, digest, read_blob)
+    if image and all(layer.chain in unpacked for layer in image.layers):
+        return image
+    return None
 
 
 def link(node: Node, image: LayeredImage, platform: str, label: str) -> None:
     """Give a node's containerd an image that is unpacked."""
     chains = [layer.chain for layer in image.layers]
-    description = base64.b64encode(_describe(image)).decode()
+    description = base64.b64encode(_pack_without_layers(image)).decode()
     command = ["bash", "-c", _LINK, "bash", platform, label, *chains]
     node.run(command, stdin=description, timeout=_TIMEOUT, show=False)
 
 
 def list_linked(node: Node) -> set[str]:
     """Return the chain IDs of the layers to which a node has links."""
-    found = node.run(["sh", "-ec", _LIST_LINKS, "sh", _SNAPSHOTS], show=False).stdout
-    return {target.rpartition("/")[2] for target in found.split()}
+    targets = node.run(["sh", "-ec", _LIST_LINKS, "sh", _SNAPSHOTS], show=False).stdout
+    return {target.rpartition("/")[2] for target in targets.split()}
 
 
 def remove_layers(node: Node, *, but: Collection[str], younger_than: float) -> None:
-    """Remove the layers that were unpacked in the last seconds, except for some."""
+    """Remove the layers that are younger than some seconds, except the chain IDs in `but`."""
     command = ["bash", "-c", _SWEEP, "bash", str(int(younger_than)), *but]
     node.run(command, timeout=_TIMEOUT, show=False)
 
@@ -239,27 +247,34 @@ def read_images(archive: Path, unpacked: Collection[str] = ()) -> list[LayeredIm
     """
     with tarfile.open(archive) as tar:
 
-        def opened(name: str) -> IO[bytes]:
+        def open_member(name: str) -> IO[bytes]:
             file = tar.extractfile(name)
             assert file is not None, "the archive has only regular files"
             return file
 
-        names: dict[str, list[str]] = {}
-        for descriptor in json.load(opened("index.json"))["manifests"]:
-            names.setdefault(descriptor["digest"], []).append(descriptor["annotations"][oci.NAME])
+        def read_blob(digest: str) -> bytes:
+            return open_member(oci.blob_path(digest)).read()
+
+        def is_plain(layer: Layer, image: LayeredImage) -> bool:
+            return plain_layers.is_plain(
+                open_member(oci.blob_path(layer.digest)),
+                layer.diff_id,
+                is_gzip=layer.reader != "cat",
+                is_lowest=layer == image.layers[0],
+            )
+
+        names_by_digest: dict[str, list[str]] = {}
+        for descriptor in json.load(open_member("index.json"))["manifests"]:
+            name = descriptor["annotations"][oci.NAME]
+            names_by_digest.setdefault(descriptor["digest"], []).append(name)
         images = []
         examined = set(unpacked)
-        for digest, own in names.items():
-            image = _read_image(own, digest, lambda blob: opened(oci.blob_path(blob)).read())
+        for digest, names in names_by_digest.items():
+            image = _read_image(names, digest, read_blob)
             if image is None:
                 return []
             for layer in image.layers:
-                if layer.chain not in examined and not plain_layers.is_plain(
-                    opened(oci.blob_path(layer.digest)),
-                    layer.diff_id,
-                    is_gzip=layer.reader != "cat",
-                    is_lowest=layer == image.layers[0],
-                ):
+                if layer.chain not in examined and not is_plain(layer, image):
                     return []
                 examined.add(layer.chain)
             images.append(image)
@@ -271,34 +286,37 @@ def _list_unpacked(node: Node) -> set[str]:
 
 
 def _read_image(
-    names: Sequence[str], digest: str, read: Callable[[str], bytes]
+    names: Sequence[str], digest: str, read_blob: Callable[[str], bytes]
 ) -> LayeredImage | None:
-    manifest = read(digest)
-    parts = json.loads(manifest)
-    if "config" not in parts:  # an index of platforms
+    manifest = read_blob(digest)
+    fields = json.loads(manifest)
+    if "config" not in fields:  # an index of platforms
         return None
-    config = read(parts["config"]["digest"])
+    config = read_blob(fields["config"]["digest"])
     diff_ids = (json.loads(config).get("rootfs") or {}).get("diff_ids") or []
-    layers = _list_layers(parts.get("layers") or [], diff_ids)
-    descriptor = oci.descriptor(parts.get("mediaType") or oci.MANIFEST, manifest)
+    layers = _list_layers(fields.get("layers") or [], diff_ids)
+    descriptor = oci.descriptor(fields.get("mediaType") or oci.MANIFEST, manifest)
     return LayeredImage(tuple(names), descriptor, (manifest, config), layers) if layers else None
 
 
-def _list_layers(layers: Sequence[dict[str, Any]], diff_ids: Sequence[str]) -> tuple[Layer, ...]:
-    if len(layers) != len(diff_ids) or not all(map(oci.is_sha256, diff_ids)):
+def _list_layers(
+    descriptors: Sequence[dict[str, Any]], diff_ids: Sequence[str]
+) -> tuple[Layer, ...]:
+    """Return the layers of a manifest; none if tar cannot read one of them."""
+    if len(descriptors) != len(diff_ids) or not all(map(oci.is_sha256, diff_ids)):
         return ()
-    found = []
+    layers = []
     chain = ""
-    for layer, diff_id in zip(layers, diff_ids, strict=True):
-        reader = _READERS.get(str(layer.get("mediaType"))[-4:])
-        if reader is None or (reader == "cat" and layer["digest"] != diff_id):
+    for descriptor, diff_id in zip(descriptors, diff_ids, strict=True):
+        reader = _READERS.get(str(descriptor.get("mediaType"))[-4:])
+        if reader is None or (reader == "cat" and descriptor["digest"] != diff_id):
             return ()
         chain = oci.digest(f"{chain} {diff_id}".encode()) if chain else diff_id
-        found.append(Layer(chain.removeprefix("sha256:"), diff_id, layer["digest"], reader))
-    return tuple(found)
+        layers.append(Layer(chain.removeprefix("sha256:"), diff_id, descriptor["digest"], reader))
+    return tuple(layers)
 
 
-def _describe(image: LayeredImage) -> bytes:
+def _pack_without_layers(image: LayeredImage) -> bytes:
     """Return an image's archive without its layers."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:

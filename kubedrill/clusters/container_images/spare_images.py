@@ -28,26 +28,25 @@ AGNHOST = "agnhost"
 
 @old_parameters(engine="docker")
 def named(image: str, kubernetes: str, docker: Docker) -> str | None:
-    """Return the spare image that a user means; None if there is none,
-    or if a file or an image has that name.
+    """Return the spare image that a user means by a name: METRICS_SERVER, AGNHOST or None.
 
-    Args:
-        docker: images in Docker take precedence.
+    A file or an image in Docker with that name takes precedence, and the result is None.
     """
-    spare = next(
-        (item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None
-    )
-    if spare is None or Path(image).exists() or docker.has_image(image):
-        return None
-    return spare if image == spare or image == full_name(spare, kubernetes) else None
+    for spare in (METRICS_SERVER, AGNHOST):
+        if image != spare and f"/{spare}:" not in image:
+            continue
+        if Path(image).exists() or docker.has_image(image):
+            return None
+        return spare if image == spare or image == full_name(spare, kubernetes) else None
+    return None
 
 
 @contextlib.contextmanager
 def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[Path]:
     """Build a spare image, and remove its archive at the end of the `with` block."""
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
-    program = loaded.program(component, say) / spare
-    image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": program}, [f"/{spare}"])
+    binary = loaded.program(component, say) / spare
+    image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": binary}, [f"/{spare}"])
     with cache.workplace(paths.cache()) as directory:
         oci.archive(image, processor.of_nodes(), directory / "image.tar")
         yield directory / "image.tar"
@@ -59,12 +58,13 @@ def full_name(spare: str, kubernetes: str) -> str:
         return store.metrics_server()
     change = f"look up {spare} in the sources of Kubernetes, and download them if needed"
     dry_run.stop_before_change(change)
-    argv, env = go_toolchain.go_command()
+    go, env = go_toolchain.go_command()
     directory = kubernetes_modules.ensure(kubernetes)
-    told = shell.run(
-        [*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env
-    ).stdout
-    version = (Path(json.loads(told)["Dir"]) / "test/images/agnhost/VERSION").read_text().strip()
+    download = shell.run(
+        [*go, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env
+    )
+    sources = Path(json.loads(download.stdout)["Dir"])
+    version = (sources / "test/images/agnhost/VERSION").read_text().strip()
     return f"registry.k8s.io/e2e-test-images/agnhost:{version}"
 
 
@@ -78,8 +78,8 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
     image = full_name(spare, cluster.spec.kubernetes)
     nodes = of_role(cluster.nodes, *KUBERNETES)
     with ThreadPoolExecutor(max_workers=8) as pool:
-        present = pool.map(lambda node: _has(node, image), nodes)
-        lacking = [node for node, there in zip(nodes, present, strict=True) if not there]
+        presence = pool.map(lambda node: _has_image(node, image), nodes)
+        lacking = [node for node, is_present in zip(nodes, presence, strict=True) if not is_present]
     if not lacking:
         return
     with built(spare, cluster.spec.kubernetes, say) as file:
@@ -88,5 +88,5 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
     say(f"{image} is on {', '.join(node.name for node in lacking)}")
 
 
-def _has(node: Node, image: str) -> bool:
+def _has_image(node: Node, image: str) -> bool:
     return node.run(["crictl", "inspecti", "--quiet", image], check=False, show=False).status == 0
