@@ -86,7 +86,7 @@ def resume(cluster: Cluster, say: Say) -> None:
 
 def renew(cluster: Cluster, say: Say) -> None:
     """Give managers new credentials if theirs have expired, or if the API has a new address."""
-    outdated = [node for node in _managed(cluster) if not _has_valid_credentials(node)]
+    outdated = [node for node in _nodes_with_manager(cluster) if not _has_valid_credentials(node)]
     if not outdated:
         return
     dry_run.stop_before_change("give the add-on manager new credentials")
@@ -102,7 +102,7 @@ def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
     The manager works on the node whose controller manager holds the lease, and this may be any
     control plane.
     """
-    managed = _managed(cluster)
+    managed = _nodes_with_manager(cluster)
     if not managed:
         return
     bring_image(cluster, say)
@@ -149,15 +149,15 @@ def ask(cluster: Cluster, *arguments: str, check: bool = True) -> Result:
         CommandFailed: with `check`, kubectl failed on all control planes. Without it, kubectl did
             not end.
     """
-    argv = [*KUBECTL.split(), *arguments]
-    return run_on_any(running_control_planes(cluster), argv, timeout=_TIMEOUT, check=check)
+    command = [*KUBECTL.split(), *arguments]
+    return run_on_any(running_control_planes(cluster), command, timeout=_TIMEOUT, check=check)
 
 
 def _control_planes(cluster: Cluster) -> list[Node]:
     return of_role(cluster.nodes, "control-plane")
 
 
-def _managed(cluster: Cluster) -> list[Node]:
+def _nodes_with_manager(cluster: Cluster) -> list[Node]:
     return [node for node in _control_planes(cluster) if has_file(node, manifests.STATIC_POD)]
 
 

@@ -14,8 +14,8 @@ DIRECTORY = "/etc/kubernetes/addons"
 KUBECONFIG = "/etc/kubernetes/addon-manager.conf"
 STATIC_POD = f"/etc/kubernetes/manifests/{NAME}.yaml"
 # The manager has its own user and group. So the audit log and managedFields tell it from people,
-# and deleting one binding removes its rights: a certificate cannot be revoked, and the group in
-# admin.conf is that of the administrators.
+# and deleting one binding removes its permissions: a certificate cannot be revoked, and the group
+# in admin.conf is that of the administrators.
 USER = "kubedrill:addon-manager"
 GROUP = "kubedrill:addon-managers"
 HEALTHZ_PORT = 10270
@@ -75,26 +75,28 @@ def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
             in. If the manager keeps the object, the result also lacks the manager's label and the
             annotation of `kubectl apply`.
     """
-    found = copy.deepcopy(dict(item))
-    found.pop("status", None)
-    metadata = found["metadata"]
-    kept_by_manager = MODE in (metadata.get("labels") or {})
+    plain = copy.deepcopy(dict(item))
+    plain.pop("status", None)
+    metadata = plain["metadata"]
+    is_managed = MODE in (metadata.get("labels") or {})
     for name in _FROM_THE_SERVER:
         metadata.pop(name, None)
     _drop(metadata, "labels", MODE)
-    _drop(metadata, "annotations", *_FROM_CONTROLLERS, *([LAST_APPLIED] if kept_by_manager else []))
-    template = found.get("spec", {}).get("template", {}).get("metadata", {})
+    _drop(metadata, "annotations", *_FROM_CONTROLLERS)
+    if is_managed:
+        _drop(metadata, "annotations", LAST_APPLIED)
+    template = plain.get("spec", {}).get("template", {}).get("metadata", {})
     if template.get("creationTimestamp", "") is None:
         del template["creationTimestamp"]
-    return found
+    return plain
 
 
 def labelled(item: Mapping[str, Any]) -> dict[str, Any]:
     """Return an object as it is written in the add-on manager's directory."""
-    made = as_found(item)
-    _drop(made["metadata"], "annotations", LAST_APPLIED)
-    made["metadata"].setdefault("labels", {})[MODE] = mode(made["kind"])
-    return made
+    managed = as_found(item)
+    _drop(managed["metadata"], "annotations", LAST_APPLIED)
+    managed["metadata"].setdefault("labels", {})[MODE] = mode(managed["kind"])
+    return managed
 
 
 def manifest(items: Iterable[Mapping[str, Any]]) -> str:
@@ -103,9 +105,9 @@ def manifest(items: Iterable[Mapping[str, Any]]) -> str:
 
 
 def binding() -> dict[str, Any]:
-    """Return the ClusterRoleBinding that gives the manager all rights.
+    """Return the ClusterRoleBinding that gives the manager all permissions.
 
-    The manager creates roles, and the creator of a role must have all rights in it.
+    The manager creates roles, and the creator of a role must have all permissions in it.
     """
     rbac = "rbac.authorization.k8s.io"
     return {

@@ -1,11 +1,9 @@
-"""Give clusters what applications expect: volumes, network policies and, if asked for,
-addresses for Services.
-"""
+"""Install what applications expect: volumes, network policies and addresses for Services."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import yaml
@@ -36,7 +34,9 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
 # Directories on the control plane that applies their manifests.
-ALWAYS, BALANCER = "/var/lib/kubedrill/applications", "/var/lib/kubedrill/load-balancer"
+ALWAYS = "/var/lib/kubedrill/applications"  # volumes and network policies, which each cluster gets
+BALANCER = "/var/lib/kubedrill/load-balancer"  # MetalLB, only if the spec asks for it
+# Marker file on a control plane: the pods of volumes and network policies have been ready once.
 _HAVE_RUN = "/var/lib/kubedrill/applications-have-run"
 
 
@@ -44,89 +44,128 @@ _HAVE_RUN = "/var/lib/kubedrill/applications-have-run"
 def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter) -> None:
     """Give a cluster volumes and network policies, unless it got them before.
 
-    Their pods start later.
-
-    Network policies are left to the user's network plugin if there is no flannel.
+    Their pods start later. If there is no flannel, network policies are left to the user's network
+    plugin.
 
     Args:
         new: the nodes that have just joined. If these are all, their image store has the images.
     """
-    nodes, joined = of_role(cluster.nodes, *KUBERNETES), of_role(new, *KUBERNETES)
-    (first, *_) = of_role(nodes, "control-plane")
-    (volumes, *helper), policies = (
-        essentials.volumes_images(cluster.parts),
-        essentials.policies_image(),
-    )
-    manifests = {
-        policies: policies_manifest(policies, ",".join(cluster.spec.pod_subnets())),
-        volumes: volumes_manifest(volumes, *helper),
-    }
-    if not cluster.spec.has_flannel:  # the user's network plugin brings its own policies
-        del manifests[policies]
-    for name, image in ((parts.POLICIES, policies), (parts.VOLUMES, volumes)):
-        if cluster.parts and not parts.find(cluster.parts, name):  # the build has said so
-            manifests.pop(image, None)
-    if len(joined) == len(nodes):
+    nodes = of_role(cluster.nodes, *KUBERNETES)
+    new_nodes = of_role(new, *KUBERNETES)
+    control_plane = of_role(nodes, "control-plane")[0]
+    volumes_image, *helper_images = essentials.volumes_images(cluster.parts)
+    manifests = _render_manifests(cluster, volumes_image, helper_images)
+
+    if len(new_nodes) == len(nodes):
         if manifests:
             # If the classes came first, the `up` after a killed one would take them for the user's.
-            deferred_manifests.store(first, ALWAYS, [*manifests.values()])
-            _create_classes(cluster, manifests.get(volumes, ""))
-            deferred_manifests.start(first, ALWAYS)
+            deferred_manifests.store(control_plane, ALWAYS, list(manifests.values()))
+            _create_classes(cluster, manifests.get(volumes_image, ""))
+            deferred_manifests.start(control_plane, ALWAYS)
         return
-    if holder := _holder(cluster, BALANCER):
-        if (
-            not cluster.pulls
-            or metallb.image_name() in holder.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout
-        ):
-            _send_metallb(joined, console)
-        deferred_manifests.finish(holder, BALANCER, "MetalLB", console)
+
+    _complete_metallb(cluster, new_nodes, console)
     if not manifests:
         return
-    # Nodes pull upstream's images if their store lacks them.
-    compiled = [image for image in manifests if image in (policies, essentials.volumes_image())]
-    if holder := _holder(cluster, ALWAYS):
-        # Nodes of a cluster that an older kubedrill equipped may run older images, which nobody can
-        # build any more.
-        image = next(iter(manifests))
-        sent = _send_essentials(docker, joined, compiled, console)
-        if sent and image not in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
-            _send_essentials(docker, nodes, compiled, console)
-            # If volumes were left to the user's storage class, their manifest is missing.
-            had = [
-                text
-                for number, text in enumerate(manifests.values())
-                if has_file(holder, f"{ALWAYS}/{number}.yaml")
-            ]
-            deferred_manifests.apply(holder, ALWAYS, had)
-        else:
-            deferred_manifests.finish(holder, ALWAYS, "volumes and network policies", console)
+    if holder := _find_control_plane_with(cluster, ALWAYS):
+        _complete_essentials(docker, holder, nodes, new_nodes, manifests, console)
         return
-    _send_essentials(docker, nodes, compiled, console)
-    if _lacking([first], *compiled):
+
+    # The cluster exists, but has never got these manifests.
+    compiled_images = _select_compiled(manifests)
+    _send_essentials(docker, nodes, compiled_images, console)
+    if _nodes_without([control_plane], *compiled_images):
         return
-    if classes := first.run(["kubectl", "get", "storageclass", "-o", "name"]).stdout.split():
+    classes = control_plane.run(["kubectl", "get", "storageclass", "-o", "name"]).stdout.split()
+    if classes:
         console.say(f"volumes are left to {', '.join(classes)}")
-        manifests.pop(volumes, None)
-    deferred_manifests.apply(first, ALWAYS, [*manifests.values()])
+        manifests.pop(volumes_image, None)
+    deferred_manifests.apply(control_plane, ALWAYS, list(manifests.values()))
+
+
+def _render_manifests(
+    cluster: Cluster, volumes_image: str, helper_images: Sequence[str]
+) -> dict[str, str]:
+    """Return the manifests of network policies and volumes that a cluster gets, by their image."""
+    policies_image = essentials.policies_image()
+    manifests = {
+        policies_image: policies_manifest(policies_image, ",".join(cluster.spec.pod_subnets())),
+        volumes_image: volumes_manifest(volumes_image, *helper_images),
+    }
+    if not cluster.spec.has_flannel:  # the user's network plugin brings its own policies
+        del manifests[policies_image]
+    for part, image in ((parts.POLICIES, policies_image), (parts.VOLUMES, volumes_image)):
+        if cluster.parts and not parts.find(cluster.parts, part):  # the build has reported that
+            manifests.pop(image, None)
+    return manifests
+
+
+def _select_compiled(images: Iterable[str]) -> list[str]:
+    """Return the images that kubedrill compiles. Nodes pull the others if they lack them."""
+    compiled_images = (essentials.policies_image(), essentials.volumes_image())
+    return [image for image in images if image in compiled_images]
+
+
+def _complete_metallb(cluster: Cluster, new_nodes: Sequence[Node], console: Reporter) -> None:
+    """If the cluster has MetalLB, give new nodes its image, and finish its installation."""
+    holder = _find_control_plane_with(cluster, BALANCER)
+    if not holder:
+        return
+    if not cluster.pulls or _uses_compiled_metallb(holder):
+        _send_metallb(new_nodes, console)
+    deferred_manifests.finish(holder, BALANCER, "MetalLB", console)
+
+
+def _uses_compiled_metallb(holder: Node) -> bool:
+    return metallb.image_name() in holder.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout
+
+
+def _complete_essentials(
+    docker: Docker,
+    holder: Node,
+    nodes: Sequence[Node],
+    new_nodes: Sequence[Node],
+    manifests: Mapping[str, str],
+    console: Reporter,
+) -> None:
+    """Give new nodes the images of volumes and network policies, and finish their installation.
+
+    Args:
+        holder: the control plane that stores the manifests.
+    """
+    compiled_images = _select_compiled(manifests)
+    first_image = next(iter(manifests))
+    were_sent = _send_essentials(docker, new_nodes, compiled_images, console)
+    if not were_sent or first_image in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
+        deferred_manifests.finish(holder, ALWAYS, "volumes and network policies", console)
+        return
+    # An older kubedrill equipped this cluster, with images that nobody can build any more. So all
+    # nodes change to the current images.
+    _send_essentials(docker, nodes, compiled_images, console)
+    # If volumes were left to the user's storage class, their manifest is missing.
+    installed_manifests = [
+        text
+        for number, text in enumerate(manifests.values())
+        if has_file(holder, f"{ALWAYS}/{number}.yaml")
+    ]
+    deferred_manifests.apply(holder, ALWAYS, installed_manifests)
 
 
 def await_running(cluster: Cluster, console: Reporter) -> None:
     """Wait for the pods of `provide`, which the user's settings may forbid.
 
-    Raise with the reason if they do.
-
-    Once they have run, they are the user's, who may remove them.
+    If they do, raise with the reason. Once the pods have run, they are the user's, who may remove
+    them.
     """
-    if cluster.spec.has_flannel and not _holder(cluster, _HAVE_RUN):
+    if cluster.spec.has_flannel and not _find_control_plane_with(cluster, _HAVE_RUN):
         _await_pods(cluster, console)
         of_role(cluster.nodes, "control-plane")[0].write([File(_HAVE_RUN, "")])
 
 
 def _await_pods(cluster: Cluster, console: Reporter) -> None:
-    api, nodes = (
-        Kube(cluster.admin_conf(), timeout=cluster.limit(5)),
-        names(of_role(cluster.nodes, *KUBERNETES)),
-    )
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    node_names = names(of_role(cluster.nodes, *KUBERNETES))
+    # For each part: its namespace, and the label whose value is the part's name.
     labels = {parts.VOLUMES: (storage.NAMESPACE, "app"), parts.POLICIES: ("kube-system", "k8s-app")}
 
     def is_ready(name: str, namespace: str, label: str) -> bool:
@@ -139,10 +178,10 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
             if parts.find(cluster.parts, name) and not is_ready(name, *labels[name])
         ]
 
-    missing = MissingPods(
+    missing_pods = MissingPods(
         api,
         cluster.spec.name,
-        nodes,
+        node_names,
         [storage.NAMESPACE, "kube-system"],
         starting=cluster.limit(120),
     )
@@ -150,12 +189,12 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
     with console.step("volumes and network policies work"):
         until(
             list_missing,
-            lambda names: (not names, f"no pod of {' and '.join(names)} is ready"),
+            lambda unready: (not unready, f"no pod of {' and '.join(unready)} is ready"),
             within=cluster.limit(120),
             every=0.3,
             what="volumes and network policies",
             transient=(ApiUnavailable,),
-            because=missing.why,
+            because=missing_pods.why,
         )
 
 
@@ -164,18 +203,19 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
 
     Then Services of type LoadBalancer get an address.
     """
-    if _holder(cluster, BALANCER):
+    if _find_control_plane_with(cluster, BALANCER):
         return
-    (first, *_) = of_role(cluster.nodes, "control-plane")
-    if found := first.run(
-        ["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]
-    ).stdout.split():
+    control_plane = of_role(cluster.nodes, "control-plane")[0]
+    list_deployments = ["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]
+    deployments = control_plane.run(list_deployments).stdout.split()
+    if deployments:
         console.say(
-            f"addresses of Services are left to the MetalLB in {NAMESPACE}: {', '.join(found)}"
+            f"addresses of Services are left to the MetalLB in {NAMESPACE}: "
+            f"{', '.join(deployments)}"
         )
         return
     pool = pool_manifest(addresses.subnet, ipv6=cluster.spec.ip_family != "ipv4")
-    deferred_manifests.apply(first, BALANCER, [prepare_metallb(cluster, console), pool])
+    deferred_manifests.apply(control_plane, BALANCER, [prepare_metallb(cluster, console), pool])
 
 
 def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
@@ -186,11 +226,11 @@ def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
     return metallb_manifest(metallb.published_manifest(), metallb.image_name())
 
 
-def _holder(cluster: Cluster, directory: str) -> Node | None:
-    return next(
-        (plane for plane in of_role(cluster.nodes, "control-plane") if has_file(plane, directory)),
-        None,
-    )
+def _find_control_plane_with(cluster: Cluster, path: str) -> Node | None:
+    for node in of_role(cluster.nodes, "control-plane"):
+        if has_file(node, path):
+            return node
+    return None
 
 
 def _create_classes(cluster: Cluster, manifest: str) -> None:
@@ -201,22 +241,21 @@ def _create_classes(cluster: Cluster, manifest: str) -> None:
     """
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     with contextlib.suppress(ApiUnavailable):  # the manifest creates them, too
-        for made in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
-            if made["kind"] == "StorageClass":
-                api.make_class(made)
+        for document in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
+            if document["kind"] == "StorageClass":
+                api.make_class(document)
 
 
-def _lacking(nodes: Sequence[Node], *images: str) -> list[Node]:
-    look = " && ".join(f"crictl inspecti --quiet {name}" for name in images)
-    return [
-        node
-        for node in nodes
-        if look and node.run(["sh", "-c", look], check=False, show=False).status != 0
-    ]
+def _nodes_without(nodes: Sequence[Node], *images: str) -> list[Node]:
+    """Return the nodes that lack any of these images."""
+    if not images:
+        return []
+    command = ["sh", "-c", " && ".join(f"crictl inspecti --quiet {name}" for name in images)]
+    return [node for node in nodes if node.run(command, check=False, show=False).status != 0]
 
 
 def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
-    if lacking := _lacking(nodes, metallb.image_name()):
+    if lacking := _nodes_without(nodes, metallb.image_name()):
         with metallb.built(console.say) as archive, console.step("MetalLB's image on all nodes"):
             load.archive(archive, lacking)
 
@@ -226,9 +265,9 @@ def _send_essentials(
 ) -> bool:
     """Import the images into nodes whose image store is older.
 
-    Return whether some needed them and got them.
+    Return whether any node needed the images and got them.
     """
-    lacking = _lacking(nodes, *images)
+    lacking = _nodes_without(nodes, *images)
     if not lacking:
         return False
     compiler = build.compiler_or_none()

@@ -17,7 +17,8 @@ from kubedrill.clusters.health import logs
 from kubedrill.providers.base import File, Node
 from kubedrill.terminal.console import Reporter
 
-APPLIED, SCRIPT = "applied", "apply.sh"
+APPLIED = "applied"
+SCRIPT = "apply.sh"
 _KUBECTL = "kubectl --kubeconfig=/etc/kubernetes/admin.conf"
 _APPLY = f"{_KUBECTL} apply --validate=false -f {{}}"
 # Creates missing objects, and leaves existing ones as they are.
@@ -52,11 +53,15 @@ def apply(node: Node, directory: str, manifests: Sequence[str]) -> None:
 def store(node: Node, directory: str, manifests: Sequence[str]) -> None:
     """Store manifests, so that `start` or `finish` can apply them."""
     files = [File(f"{directory}/{number}.yaml", text) for number, text in enumerate(manifests)]
-    node.write([*files, *_service(directory, _APPLY, [file.path for file in files])])
+    node.write([*files, *_service_files(directory, _APPLY, [file.path for file in files])])
 
 
 def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
-    """Apply the manifests of a directory if that has never succeeded."""
+    """Apply the manifests of a directory if that has never succeeded.
+
+    Args:
+        what: the name of the installation, for the progress line.
+    """
     texts = {
         PurePosixPath(path).name: text
         for path, text in logs.texts_of(node.read_tree(directory)).items()
@@ -68,43 +73,42 @@ def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
         if _was_applied(node, texts[manifests[-1]]):
             node.write([File(f"{directory}/{APPLIED}", "")])
             return
-        node.write(_service(directory, _CREATE, [f"{directory}/{name}" for name in manifests]))
+        node.write(
+            _service_files(directory, _CREATE, [f"{directory}/{name}" for name in manifests])
+        )
     console.say(f"finishing the installation of {what}")
     start(node, directory)
 
 
 def _was_applied(node: Node, manifest: str) -> bool:
-    """Return whether the last object of a manifest exists,
-    or existed and was removed by the user.
-    """
-    # Storage classes say nothing: `up` creates them in advance.
-    *_, last = (
+    """Return whether the last object of a manifest exists, or existed until the user removed it."""
+    # Storage classes prove nothing: `up` creates them in advance.
+    documents = [
         document
         for document in yaml.safe_load_all(manifest)
         if document and document["kind"] != "StorageClass"
+    ]
+    kind = documents[-1]["kind"].lower()
+    metadata = documents[-1]["metadata"]
+    name = metadata["name"]
+    applied_line = f"^{kind}[.a-z]*/{name} (created|configured|unchanged)$"
+    get_object = ["kubectl", "--namespace", metadata["namespace"], "get", kind, name]
+    search_journal = ["journalctl", "--quiet", "--identifier=sh", f"--grep={applied_line}"]
+    return any(
+        node.run(command, check=False, show=False, timeout=60).status == 0
+        for command in (get_object, search_journal)
     )
-    kind, name, namespace = (
-        last["kind"].lower(),
-        last["metadata"]["name"],
-        last["metadata"]["namespace"],
-    )
-    printed = f"^{kind}[.a-z]*/{name} (created|configured|unchanged)$"
-    looks = (
-        ["kubectl", "--namespace", namespace, "get", kind, name],
-        ["journalctl", "--quiet", "--identifier=sh", f"--grep={printed}"],
-    )
-    return any(node.run(look, check=False, show=False, timeout=60).status == 0 for look in looks)
 
 
-def _unit(directory: str) -> str:
+def _unit_name(directory: str) -> str:
     return f"kubedrill-apply-{PurePosixPath(directory).name}.service"
 
 
-def _service(directory: str, command: str, paths: Sequence[str]) -> list[File]:
+def _service_files(directory: str, command: str, paths: Sequence[str]) -> list[File]:
     lines = ["set -e", *(command.format(path) for path in paths), f"touch {directory}/{APPLIED}"]
     unit = _UNIT.format(directory=directory, applied=APPLIED, script=SCRIPT)
     return [
-        File(f"/etc/systemd/system/{_unit(directory)}", unit),
+        File(f"/etc/systemd/system/{_unit_name(directory)}", unit),
         File(f"{directory}/{SCRIPT}", "\n".join(lines) + "\n"),
     ]
 
@@ -112,7 +116,7 @@ def _service(directory: str, command: str, paths: Sequence[str]) -> list[File]:
 def start(node: Node, directory: str) -> None:
     """Begin to apply the manifests of a directory."""
     # The unit's text never changes, so systemd need not read all its units again.
-    unit = _unit(directory)
+    unit = _unit_name(directory)
     script = (
         f"rm -f {directory}/{APPLIED}; systemctl reset-failed {unit} 2>/dev/null; "
         f"systemctl enable --quiet --no-reload {unit} && systemctl restart --no-block {unit}"

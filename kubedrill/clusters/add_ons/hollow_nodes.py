@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from kubedrill.bootstrap.node_specs import BALANCER
@@ -12,16 +13,16 @@ from kubedrill.images.saved import loaded
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import File, Node
-from kubedrill.system.wait import until
+from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
 # Name of kwok's directory in images/components.
 COMPONENT = "kwok"
 # Seconds. A limit, not an expectation: a thousand nodes took 55 s on two busy cores.
-_WITHIN = 600
+_LIMIT_SECONDS = 600
 # Nodes in one call of kubectl, which sends a request for each. Several calls show that the work
 # goes on.
-_AT_ONCE = 500
+_BATCH_SIZE = 500
 
 
 def add(
@@ -44,48 +45,57 @@ def add(
     Returns:
         The time that this took, without the build of kwok.
     """
-    leader = next(node for node in nodes if node.name == f"{spec.name}-control-plane-1")
-    home = next((node for node in nodes if node.name == f"{spec.name}-{BALANCER}"), leader)
-    program = kwok or loaded.program(COMPONENT, console.say) / "kwok"
-    watch = Stopwatch()
-    with console.step(f"kwok on {home.name}"):
-        _install(spec, home, leader, program)
-    there = set(api.hollow())
-    missing = [
-        number for number in range(1, spec.hollow + 1) if hollow_parts.name(number) not in there
+    nodes_by_name = {node.name: node for node in nodes}
+    control_plane = nodes_by_name[f"{spec.name}-control-plane-1"]
+    kwok_node = nodes_by_name.get(f"{spec.name}-{BALANCER}", control_plane)
+    binary = kwok or loaded.program(COMPONENT, console.say) / "kwok"
+    stopwatch = Stopwatch()
+    with console.step(f"kwok on {kwok_node.name}"):
+        _install_kwok(spec, kwok_node, control_plane, binary)
+    existing_names = set(api.hollow())
+    missing_numbers = [
+        number
+        for number in range(1, spec.hollow + 1)
+        if hollow_parts.name(number) not in existing_names
     ]
-    if missing:
-        with console.step(f"{len(missing)} hollow nodes created"):
-            for begin in range(0, len(missing), _AT_ONCE):
-                objects = hollow_parts.nodes(missing[begin : begin + _AT_ONCE])
-                leader.run(
-                    ["kubectl", "create", "-f", "-"], stdin=objects, show=False, timeout=_WITHIN
-                )
-    # Wait for existing hollow nodes too: they were not Ready while kwok was away.
+    if missing_numbers:
+        with console.step(f"{len(missing_numbers)} hollow nodes created"):
+            _create_nodes(control_plane, missing_numbers)
+
+    def are_all_ready(readiness: Mapping[str, bool]) -> CheckResult:
+        ready_count = sum(readiness.values())
+        return ready_count >= spec.hollow, f"{ready_count} of {spec.hollow} hollow nodes are Ready"
+
+    # Wait for existing hollow nodes too: they were not Ready while kwok was down.
     with console.step(f"{spec.hollow} hollow nodes Ready"):
         until(
             api.hollow,
-            lambda found: (
-                sum(found.values()) >= spec.hollow,
-                f"{sum(found.values())} of {spec.hollow} hollow nodes are Ready",
-            ),
-            within=_WITHIN,
+            are_all_ready,
+            within=_LIMIT_SECONDS,
             every=1,
             what="hollow nodes",
             transient=(ApiUnavailable,),
         )
-    return watch.taken()
+    return stopwatch.taken()
 
 
-def _install(spec: ClusterSpec, home: Node, leader: Node, program: Path) -> None:
-    leader.run(["kubectl", "apply", "-f", "-"], stdin=hollow_parts.rights())
-    rights = leader.run(["sh", "-c", kubeconfig.script(hollow_parts.USER)], show=False).stdout
-    path = services.place(home, program)
-    home.write(
+def _create_nodes(control_plane: Node, numbers: Sequence[int]) -> None:
+    create = ["kubectl", "create", "-f", "-"]
+    for start in range(0, len(numbers), _BATCH_SIZE):
+        objects = hollow_parts.nodes(numbers[start : start + _BATCH_SIZE])
+        control_plane.run(create, stdin=objects, show=False, timeout=_LIMIT_SECONDS)
+
+
+def _install_kwok(spec: ClusterSpec, kwok_node: Node, control_plane: Node, binary: Path) -> None:
+    control_plane.run(["kubectl", "apply", "-f", "-"], stdin=hollow_parts.rights())
+    print_kubeconfig = ["sh", "-c", kubeconfig.script(hollow_parts.USER)]
+    credentials = control_plane.run(print_kubeconfig, show=False).stdout
+    path = services.place(kwok_node, binary)
+    kwok_node.write(
         [
-            File(f"{hollow_parts.DIRECTORY}/kubeconfig", rights, 0o600),
+            File(f"{hollow_parts.DIRECTORY}/kubeconfig", credentials, 0o600),
             File(f"{hollow_parts.DIRECTORY}/stages.yaml", hollow_parts.stages(spec.version())),
             File(hollow_parts.UNIT_PATH, hollow_parts.unit(path)),
         ]
     )
-    services.start(home, hollow_parts.UNIT)
+    services.start(kwok_node, hollow_parts.UNIT)

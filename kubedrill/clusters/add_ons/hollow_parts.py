@@ -146,7 +146,7 @@ WantedBy=multi-user.target
 
 
 def _stage(
-    name: str, kind: str, expressions: list[object], then: dict[str, object]
+    name: str, kind: str, expressions: list[object], next_state: dict[str, object]
 ) -> dict[str, object]:
     return {
         "apiVersion": "kwok.x-k8s.io/v1alpha1",
@@ -155,15 +155,15 @@ def _stage(
         "spec": {
             "resourceRef": {"apiGroup": "v1", "kind": kind},
             "selector": {"matchExpressions": expressions},
-            "next": then,
+            "next": next_state,
         },
     }
 
 
-def _conditions(found: Iterable[tuple[str, str, str]]) -> str:
+def _conditions(conditions: Iterable[tuple[str, str, str]]) -> str:
     return "conditions:\n" + "".join(
         f'- {{type: {kind}, status: "{status}", reason: {reason}, lastTransitionTime: {{{{ $now | Quote }}}}}}\n'  # noqa: E501
-        for kind, status, reason in found
+        for kind, status, reason in conditions
     )
 
 

@@ -21,7 +21,7 @@ def objects() -> list[dict[str, Any]]:
     read_metrics = rbac.rule("metrics.k8s.io", "nodes pods", "get list watch")
     read_objects = rbac.rule("", "nodes pods", "get list watch")
     return [
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _named()},
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _metadata()},
         _role("system:aggregated-metrics-reader", [read_metrics], readers),
         _role("system:metrics-server", [rbac.rule("", "nodes/metrics", "get"), read_objects]),
         _binding(
@@ -43,7 +43,7 @@ def objects() -> list[dict[str, Any]]:
         {
             "apiVersion": "v1",
             "kind": "Service",
-            "metadata": _named(),
+            "metadata": _metadata(),
             "spec": {
                 "selector": {"k8s-app": NAME},
                 "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": "https"}],
@@ -83,9 +83,8 @@ def _deployment() -> dict[str, Any]:
             "--cert-dir=/tmp",
             "--kubelet-preferred-address-types=InternalIP",
             # A kubelet signs its own serving certificate, unless serverTLSBootstrap is set and its
-            # request is approved.
-            # So an attacker in the nodes' network could pose as a kubelet. A laboratory has no
-            # attackers.
+            # request is approved. With this flag, an attacker in the nodes' network could pose as a
+            # kubelet, which is acceptable in a test cluster.
             "--kubelet-insecure-tls",
             f"--metric-resolution={RESOLUTION}s",
             # metrics-server refuses to start unless this timeout (default: 10 s) is less than the
@@ -116,7 +115,7 @@ def _deployment() -> dict[str, Any]:
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": _named(),
+        "metadata": _metadata(),
         "spec": {
             "replicas": 1,
             "selector": {"matchLabels": {"k8s-app": NAME}},
@@ -126,7 +125,7 @@ def _deployment() -> dict[str, Any]:
     }
 
 
-def _named() -> dict[str, Any]:
+def _metadata() -> dict[str, Any]:
     return {"name": NAME, "namespace": "kube-system", "labels": {"k8s-app": NAME}}
 
 

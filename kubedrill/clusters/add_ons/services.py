@@ -1,4 +1,4 @@
-"""Run kubedrill's own programs in nodes, as systemd units."""
+"""Run kubedrill's own binaries in nodes, as systemd units."""
 
 from __future__ import annotations
 

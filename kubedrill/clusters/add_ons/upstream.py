@@ -1,5 +1,4 @@
-"""Take optional parts from upstream's images, in clusters whose nodes pull: MetalLB,
-kwok and the registry.
+"""Take MetalLB, kwok and the registry from upstream's images, if a cluster's nodes can pull.
 
 If an image is not available, a line says why, and the caller compiles the part as for any other
 cluster.
@@ -31,7 +30,7 @@ _IMAGES = {
 }
 _FAILURES = (BuildFailed, CommandFailed, NotFound, TimedOut)
 # Seconds for one image.
-_PULL = 300
+_PULL_SECONDS = 300
 _COPY = """
 set -eu
 at=$(mktemp -d /run/kubedrill-image.XXXXXX)
@@ -50,71 +49,68 @@ def image_of(component: str) -> tuple[str, str]:
 def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
     """Return upstream's binary of 'kwok' or 'registry', which a node takes out of its image.
 
-    None: compile it.
+    Return None if the caller has to compile the binary.
     """
     if not cluster.pulls or loaded.programs_of(component):
         return None
     image, path = image_of(component)
-    node, copy = _first(cluster), f"/var/lib/kubedrill/{component}.new"
+    node = _first_control_plane(cluster)
+    copy_in_node = f"/var/lib/kubedrill/{component}.new"
 
-    def take(directory: Path) -> None:
+    def extract(directory: Path) -> None:
         _pull(node, image)
-        node.run(["sh", "-c", _COPY, "sh", image, path, copy], show=False)
-        logs.unpack(node.read_tree(copy), directory)
-        node.run(["rm", copy], show=False)
-        (directory / Path(copy).name).rename(directory / component)
+        node.run(["sh", "-c", _COPY, "sh", image, path, copy_in_node], show=False)
+        logs.unpack(node.read_tree(copy_in_node), directory)
+        node.run(["rm", copy_in_node], show=False)
+        (directory / Path(copy_in_node).name).rename(directory / component)
 
-    target = (
-        paths.cache()
-        / "packages"
-        / f"official-{component}-{digest.content_address(image, *processor.mark())}"
-    )
+    cache_key = digest.content_address(image, *processor.mark())
+    target = paths.cache() / "packages" / f"official-{component}-{cache_key}"
     try:
-        return (
-            cache.ensure(target, take, cache.timed(say, f"pulling {image}", f"pulled {image}"))
-            / component
-        )
+        progress = cache.timed(say, f"pulling {image}", f"pulled {image}")
+        return cache.ensure(target, extract, progress) / component
     except _FAILURES as error:
-        say(_instead(component, error))
+        say(_describe_fallback(component, error))
         return None
 
 
 def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
-    """Return MetalLB's own manifest, once a node has pulled its images. Empty: compile MetalLB."""
+    """Return MetalLB's own manifest, once a node has pulled its images.
+
+    Return '' if the caller has to compile MetalLB.
+    """
     if not cluster.pulls or loaded.programs_of("metallb"):
         return ""
     try:
         published = official_downloads.pinned_text("metallb")
         for image in re.findall(r"^ +image: (\S+)$", published, flags=re.MULTILINE):
             say(f"pulling {image}")
-            _pull(_first(cluster), image)
+            _pull(_first_control_plane(cluster), image)
             for node in of_role(cluster.nodes, "control-plane", "worker"):
                 _point_at_mirror(node, image)
     except _FAILURES as error:
-        say(_instead("MetalLB", error))
+        say(_describe_fallback("MetalLB", error))
         return ""
     return published
 
 
-def _first(cluster: Cluster) -> Node:
+def _first_control_plane(cluster: Cluster) -> Node:
     return of_role(cluster.nodes, "control-plane")[0]
 
 
 def _pull(node: Node, image: str) -> None:
     _point_at_mirror(node, image)
-    node.run(["crictl", "pull", image], timeout=_PULL, show=False)
+    node.run(["crictl", "pull", image], timeout=_PULL_SECONDS, show=False)
 
 
 def _point_at_mirror(node: Node, image: str) -> None:
-    """Let a node ask KUBEDRILL_MIRROR for the registry of an image,
-    as images/pull.sh does for those of the store.
-    """
+    """Let a node pull an image from KUBEDRILL_MIRROR, as images/pull.sh does for the store."""
     registry = image.partition("/")[0]
     path = f"/etc/containerd/certs.d/{registry}/hosts.toml"
     if (mirror := official_downloads.mirror()) and not has_file(node, path):
         node.write([File(path, f'server = "{mirror}/{registry}/v2"\noverride_path = true\n')])
 
 
-def _instead(what: str, error: KubedrillError) -> str:
-    why = ": ".join([error.what, *error.evidence[-1:]])
-    return f"compiling {what}, because upstream's image is not available: {why}"
+def _describe_fallback(component: str, error: KubedrillError) -> str:
+    reason = ": ".join([error.what, *error.evidence[-1:]])
+    return f"compiling {component}, because upstream's image is not available: {reason}"
