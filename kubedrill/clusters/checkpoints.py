@@ -48,45 +48,56 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
             it was running, it is running again.
     """
     _require_checkpoints(cluster)
-    keeper, whose = keeper_of(provider), cluster.spec.name
-    if valid_name(name) in [checkpoint.name for checkpoint in keeper.saved(whose)]:
+    store = keeper_of(provider)
+    cluster_name = cluster.spec.name
+    if valid_name(name) in _list_names(store, cluster_name):
         raise InvalidSpec(
-            f"{whose} already has a checkpoint '{name}'; nothing was changed",
+            f"{cluster_name} already has a checkpoint '{name}'; nothing was changed",
             todo=[
                 "use another name",
-                f"or remove the old one first: invoke checkpoint --remove {name} --name {whose}",
+                "or remove the old one first: "
+                f"invoke checkpoint --remove {name} --name {cluster_name}",
             ],
         )
-    found = set(lifecycle.states(cluster).values())
-    require_no_unfinished_restore(whose, cluster.restoring)
-    if found != {"stopped"}:
-        cluster.require_finished()
-        lifecycle.require_running(cluster)
-        seen = status.cluster_status(cluster)
-        if not seen.healthy:
-            raise KubedrillError(
-                f"{whose} is not healthy, so its checkpoint would not be healthy either: "
-                f"{seen.summary}",
-                evidence=[f"{node.name}: {node.kubernetes}" for node in seen.nodes],
-                todo=[
-                    f"see: invoke status --name {whose}",
-                    f"or save it as it is, but stop it first: invoke stop --name {whose}",
-                ],
-            )
+    was_running = set(lifecycle.states(cluster).values()) != {"stopped"}
+    require_no_unfinished_restore(cluster_name, cluster.restoring)
+    if was_running:
+        _require_healthy(cluster)
     volatile.tell_losses(cluster, console.say)
     for mount in volatile.outside(cluster.spec):
         console.say(f"not in the checkpoint: {mount}")
-    restart = [] if found == {"stopped"} else ["it would stop the cluster, and start it again"]
-    dry_run.stop_before_change(f"save {whose} as the checkpoint '{name}'", restart)
+    details = ["it would stop the cluster, and start it again"] if was_running else []
+    dry_run.stop_before_change(f"save {cluster_name} as the checkpoint '{name}'", details)
     try:
-        if found != {"stopped"}:
+        if was_running:
             lifecycle.stop(cluster, console)
-        with console.step(f"checkpoint {name} of {whose} saved"):
-            saved = keeper.save(whose, name)
+        with console.step(f"checkpoint {name} of {cluster_name} saved"):
+            checkpoint = store.save(cluster_name, name)
     finally:
-        if found != {"stopped"}:
+        if was_running:
             _start(cluster, console)
-    return saved
+    return checkpoint
+
+
+def _require_healthy(cluster: Cluster) -> None:
+    cluster.require_finished()
+    lifecycle.require_running(cluster)
+    health = status.cluster_status(cluster)
+    if not health.healthy:
+        name = cluster.spec.name
+        raise KubedrillError(
+            f"{name} is not healthy, so its checkpoint would not be healthy either: "
+            f"{health.summary}",
+            evidence=[f"{node.name}: {node.kubernetes}" for node in health.nodes],
+            todo=[
+                f"see: invoke status --name {name}",
+                f"or save it as it is, but stop it first: invoke stop --name {name}",
+            ],
+        )
+
+
+def _list_names(store: CheckpointStore, cluster_name: str) -> list[str]:
+    return [checkpoint.name for checkpoint in store.saved(cluster_name)]
 
 
 def restore(
@@ -97,6 +108,7 @@ def restore(
     Everything that happened after the checkpoint is lost.
 
     Args:
+        whose: the cluster's name.
         forget: whether to remove the fault journal. Callers that restore in order to undo a fault
             set False, and update the journal themselves.
 
@@ -105,18 +117,19 @@ def restore(
         KubedrillError: the nodes are pods, or the restore failed, or the cluster did not start.
             Another call begins the restore again.
     """
-    before = need(provider, whose, name)
-    keeper = keeper_of(provider)
-    saved = next(checkpoint for checkpoint in keeper.saved(whose) if checkpoint.name == name)
-    later = [node.name for node in before.nodes if node.name not in saved.nodes]
-    dry_run.stop_before_change(details=[f"it would remove {node} with its disk" for node in later])
-    if later:
+    cluster = need(provider, whose, name)
+    store = keeper_of(provider)
+    saved = next(checkpoint for checkpoint in store.saved(whose) if checkpoint.name == name)
+    added_nodes = [node.name for node in cluster.nodes if node.name not in saved.nodes]
+    details = [f"it would remove {node} with its disk" for node in added_nodes]
+    dry_run.stop_before_change(details=details)
+    if added_nodes:
         console.say(
             "removing nodes that were added after the checkpoint, with their disks: "
-            f"{', '.join(later)}"
+            f"{', '.join(added_nodes)}"
         )
     with console.step(f"{whose} restored to checkpoint {name}"):
-        keeper.put_back(whose, name)
+        store.put_back(whose, name)
     # Faults that were injected after the checkpoint do not exist in the restored cluster.
     if forget:
         fault_journals.forget(whose)
@@ -142,18 +155,18 @@ def remove(provider: Provider, cluster: Cluster, name: str) -> None:
         NotFound: the cluster has no such checkpoint.
     """
     _require_checkpoints(cluster)
-    keeper = keeper_of(provider)
-    whose = cluster.spec.name
+    store = keeper_of(provider)
+    cluster_name = cluster.spec.name
     if name == cluster.restoring:
-        require_no_unfinished_restore(whose, name)
-    known = [checkpoint.name for checkpoint in keeper.saved(whose)]
-    if valid_name(name) in known:
+        require_no_unfinished_restore(cluster_name, name)
+    checkpoint_names = _list_names(store, cluster_name)
+    if valid_name(name) in checkpoint_names:
         dry_run.stop_before_change()
-    if dry_run.is_on() or not keeper.forget(whose, name):
+    if dry_run.is_on() or not store.forget(cluster_name, name):
         raise NotFound(
-            f"there is no checkpoint '{name}' of {whose}",
-            evidence=[f"checkpoints: {', '.join(known) or 'none'}"],
-            todo=[f"invoke checkpoint --list --name {whose}"],
+            f"there is no checkpoint '{name}' of {cluster_name}",
+            evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
+            todo=[f"invoke checkpoint --list --name {cluster_name}"],
         )
 
 
@@ -173,6 +186,7 @@ def restore_network(provider: Provider, whose: str, name: str) -> None:
     `docker system prune` removes the network of a stopped cluster, but not its checkpoints.
 
     Args:
+        whose: the cluster's name.
         name: the checkpoint's name. If no such checkpoint exists, nothing happens.
     """
     if (
@@ -187,33 +201,33 @@ def restore_network(provider: Provider, whose: str, name: str) -> None:
 
 
 def need(provider: Provider, whose: str, name: str) -> Cluster:
-    """Raise if a cluster cannot be restored to a checkpoint. Nothing is changed."""
+    """Return the cluster named `whose`, if it can be restored to a checkpoint. Otherwise raise."""
     valid_name(name)
     if not whose:
         raise InvalidSpec(
             f"checkpoint '{name}' needs the name of its cluster",
             todo=["add the name of the cluster: --name lab"],
         )
-    found = clusters.attach(provider, whose)
-    _require_checkpoints(found)
-    known = [checkpoint.name for checkpoint in keeper_of(provider).saved(whose)]
-    if name not in known:
+    cluster = clusters.attach(provider, whose)
+    _require_checkpoints(cluster)
+    checkpoint_names = _list_names(keeper_of(provider), whose)
+    if name not in checkpoint_names:
         raise NotFound(
             f"there is no checkpoint '{name}' of {whose}",
-            evidence=[f"checkpoints: {', '.join(known) or 'none'}"],
+            evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
             todo=[f"create one with: invoke checkpoint {name} --name {whose}"],
         )
-    return found
+    return cluster
 
 
 def _require_checkpoints(cluster: Cluster) -> None:
     """Raise if the nodes can have no checkpoints, before anything is stopped."""
     if not cluster.spec.kind.checkpoints:
-        what = (
+        message = (
             f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, "
             "which have no checkpoints"
         )
-        raise KubedrillError(what, todo=[OF_CONTAINERS])
+        raise KubedrillError(message, todo=[OF_CONTAINERS])
 
 
 def keeper_of(provider: Provider) -> CheckpointStore:
@@ -227,7 +241,7 @@ def keeper_of(provider: Provider) -> CheckpointStore:
 
 
 def listed(provider: Provider, whose: str) -> Sequence[Checkpoint]:
-    """Return the checkpoints of a cluster; none if its provider does not support them."""
+    """Return the checkpoints of the cluster named `whose`; none if its provider saves none."""
     return provider.saved(whose) if isinstance(provider, CheckpointStore) else ()
 
 

@@ -34,8 +34,10 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 @old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Platform:
-    """Where this machine runs clusters: Docker, the providers,
-    and Docker's missing Linux capabilities.
+    """Where this machine runs clusters: Docker, and the providers of nodes.
+
+    Args:
+        missing: the Linux capabilities that Docker lacks.
     """
 
     docker: Docker
@@ -83,29 +85,30 @@ class Cluster:
 
     @property
     def pulls(self) -> bool:
-        """Whether Kubernetes is the official one,
-        so that nodes can be expected to reach upstream's registries.
+        """Whether Kubernetes is the official build.
+
+        If so, nodes can be expected to reach upstream's registries.
         """
-        return (
-            origin(self.parts, KUBERNETES) == OFFICIAL if self.parts else self.source == "packages"
-        )
+        if not self.parts:
+            return self.source == "packages"
+        return origin(self.parts, KUBERNETES) == OFFICIAL
 
     @property
     def made(self) -> tuple[str, ...]:
-        """Properties that influence measurements but are not in the spec: emulated VMs,
-        and the parts of nodes.
+        """Tags for the history of measurements: emulated VMs, and the parts of nodes.
+
+        These properties influence measurements, but are not in the spec.
         """
         from kubedrill.results import history
 
-        has = {
-            history.EMULATED: self.slow > 1 or bool(speed.clock_slowdown()),
-            history.PACKAGES: self.pulls,
-        }
-        return tuple(
-            word
-            for word, true in (*has.items(), (f"parts={fingerprint(self.parts)}", self.parts))
-            if true
-        )
+        tags = []
+        if self.slow > 1 or speed.clock_slowdown():
+            tags.append(history.EMULATED)
+        if self.pulls:
+            tags.append(history.PACKAGES)
+        if self.parts:
+            tags.append(f"parts={fingerprint(self.parts)}")
+        return tuple(tags)
 
     @property
     def server(self) -> str:
@@ -127,19 +130,17 @@ class Cluster:
             "remove-node": self.removing,
             "add-node": self.adding,
         }
-        return {task: what for task, what in tasks.items() if what}
+        return {task: subject for task, subject in tasks.items() if subject}
 
     @property
     def interrupted(self) -> str:
-        """Interrupted tasks in words, with the commands that continue them;
-        '' if there are none.
-        """
+        """Interrupted tasks in words, with the commands that continue them; '' for none."""
         return " and an ".join(
-            describe(self.spec.name, task, what) for task, what in self.unfinished.items()
+            describe(self.spec.name, task, subject) for task, subject in self.unfinished.items()
         )
 
     def limit(self, seconds: float) -> float:
-        """Return a time limit for these nodes, given that for real hardware."""
+        """Scale a time limit that is meant for real hardware to the speed of these nodes."""
         return speed.limit(seconds, self.slow)
 
     def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
@@ -172,13 +173,12 @@ class Cluster:
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
                     return kubeconfig.standalone(self.spec.name, text, self.server, self.proxy)
         # `up` does not touch nodes on which a learner installs Kubernetes.
-        way = (
-            resume_command(self.spec.name, "install", "")
-            if self.installing
-            else f"invoke up --name {self.spec.name}"
-        )
+        if self.installing:
+            command = resume_command(self.spec.name, "install", "")
+        else:
+            command = f"invoke up --name {self.spec.name}"
         raise NotFound(
-            f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {way}"]
+            f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {command}"]
         )
 
 
@@ -201,29 +201,29 @@ def attach(provider: Provider, name: str) -> Cluster:
         NotFound: no cluster has that name, or its network is missing.
         KubedrillError: the cluster was not created by `up`.
     """
-    found = provider.network(name)
-    if found is None:
-        others = provider.clusters()
-        if name in others:
+    node_network = provider.network(name)
+    if node_network is None:
+        cluster_names = provider.clusters()
+        if name in cluster_names:
             from kubedrill.bootstrap.repair import losses
 
             raise losses.without_network(provider, name)
-        raise no_such_cluster(name, others)
-    known = read(found.metadata, name)
+        raise no_such_cluster(name, cluster_names)
+    stored = read(node_network.metadata, name)
     return Cluster(
-        known.spec,
-        tuple(provider.nodes(name)),
-        known.api.port,
-        known.api.host,
-        provider.slowness(name),
-        known.unfinished.get("upgrade", ""),
-        known.unfinished.get("restore", ""),
-        known.source,
-        known.api.proxy,
-        known.unfinished.get("add-node", ""),
-        known.unfinished.get("remove-node", ""),
-        known.unfinished.get("install", ""),
-        known.parts,
+        spec=stored.spec,
+        nodes=tuple(provider.nodes(name)),
+        api_port=stored.api.port,
+        api_host=stored.api.host,
+        slow=provider.slowness(name),
+        upgrading=stored.unfinished.get("upgrade", ""),
+        restoring=stored.unfinished.get("restore", ""),
+        source=stored.source,
+        proxy=stored.api.proxy,
+        adding=stored.unfinished.get("add-node", ""),
+        removing=stored.unfinished.get("remove-node", ""),
+        installing=stored.unfinished.get("install", ""),
+        parts=stored.parts,
     )
 
 
@@ -232,20 +232,17 @@ def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) ->
 
     With `create`, it offers to create the cluster.
     """
-    bare = name.removeprefix(kubeconfig.PREFIX)  # as kubectl names its context
-    todo = [
-        f"did you mean: --name {guess}" for guess in difflib.get_close_matches(bare, others, n=1)
-    ]
+    bare_name = name.removeprefix(kubeconfig.PREFIX)  # the user may have named kubectl's context
+    guesses = difflib.get_close_matches(bare_name, others, n=1)
+    todo = [f"did you mean: --name {guess}" for guess in guesses]
     if others and not todo:
         todo.append(
             f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME"
         )
-    with contextlib.suppress(ValueError):
-        todo += (
-            [f"{'or ' if todo else ''}create it: invoke up --name {valid_name(name)}"]
-            if create
-            else []
-        )
+    if create:
+        with contextlib.suppress(ValueError):  # no cluster can have that name
+            advice = f"create it: invoke up --name {valid_name(name)}"
+            todo.append(f"or {advice}" if todo else advice)
     return NotFound(
         f"there is no cluster '{name}'",
         evidence=[f"clusters: {', '.join(others) or 'none'}"],
@@ -260,13 +257,13 @@ def require_no_unfinished_upgrade(cluster: Cluster) -> None:
 
 def addresses(provider: Provider, name: str) -> network.Addresses:
     """Return the addresses in a cluster's network."""
-    found = provider.network(name)
-    if found is None:
+    node_network = provider.network(name)
+    if node_network is None:
         raise KubedrillError(
             f"the network of {name} is missing",
             todo=[f"remove the rest: invoke down --name {name}"],
         )
-    return network.Addresses(IPv4Network(found.subnet))
+    return network.Addresses(IPv4Network(node_network.subnet))
 
 
 def log_folder(name: str) -> Path:

@@ -32,35 +32,35 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
     with only_one(name):
-        kept = (
-            [checkpoint.name for checkpoint in provider.saved(name)]
-            if isinstance(provider, CheckpointStore)
-            else []
-        )
+        checkpoint_names = []
+        if isinstance(provider, CheckpointStore):
+            checkpoint_names = [checkpoint.name for checkpoint in provider.saved(name)]
         if dry_run.is_on():
-            _stop_if_found(provider, name, kept)
+            _stop_if_found(provider, name, checkpoint_names)
             return False
-        if kept:
-            console.say(f"also removing the checkpoints of {name}: {', '.join(kept)}")
-        in_use = None
+        if checkpoint_names:
+            console.say(f"also removing the checkpoints of {name}: {', '.join(checkpoint_names)}")
+        disks_in_use = None
         try:
             removed = provider.remove_cluster(name)
         except DisksInUse as error:
-            removed, in_use = error.removed, error
+            removed = error.removed
+            disks_in_use = error
         fault_journals.forget(name)
-        for thing in () if quiet else removed:
-            console.say(f"removed {thing}")
+        if not quiet:
+            for part in removed:
+                console.say(f"removed {part}")
         try:
-            published = publishing.remove(name)
+            was_published = publishing.remove(name)
         except KubedrillError as error:
             raise KubedrillError(
                 f"the nodes of {name} are removed, but not its kubeconfig entry: {error.what}",
                 evidence=error.evidence,
                 todo=[*error.todo, f"then: invoke down --name {name}"],
             ) from error
-    if in_use:
-        raise in_use
-    return bool(removed) or published
+    if disks_in_use:
+        raise disks_in_use
+    return bool(removed) or was_published
 
 
 def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> None:
@@ -75,10 +75,10 @@ def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> Non
 
 
 def everything(provider: Provider) -> list[str]:
-    """Return the names of all clusters that have a node, network, disk,
-    kubeconfig entry or fault journal.
+    """Return the names of all clusters of which anything exists.
 
-    Remove them in this order: some may host others.
+    That may be a node, a network, a disk, a kubeconfig entry or a fault journal. Remove the
+    clusters in this order: some may host others.
 
     Raises:
         KubedrillError: the user's kubeconfig cannot be read, and it alone could name a cluster.

@@ -1,4 +1,4 @@
-"""Write hand edits into a manifest, a kubelet's file, or patches of kubeadm. Pure."""
+"""Write hand edits into a manifest, a kubelet's file, or patches of kubeadm. Functions are pure."""
 
 from __future__ import annotations
 
@@ -36,7 +36,8 @@ def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
     flag_edits = [edit for edit in edits if edit.type == "flag"]
     names = {edit.name for edit in flag_edits}
     names |= {_REPLACED_FLAGS[edit.name] for edit in flag_edits if _replaces_another(edit)}
-    pod = copy.deepcopy(manifest.with_flags(_list_words(flag_edits), without=names).pod)
+    with_new_flags = manifest.with_flags(_as_arguments(flag_edits), without=names)
+    pod = copy.deepcopy(with_new_flags.pod)
     container = static_pods.find_container(manifest.component, pod)
     for edit in edits:
         if edit.type == "resource":
@@ -47,20 +48,21 @@ def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
 
 
 def as_patches(edits: Sequence[Edit]) -> dict[str, str]:
-    """Return the patches by which kubeadm keeps the edits that survive an upgrade,
-    by their paths.
-    """
+    """Return, by path, the patches with which kubeadm keeps the edits that survive an upgrade."""
     patches: dict[str, Any] = {}
     for component in {edit.component for edit in edits}:
-        kept = [edit for edit in edits if edit.component == component and edit.survives]
+        lasting = [edit for edit in edits if edit.component == component and edit.survives]
         if component == KUBELET:
-            patches[KUBELET_PATCH] = node_agents.nest({edit.name: edit.value for edit in kept})
+            patches[KUBELET_PATCH] = node_agents.nest({edit.name: edit.value for edit in lasting})
             continue
-        words = _list_words([edit for edit in kept if edit.type == "flag"])
+        arguments = _as_arguments([edit for edit in lasting if edit.type == "flag"])
         patches[f"{PATCHES}/{component}-twin+json.yaml"] = [
-            {"op": "add", "path": "/spec/containers/0/command/-", "value": word} for word in words
+            {"op": "add", "path": "/spec/containers/0/command/-", "value": argument}
+            for argument in arguments
         ]
-        patches[f"{PATCHES}/{component}-twin+strategic.yaml"] = _as_strategic_patch(component, kept)
+        patches[f"{PATCHES}/{component}-twin+strategic.yaml"] = _as_strategic_patch(
+            component, lasting
+        )
     return {path: yaml.safe_dump(patch) for path, patch in patches.items() if patch}
 
 
@@ -68,7 +70,7 @@ def _replaces_another(edit: Edit) -> bool:
     return edit.name in _REPLACED_FLAGS and edit.value is not None
 
 
-def _list_words(flag_edits: Sequence[Edit]) -> list[str]:
+def _as_arguments(flag_edits: Sequence[Edit]) -> list[str]:
     return [f"--{edit.name}={text}" for edit in flag_edits for text in edit.list_texts()]
 
 

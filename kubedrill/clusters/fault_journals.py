@@ -44,9 +44,7 @@ def journal_folder(cluster: str) -> Path:
 def lab_file(cluster: str) -> Path:
     """Return the file that says which lab a learner repairs in a cluster.
 
-    It is missing if there is none.
-
-    The journal's own files end with .json.
+    The file is missing if no lab is open. It has no suffix: the journal's own files end with .json.
     """
     return journal_folder(cluster) / "lab"
 
@@ -57,9 +55,7 @@ def has_lab(cluster: str) -> bool:
 
 
 def require_no_lab(cluster: str) -> None:
-    """Raise if a learner repairs this cluster:
-    whoever else changes it would give the cause away.
-    """
+    """Raise if a learner repairs this cluster. Any other change would give the cause away."""
     if has_lab(cluster):
         raise KubedrillError(
             f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"]
@@ -72,19 +68,24 @@ def list_entry_files(directory: Path) -> list[Path]:
 
 
 def find_left(cluster: str) -> tuple[LeftFault, ...]:
-    """Return the faults whose drill no longer runs. Those of an open lab are its secret."""
-    left = []
+    """Return the faults whose drill no longer runs.
+
+    If a lab is open, return none: its learner has to find them.
+    """
+    faults = []
     for path in list_entry_files(journal_folder(cluster)):
         try:
             entry = json.loads(path.read_text())
-            fault, owner = str(entry["fault"]), entry["owner"]
-            if not Owner(int(owner["pid"]), int(owner["started"]), str(owner["boot"])).is_alive():
-                left.append(LeftFault(path.stem, printable(fault)))
+            fault = str(entry["fault"])
+            process = entry["owner"]
+            owner = Owner(int(process["pid"]), int(process["started"]), str(process["boot"]))
+            if not owner.is_alive():
+                faults.append(LeftFault(path.stem, printable(fault)))
         except FileNotFoundError:
             continue  # its owner has just undone the fault
         except (OSError, ValueError, LookupError, TypeError):
-            left.append(LeftFault(path.stem, UNREADABLE))
-    return () if has_lab(cluster) else tuple(left)
+            faults.append(LeftFault(path.stem, UNREADABLE))
+    return () if has_lab(cluster) else tuple(faults)
 
 
 def describe_left(cluster: str, left: tuple[LeftFault, ...]) -> list[str]:
@@ -95,31 +96,30 @@ def describe_left(cluster: str, left: tuple[LeftFault, ...]) -> list[str]:
 
 def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
     """Name the faults that a drill has left. Return the error in case they keep a cluster down."""
-    left = find_left(cluster)
-    for line in describe_left(cluster, left):
+    faults = find_left(cluster)
+    for line in describe_left(cluster, faults):
         say(line)
-    if not left:
+    if not faults:
         return None
     return Hopeless(
         f"{cluster} is not healthy, and still has faults of a drill",
-        evidence=[fault.fault for fault in left],
+        evidence=[fault.fault for fault in faults],
         todo=[f"undo them: invoke heal --name {cluster}"],
     )
 
 
 def suspect(left: Hopeless | None, after: float) -> Callable[[], Hopeless | None]:
-    """Return the `because` of a wait, which gives `left` once some seconds have passed.
+    """Return a function that gives None at first, and the error `left` after `after` seconds.
 
+    A wait takes it as `because`, and so blames a drill's faults only after some time.
     Many faults, such as an audit log, do not keep a cluster from starting.
     """
-    end = time.monotonic() + after
-    return lambda: left if time.monotonic() >= end else None
+    deadline = time.monotonic() + after
+    return lambda: left if time.monotonic() >= deadline else None
 
 
 def clusters() -> list[str]:
-    """Return the names of this user's clusters that have a fault journal,
-    including removed clusters.
-    """
+    """Return the names of this user's clusters that have a fault journal, even removed ones."""
     return sorted(
         directory.name
         for directory in (paths.state() / "journal").glob("*")

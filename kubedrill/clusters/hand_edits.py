@@ -1,4 +1,7 @@
-"""Give the nodes of a twin their hand edits: in their own files, and in no ConfigMap."""
+"""Give the nodes of a twin the settings that were edited by hand in the cluster that it copies.
+
+As in that cluster, the edits are in the nodes' own files, and in no ConfigMap.
+"""
 
 from __future__ import annotations
 
@@ -33,29 +36,37 @@ _RESTART = """systemctl stop kubelet
 for name; do crictl ps --quiet --name "^$name\\$" | xargs -r crictl stop --timeout 1; done
 systemctl start kubelet"""
 # Seconds. Limits, not expectations.
-_RUNNING = 180
-_DNS = 120
-# Seconds between two looks for a component that cannot start.
-_FAILURE_CHECK = 10
+_EDITS_SECONDS = 180
+_DNS_SECONDS = 120
+# Seconds between two checks for a component that cannot start.
+_FAILURE_CHECK_SECONDS = 10
 
 
 def apply(cluster: Cluster, console: Reporter) -> None:
     """Make the edits that the nodes lack, and wait until the API shows each of them."""
     _replace_corefile(cluster, console)
     edits = {}
-    for key, of_node in cluster.spec.imported.edits.items():
+    for key, node_edits in cluster.spec.imported.edits.items():
         for node in cluster.nodes:
             if node.name == f"{cluster.spec.name}-{key}" and not has_file(node, _EDITED):
-                edits[node] = of_node
+                edits[node] = node_edits
     if not edits:
         return
 
     began_at = time.time()
     with console.step("hand edits applied"):
-        stopped = {edit.component for of_node in edits.values() for edit in of_node} - {KUBELET}
-        restarted = {*edits, *(of_role(cluster.nodes, "control-plane") if stopped else ())}
+        stopped: set[str] = set()
+        for node_edits in edits.values():
+            stopped.update(edit.component for edit in node_edits if edit.component != KUBELET)
+        restarted = set(edits)
+        if stopped:
+            restarted.update(of_role(cluster.nodes, "control-plane"))
+
+        def edit_and_restart(node: Node) -> None:
+            _edit_node(node, edits.get(node, ()), stopped)
+
         with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda node: _edit_node(node, edits.get(node, ()), stopped), restarted))
+            list(pool.map(edit_and_restart, restarted))
         _await_edits(cluster, edits)
     # The controllers may have lost their leases while etcd or the API server restarted.
     lifecycle.wait_until_whole(
@@ -69,12 +80,12 @@ def _edit_node(node: Node, edits: Sequence[Edit], stopped: Collection[str]) -> N
     """Change a node's files, and restart its kubelet and the components in `stopped`."""
     texts = {}
     for component in dict.fromkeys(edit.component for edit in edits):
-        own_edits = [edit for edit in edits if edit.component == component]
+        component_edits = [edit for edit in edits if edit.component == component]
         if component == KUBELET:
             text = text_files.read(node, _KUBELET_FILE)[_KUBELET_FILE].decode()
-            texts[_KUBELET_FILE] = edited_files.edit_kubelet(text, own_edits)
+            texts[_KUBELET_FILE] = edited_files.edit_kubelet(text, component_edits)
         elif manifest := static_manifest.find(node, component):
-            texts[manifest.path] = edited_files.edit_manifest(manifest, own_edits)
+            texts[manifest.path] = edited_files.edit_manifest(manifest, component_edits)
     if patches := edited_files.as_patches(edits):
         node.write([File(path, text, 0o600) for path, text in patches.items()])
     for path, text in texts.items():
@@ -90,7 +101,7 @@ def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None
 
     def read_unless_failing() -> list[str]:
         nonlocal checked_at
-        if time.monotonic() - checked_at > _FAILURE_CHECK:
+        if time.monotonic() - checked_at > _FAILURE_CHECK_SECONDS:
             checked_at = time.monotonic()
             for node in edits:
                 crash_loops.require_no_crash_loop(node, restart_limit)
@@ -100,7 +111,7 @@ def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None
         until(
             read_unless_failing,
             _is_nothing_pending,
-            within=cluster.limit(_RUNNING),
+            within=cluster.limit(_EDITS_SECONDS),
             every=1,
             what="the hand edits",
             transient=(ApiUnavailable,),
@@ -114,8 +125,8 @@ def _list_pending(api: Kube, edits: Mapping[Node, Sequence[Edit]]) -> list[str]:
     """Return the edits that the API does not show yet, and the static pods that are not ready."""
     states = live.read_nodes(api, [node.name for node in edits])
     pending = []
-    for node, of_node in edits.items():
-        missing = comparison.list_missing(of_node, states[node.name])
+    for node, node_edits in edits.items():
+        missing = comparison.list_missing(node_edits, states[node.name])
         pending += [f"{edit.describe()} on {node.name}" for edit in missing]
     for pod in api.pods("kube-system", "tier=control-plane"):
         if not pod.ready or pod.deleting:
@@ -129,18 +140,19 @@ def _is_nothing_pending(pending: Sequence[str]) -> CheckResult:
 
 def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
     """Give CoreDNS the twin's configuration, if that differs from kubeadm's."""
-    wanted = cluster.spec.imported.corefile
+    twin_corefile = cluster.spec.imported.corefile
     control_planes = of_role(cluster.nodes, "control-plane")
-    if not wanted or any(has_file(node, _HAS_COREFILE) for node in control_planes):
+    if not twin_corefile or any(has_file(node, _HAS_COREFILE) for node in control_planes):
         return
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     config_map = api.config_map("kube-system", "coredns")
-    current = config_map["data"]["Corefile"]
-    if corefile.clean(current)[0] != wanted:
-        data = {**config_map["data"], "Corefile": host_name.find_block(current) + wanted}
+    current_corefile = config_map["data"]["Corefile"]
+    if corefile.clean(current_corefile)[0] != twin_corefile:
+        new_corefile = host_name.find_block(current_corefile) + twin_corefile
+        data = {**config_map["data"], "Corefile": new_corefile}
         with console.step("your Corefile applied"):
             api.replace_config_map({**config_map, "data": data})
-            _restart_coredns(control_planes[0], round(cluster.limit(_DNS)))
+            _restart_coredns(control_planes[0], round(cluster.limit(_DNS_SECONDS)))
     for node in control_planes:
         node.write([File(_HAS_COREFILE, "")])
 

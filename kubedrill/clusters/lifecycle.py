@@ -41,13 +41,13 @@ if TYPE_CHECKING:
 
 DOWNWARDS: tuple[Role, ...] = ("worker", "control-plane", "etcd", "load-balancer")
 UPWARDS: tuple[Role, ...] = DOWNWARDS[::-1]
-# Seconds. A limit, not an expectation: ten times what a slow machine with two cores took for six
-# nodes.
-_WHOLE = 300
+# Seconds until a cluster must be healthy. A limit, not an expectation: ten times what a slow
+# machine with two cores took for six nodes.
+_HEALTHY_SECONDS = 300
 # Seconds to wait for a member of etcd; it took 3 s when measured. If it takes longer, the start
 # goes on, and later checks find the cause.
-_ETCD = 15
-_SYSTEM = ("kube-system", FLANNEL_NAMESPACE)
+_ETCD_SECONDS = 15
+_SYSTEM_NAMESPACES = ("kube-system", FLANNEL_NAMESPACE)
 # kubeadm's Corefile keeps CoreDNS serving for 5 s after it is told to end (`lameduck 5s`), for
 # clients that do not know yet. When all clients stop too, nobody needs that, so CoreDNS is killed.
 # The kubelet would start CoreDNS again, so the kubelet stops first.
@@ -80,27 +80,28 @@ def stop(cluster: Cluster, console: Steps) -> bool:
         Whether any node had to be stopped.
     """
 
-    def down(node: Node) -> None:
+    def shut_down(node: Node) -> None:
         if node.state() == "paused":
             node.resume()
-        if node.role in KUBERNETES:
-            # A node that does not answer is stopped all the same.
-            with contextlib.suppress(KubedrillError):
-                node.run(_DNS_OFF, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
+        # A node that does not respond is stopped all the same.
+        _try_on_kubernetes_node(cluster, node, _DNS_OFF)
         try:
             node.stop()
         except KubedrillError:
-            if node.role in KUBERNETES:  # the node is still running, and needs its kubelet
-                with contextlib.suppress(KubedrillError):
-                    node.run(
-                        _KUBELET_ON,
-                        check=False,
-                        show=False,
-                        timeout=cluster.limit(_DNS_OFF_SECONDS),
-                    )
+            # The node is still running, and needs its kubelet.
+            _try_on_kubernetes_node(cluster, node, _KUBELET_ON)
             raise
 
-    return _tier_by_tier(cluster, DOWNWARDS, ("running", "paused"), down, "stopped", console)
+    return _change_role_by_role(
+        cluster, DOWNWARDS, ("running", "paused"), shut_down, "stopped", console
+    )
+
+
+def _try_on_kubernetes_node(cluster: Cluster, node: Node, command: Sequence[str]) -> None:
+    """Run a command if the node has a kubelet, and ignore any failure."""
+    if node.role in KUBERNETES:
+        with contextlib.suppress(KubedrillError):
+            node.run(command, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
 
 
 def start(cluster: Cluster, console: Steps) -> bool:
@@ -113,47 +114,58 @@ def start(cluster: Cluster, console: Steps) -> bool:
         Whether any node had to be started or resumed.
     """
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
-    wanted = cluster.spec.count_nodes()
-    if len(cluster.nodes) < wanted and not cluster.removing:
-        there = ", ".join(node.name for node in cluster.nodes) or "none"
+    node_count = cluster.spec.count_nodes()
+    if len(cluster.nodes) < node_count and not cluster.removing:
+        node_names = ", ".join(node.name for node in cluster.nodes) or "none"
         raise NotFound(
-            f"{cluster.spec.name} has only {len(cluster.nodes)} of {wanted} nodes",
-            evidence=[f"nodes: {there}"],
+            f"{cluster.spec.name} has only {len(cluster.nodes)} of {node_count} nodes",
+            evidence=[f"nodes: {node_names}"],
             todo=[
                 f"if a node was being added: invoke add-node --name {cluster.spec.name}",
                 f"else create the missing nodes: invoke up --name {cluster.spec.name}",
             ],
         )
 
-    members = [node.name for node in etcd.etcd_nodes(cluster.nodes) if node.state() == "stopped"]
+    stopped_members = [
+        node.name for node in etcd.etcd_nodes(cluster.nodes) if node.state() == "stopped"
+    ]
 
-    def up(node: Node) -> None:
+    def start_node(node: Node) -> None:
         if node.state() == "paused":
             node.resume()
             return
         node.start()
-        if node.name in members[:-1]:
-            _etcd_serves(node, cluster.limit(_ETCD))
+        if node.name in stopped_members[:-1]:
+            _await_etcd(node, cluster.limit(_ETCD_SECONDS))
 
-    def apart(nodes: Sequence[Node]) -> list[Sequence[Node]]:
-        rest = [node for node in nodes if node.name not in members]
-        return [
-            group for group in (*([node] for node in nodes if node.name in members), rest) if group
-        ]
+    def one_member_at_a_time(nodes: Sequence[Node]) -> list[Sequence[Node]]:
+        groups: list[Sequence[Node]] = [[node] for node in nodes if node.name in stopped_members]
+        other_nodes = [node for node in nodes if node.name not in stopped_members]
+        if other_nodes:
+            groups.append(other_nodes)
+        return groups
 
-    return _tier_by_tier(cluster, UPWARDS, ("stopped", "paused"), up, "started", console, apart)
+    return _change_role_by_role(
+        cluster,
+        UPWARDS,
+        ("stopped", "paused"),
+        start_node,
+        "started",
+        console,
+        one_member_at_a_time,
+    )
 
 
 def pause(cluster: Cluster, console: Steps) -> bool:
     """Freeze every process of all running nodes. The processes keep their memory and use no CPU."""
-    return _tier_by_tier(
+    return _change_role_by_role(
         cluster, DOWNWARDS, ("running",), lambda node: node.pause(), "paused", console
     )
 
 
 def resume(cluster: Cluster, console: Steps) -> bool:
     """Resume all paused nodes."""
-    return _tier_by_tier(
+    return _change_role_by_role(
         cluster, UPWARDS, ("paused",), lambda node: node.resume(), "resumed", console
     )
 
@@ -162,7 +174,7 @@ def start_and_wait(
     cluster: Cluster,
     console: Steps,
     *,
-    within: float = _WHOLE,
+    within: float = _HEALTHY_SECONDS,
     left: Hopeless | None = None,
 ) -> bool:
     """Start or resume all nodes, renew expired certificates, and wait until the cluster is healthy.
@@ -176,13 +188,15 @@ def start_and_wait(
     Returns:
         Whether any node had to be started or resumed.
     """
-    before, began = states(cluster), time.time()
-    did = start(cluster, console)
+    old_states = states(cluster)
+    began_at = time.time()
+    has_changed = start(cluster, console)
     if cluster.installing:
-        return did
+        return has_changed
     cluster.require_finished(ignore=["upgrade", "add-node"])
-    did = certificates.renew(cluster, console) or did
-    planes = of_role(cluster.nodes, "control-plane")
+    if certificates.renew(cluster, console):
+        has_changed = True
+    control_planes = of_role(cluster.nodes, "control-plane")
     if left and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
         raise left
     if not fault_journals.has_lab(cluster.spec.name):
@@ -191,14 +205,16 @@ def start_and_wait(
         f"wait until {cluster.spec.name} is healthy: its nodes are running already",
         ["if needed, it would restart kubelets, and register nodes again"],
     )
-    if not did and not outage.answers(cluster):
-        did = True
+    if not has_changed and not outage.answers(cluster):
+        has_changed = True
         # The nodes may have started with this host, a moment ago.
-        if late := [node for node in planes if not outage.is_starting(node, cluster.slow)]:
-            with console.step(
-                "the API does not respond: restarted the kubelets of its control planes"
-            ):
-                _all_at_once(late, _restart_kubelet)
+        stuck_nodes = [
+            node for node in control_planes if not outage.is_starting(node, cluster.slow)
+        ]
+        if stuck_nodes:
+            message = "the API does not respond: restarted the kubelets of its control planes"
+            with console.step(message):
+                _change_in_parallel(stuck_nodes, _restart_kubelet)
 
     def register(api: Kube) -> None:
         if not fault_journals.has_lab(cluster.spec.name):
@@ -207,14 +223,14 @@ def start_and_wait(
     wait_until_whole(
         cluster,
         console,
-        _in(before, "stopped"),
-        began,
-        resumed=_in(before, "paused"),
+        _names_in_state(old_states, "stopped"),
+        began_at,
+        resumed=_names_in_state(old_states, "paused"),
         within=within,
         once_responding=register,
         suspect=fault_journals.suspect(left, cluster.limit(outage.STARTING)),
     )
-    return did
+    return has_changed
 
 
 def _restart_kubelet(node: Node) -> None:
@@ -225,19 +241,24 @@ def _restart_kubelet(node: Node) -> None:
     node.run(["systemctl", "restart", "kubelet"], timeout=120)
 
 
-def whole_after_pause(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
-    """Resume all paused nodes, and wait until the cluster is healthy,
-    unless a learner still installs Kubernetes.
+def whole_after_pause(
+    cluster: Cluster, console: Steps, *, within: float = _HEALTHY_SECONDS
+) -> bool:
+    """Resume all paused nodes, and wait until the cluster is healthy.
+
+    Do not wait if a learner still installs Kubernetes. Return whether any node was paused.
     """
-    before, began = states(cluster), time.time()
-    did = resume(cluster, console)
+    old_states = states(cluster)
+    began_at = time.time()
+    was_paused = resume(cluster, console)
     require_running(cluster)
     if cluster.installing:
-        return did
+        return was_paused
     cluster.require_finished(ignore=["upgrade", "add-node"])
     certificates.renew(cluster, console)
-    wait_until_whole(cluster, console, [], began, resumed=_in(before, "paused"), within=within)
-    return did
+    resumed = _names_in_state(old_states, "paused")
+    wait_until_whole(cluster, console, [], began_at, resumed=resumed, within=within)
+    return was_paused
 
 
 def wait_until_whole(
@@ -247,11 +268,11 @@ def wait_until_whole(
     since: float,
     *,
     resumed: Sequence[str] = (),
-    within: float = _WHOLE,
+    within: float = _HEALTHY_SECONDS,
     once_responding: Callable[[Kube], None] = lambda _: None,
     suspect: Callable[[], Hopeless | None] = lambda: None,
 ) -> None:
-    """Wait until the API answers, all nodes are Ready, and flannel and CoreDNS work.
+    """Wait until the API responds, all nodes are Ready, and flannel and CoreDNS work.
 
     If the network plugin is the user's, its pods count instead of flannel's. Before there is a
     plugin, nodes only have to be registered.
@@ -266,31 +287,31 @@ def wait_until_whole(
     each of the two must have a leader that has renewed its lease since.
 
     Args:
+        booted: names of the nodes that were off.
         since: time of the start or resume by this host's clock, in seconds since 1970.
         within: seconds to wait at most, or several times as long on slow nodes.
         suspect: returns a reason, known from elsewhere, why the cluster is not healthy.
     """
     within = cluster.limit(within)
+    control_planes = of_role(cluster.nodes, "control-plane")
     if (booted or resumed) and not cluster.shares_kernel:
-        since += node_clock.ahead(of_role(cluster.nodes, "control-plane")[0])
+        since += node_clock.ahead(control_planes[0])
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
-    wanted = names(of_role(cluster.nodes, *KUBERNETES))
+    node_names = names(of_role(cluster.nodes, *KUBERNETES))
     flannel = cluster.spec.has_flannel
-    starting = any(
-        outage.is_starting(node, cluster.slow) for node in of_role(cluster.nodes, "control-plane")
-    )
-    missing = MissingPods(
+    is_starting = any(outage.is_starting(node, cluster.slow) for node in control_planes)
+    missing_pods = MissingPods(
         api,
         cluster.spec.name,
-        wanted,
-        _SYSTEM,
-        starting=cluster.limit(outage.STARTING) if starting else 0,
+        node_names,
+        _SYSTEM_NAMESPACES,
+        starting=cluster.limit(outage.STARTING) if is_starting else 0,
     )
-    began = time.monotonic()
+    began_at = time.monotonic()
     with console.step(f"the API of {cluster.spec.name} responds"):
         until(
             api.readyz,
-            lambda answer: (answer == "ok", answer),
+            lambda response: (response == "ok", response),
             within=within,
             every=0.1,
             what="the API",
@@ -302,13 +323,15 @@ def wait_until_whole(
     with console.step(checks.goal(flannel=flannel)):
         until(
             lambda: look(api),
-            lambda seen: is_whole(seen, wanted, booted, since, resumed, flannel=flannel),
+            lambda snapshot: is_whole(
+                snapshot, node_names, booted, since, resumed, flannel=flannel
+            ),
             every=0.3,
-            within=max(1.0, within - (time.monotonic() - began)),
+            within=max(1.0, within - (time.monotonic() - began_at)),
             what="a healthy cluster",
             seen=live_line.now,
             transient=(client.ApiUnavailable,),
-            because=lambda: suspect() or missing.why(),
+            because=lambda: suspect() or missing_pods.why(),
         )
 
 
@@ -321,91 +344,101 @@ def is_whole(
     *,
     flannel: bool = True,
 ) -> CheckResult:
-    """Check whether a cluster is healthy now,
-    and the API does not just report the state from before a restart.
+    """Check whether a cluster is healthy now.
+
+    A state that the API still reports from before a restart does not count.
 
     Args:
+        wanted: names of all nodes that must be Ready.
         booted: names of the nodes that were off. They need a new heartbeat, and newly started pods.
         since: time of the start or resume, in seconds since 1970.
         resumed: names of the nodes that were paused. They need a new heartbeat, and leaders with
             renewed leases.
         flannel: False if the user installs the network plugin.
     """
-    fresh = [name for name in booted if name in wanted]
-    on_them = [pod for pod in seen.pods if pod.node in fresh]
-    verdicts = [
-        checks.heard_since(
-            seen.heartbeats, [name for name in wanted if name in (*booted, *resumed)], since
-        ),
+    booted_nodes = [name for name in booted if name in wanted]
+    restarted_pods = [pod for pod in seen.pods if pod.node in booted_nodes]
+    interrupted_nodes = [name for name in wanted if name in booted or name in resumed]
+    results = [
+        checks.heard_since(seen.heartbeats, interrupted_nodes, since),
         checks.cluster_ready(wanted, flannel=flannel)(seen.cluster),
-        checks.started_since(on_them, since) if fresh else (True, "no node was off"),
+        checks.started_since(restarted_pods, since) if booted_nodes else (True, "no node was off"),
         checks.led_since(seen.leaders, since) if resumed else (True, "no node was paused"),
     ]
-    return checks.combine(verdicts)
+    return checks.combine(results)
 
 
 def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> None:
     """Raise if nodes that a task needs are not running."""
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
-    found = {node.name: node.state() for node in (cluster.nodes if nodes is None else nodes)}
-    away = {state for state in found.values() if state != "running"}
-    if away:
-        name, how = cluster.spec.name, " and ".join(sorted(away))
-        all_alike = set(states(cluster).values()) == away
-        silent = None if all_alike else outage.without_majority(cluster)
-        raise KubedrillError(
-            f"the cluster {name} is {how}"
-            if all_alike
-            else silent.what
-            if silent
-            else f"nodes of {name} are {how}",
-            evidence=[f"{node}: {state}" for node, state in found.items()],
-            todo=[f"run: invoke {'resume' if away == {'paused'} else 'start'} --name {name}"],
-        )
+    needed_nodes = cluster.nodes if nodes is None else nodes
+    node_states = {node.name: node.state() for node in needed_nodes}
+    wrong_states = {state for state in node_states.values() if state != "running"}
+    if not wrong_states:
+        return
+    name = cluster.spec.name
+    description = " and ".join(sorted(wrong_states))
+    if set(states(cluster).values()) == wrong_states:
+        message = f"the cluster {name} is {description}"
+    elif quorum_error := outage.without_majority(cluster):
+        message = quorum_error.what
+    else:
+        message = f"nodes of {name} are {description}"
+    command = "resume" if wrong_states == {"paused"} else "start"
+    raise KubedrillError(
+        message,
+        evidence=[f"{node}: {state}" for node, state in node_states.items()],
+        todo=[f"run: invoke {command} --name {name}"],
+    )
 
 
 def look(api: Kube) -> Seen:
     """Ask the API for everything that `is_whole` checks."""
     cluster = api.cluster()
-    namespaces = dict.fromkeys([*_SYSTEM, *(cluster.plugin.namespaces if cluster.plugin else ())])
-    pods = tuple(pod for namespace in namespaces for pod in api.pods(namespace))
-    return Seen(cluster, api.heartbeats(), pods, api.leaders())
+    plugin_namespaces = cluster.plugin.namespaces if cluster.plugin else ()
+    pods: list[PodSnapshot] = []
+    for namespace in dict.fromkeys([*_SYSTEM_NAMESPACES, *plugin_namespaces]):
+        pods += api.pods(namespace)
+    return Seen(cluster, api.heartbeats(), tuple(pods), api.leaders())
 
 
-def _in(found: Mapping[str, State], state: State) -> list[str]:
-    return [name for name, its in found.items() if its == state]
+def _names_in_state(node_states: Mapping[str, State], wanted_state: State) -> list[str]:
+    return [name for name, state in node_states.items() if state == wanted_state]
 
 
-def _tier_by_tier(
+def _change_role_by_role(
     cluster: Cluster,
     order: Sequence[Role],
-    which: Sequence[State],
-    do: Callable[[Node], None],
-    done: str,
+    from_states: Sequence[State],
+    change: Callable[[Node], None],
+    new_state: str,
     console: Steps,
-    groups: Callable[[Sequence[Node]], Sequence[Sequence[Node]]] = lambda nodes: [nodes],
+    split: Callable[[Sequence[Node]], Sequence[Sequence[Node]]] = lambda nodes: [nodes],
 ) -> bool:
-    """Call `do` for all nodes in certain states: role after role,
-    and within a role group after group.
+    """Call `change` for all nodes that are in one of `from_states`, role after role.
 
+    `split` divides the nodes of a role into groups. The nodes of a group change in parallel.
     Return whether there was any such node.
     """
     if dry_run.is_on():
-        chosen_names = [name for name, state in states(cluster).items() if state in which]
+        chosen_names = [name for name, state in states(cluster).items() if state in from_states]
         if chosen_names:
-            dry_run.stop_before_change(details=[f"nodes to be {done}: {', '.join(chosen_names)}"])
-    did = False
+            details = [f"nodes to be {new_state}: {', '.join(chosen_names)}"]
+            dry_run.stop_before_change(details=details)
+    has_changed = False
     for role in order:
-        nodes = [node for node in cluster.nodes if node.role == role and node.state() in which]
-        for group in groups(nodes):
+        nodes = [
+            node for node in cluster.nodes if node.role == role and node.state() in from_states
+        ]
+        for group in split(nodes):
             if group:
-                did = True
-                with console.step(f"{', '.join(node.name for node in group)}: {done}"):
-                    _all_at_once(group, do)
-    return did
+                has_changed = True
+                with console.step(f"{', '.join(node.name for node in group)}: {new_state}"):
+                    _change_in_parallel(group, change)
+    return has_changed
 
 
-def _etcd_serves(node: Node, within: float) -> None:
+def _await_etcd(node: Node, within: float) -> None:
     """Wait until a node's member of etcd serves its peers.
 
     If it does not in time, return all the same.
@@ -414,9 +447,9 @@ def _etcd_serves(node: Node, within: float) -> None:
     """
     with contextlib.suppress(TimedOut, static_manifest.SettingsClash):
         url = static_manifest.read(node, "etcd").health_url.replace("/readyz", "/metrics")
-        asked = ["curl", "--silent", "--output", "/dev/null", "--max-time", "1", url]
+        request = ["curl", "--silent", "--output", "/dev/null", "--max-time", "1", url]
         until(
-            lambda: node.run(asked, check=False, show=False).status,
+            lambda: node.run(request, check=False, show=False).status,
             lambda status: (status == 0, f"curl ends with status {status}"),
             within=within,
             every=0.2,
@@ -424,37 +457,32 @@ def _etcd_serves(node: Node, within: float) -> None:
         )
 
 
-def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
-    """Call `do` for several nodes at the same time.
+def _change_in_parallel(nodes: Sequence[Node], change: Callable[[Node], None]) -> None:
+    """Call `change` for several nodes at the same time.
 
     If it fails for one node, the others still finish.
     """
 
     def attempt(node: Node) -> KubedrillError | None:
         try:
-            do(node)
+            change(node)
         except KubedrillError as error:
             return error
         return None
 
     with ThreadPoolExecutor(max_workers=16) as pool:
-        failed = {
-            node.name: error
-            for node, error in zip(nodes, pool.map(attempt, nodes), strict=True)
-            if error
-        }
-    if failed:
+        errors = list(pool.map(attempt, nodes))
+    evidence: list[str] = []
+    hints: list[str] = []
+    for node, error in zip(nodes, errors, strict=True):
+        if error:
+            evidence += [f"{node.name}: {error.what}", *error.evidence]
+            hints += error.todo
+    if evidence:
         raise KubedrillError(
             "the command failed on some nodes",
-            evidence=[
-                line
-                for name, error in failed.items()
-                for line in (f"{name}: {error.what}", *error.evidence)
-            ],
-            todo=[
-                *dict.fromkeys(hint for error in failed.values() for hint in error.todo),
-                "see their state: invoke status",
-            ],
+            evidence=evidence,
+            todo=[*dict.fromkeys(hints), "see their state: invoke status"],
         )
 
 

@@ -26,13 +26,13 @@ def publisher(
     cannot be changed, it adds the error to `unwritten` instead of raising.
     """
 
-    def publish(admin: str) -> str:
+    def publish(admin_conf: str) -> str:
         if merge:
             try:
-                add(cluster.spec.name, admin, cluster.server, cluster.proxy)
+                add(cluster.spec.name, admin_conf, cluster.server, cluster.proxy)
             except KubedrillError as error:  # no reason to give up the cluster
                 unwritten.append(error)
-        return kubeconfig.standalone(cluster.spec.name, admin, cluster.server, cluster.proxy)
+        return kubeconfig.standalone(cluster.spec.name, admin_conf, cluster.server, cluster.proxy)
 
     return publish
 
@@ -40,7 +40,7 @@ def publisher(
 def not_updated(name: str, error: KubedrillError) -> KubedrillError:
     """Return the error that says how to update the user's kubeconfig later.
 
-    The cluster itself has no fault.
+    The cluster itself works.
     """
     return KubedrillError(
         f"{name} is up, but your kubeconfig could not be updated: {error.what}",
@@ -52,18 +52,20 @@ def not_updated(name: str, error: KubedrillError) -> KubedrillError:
 def require_writable(name: str) -> None:
     """Raise if a cluster could not be added to the user's kubeconfig.
 
-    Called before work that would be in vain.
+    Call this before work that would be in vain.
     """
-    for path in dict.fromkeys([_holder(name) or kubeconfig.path(), kubeconfig.path()]):
+    for path in dict.fromkeys([_find_file_with(name) or kubeconfig.path(), kubeconfig.path()]):
         kubeconfig.require_writable(path)
 
 
 def add(name: str, admin: str, server: str, proxy: str = "") -> Path:
-    """Add a cluster to the user's kubeconfig, or update its entry,
-    and make its context the current one.
+    """Add a cluster to the user's kubeconfig, or update its entry. Make its context current.
+
+    Args:
+        admin: the text of admin.conf.
     """
     default = kubeconfig.path()
-    path = _holder(name) or default
+    path = _find_file_with(name) or default
     if path == default:
         kubeconfig.merge_into(path, name, admin, server, proxy=proxy)
     else:
@@ -86,12 +88,13 @@ def republish(cluster: Cluster, *, renewed: bool = False) -> None:
             the same.
     """
     name = cluster.spec.name
-    path = _holder(name)
-    if path is not None and (renewed or kubeconfig.server(path, name) not in ("", cluster.server)):
+    path = _find_file_with(name)
+    if path is None:
+        return
+    if renewed or kubeconfig.server(path, name) not in ("", cluster.server):
         current = kubeconfig.current_context(kubeconfig_files.listed())
-        kubeconfig.merge_into(
-            path, name, cluster.admin_conf(), cluster.server, current, cluster.proxy
-        )
+        admin_conf = cluster.admin_conf()
+        kubeconfig.merge_into(path, name, admin_conf, cluster.server, current, cluster.proxy)
 
 
 def remove(name: str) -> bool:
@@ -103,22 +106,22 @@ def remove(name: str) -> bool:
         Whether the kubeconfig had the cluster.
     """
     paths = kubeconfig_files.listed()
-    before = kubeconfig.context_before(paths, name)
-    had = [kubeconfig.remove_from(path, name, before) for path in paths]
-    return any(had)
+    previous_context = kubeconfig.context_before(paths, name)
+    were_removed = [kubeconfig.remove_from(path, name, previous_context) for path in paths]
+    return any(were_removed)
 
 
 def published() -> list[str]:
     """Return the names of the clusters that the user's kubeconfig has."""
-    return list(
-        dict.fromkeys(
-            name for path in kubeconfig_files.listed() for name in kubeconfig.entries(path)
-        )
-    )
+    names: list[str] = []
+    for path in kubeconfig_files.listed():
+        names += kubeconfig.entries(path)
+    return list(dict.fromkeys(names))
 
 
-def _holder(name: str) -> Path | None:
+def _find_file_with(name: str) -> Path | None:
     """Return the first of the user's kubeconfigs that has an entry of a cluster."""
-    return next(
-        (path for path in kubeconfig_files.listed() if name in kubeconfig.entries(path)), None
-    )
+    for path in kubeconfig_files.listed():
+        if name in kubeconfig.entries(path):
+            return path
+    return None

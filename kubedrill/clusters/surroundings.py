@@ -1,6 +1,6 @@
-"""What a new cluster finds on this host: Docker's settings, routes and name servers.
+"""Check what a new cluster finds on this host: Docker's settings, routes and name servers.
 
-For `up` and `doctor`.
+`up` and `doctor` use these checks.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.terminal.console import Reporter
 
-_ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
+_ALLOW_PRIVILEGED = (
+    "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
+)
 
 
 @old_parameters(engine="docker")
@@ -41,29 +43,26 @@ def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
 
 @old_parameters(engine="docker")
 def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
-    """Raise if Docker refuses to start containers with the rights of a node.
+    """Raise if Docker refuses to start containers with the privileges of a node.
 
     This takes a second.
     """
-    if why := trial.refusal(docker, missing):
+    if refusal := trial.refusal(docker, missing):
         raise MissingPrerequisite(
-            "Docker refuses privileged containers", evidence=[why], todo=[_ALLOW]
+            "Docker refuses privileged containers", evidence=[refusal], todo=[_ALLOW_PRIVILEGED]
         )
 
 
 @old_parameters(engine="docker")
 def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
-    """Make an image from which to look at Docker's host,
-    if that is another one and there is none yet.
-    """
+    """If Docker runs on another host, build the image with which kubedrill examines that host."""
     if (
         spec.kind.shares_kernel
         and daemon_host.is_away(docker)
         and not daemon_host.has_image(docker)
     ):
-        console.say(
-            f"{daemon_host.locate(docker).why}: nodes are reached through a proxy in their network"
-        )
+        reason = daemon_host.locate(docker).why
+        console.say(f"{reason}: nodes are reached through a proxy in their network")
         # The build needs the same image next.
         build.ensure_base(docker, console.say)
 
@@ -93,9 +92,7 @@ def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> Non
 def tell_open_ports(
     provider: Provider, docker: Docker, spec: ClusterSpec, console: Reporter
 ) -> None:
-    """Say at which addresses an existing cluster's ports are published,
-    and who else reaches them.
-    """
+    """Say at which addresses a cluster's ports are published, and who else reaches them."""
     metadata = record.stored(provider, spec.name)
     if spec.kind.shares_kernel:
         for line in ports.told(daemon_host.locate(docker), metadata, spec):
@@ -123,9 +120,7 @@ def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
 
 @old_parameters(engine="docker")
 def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
-    """Return the host on which the nodes of a cluster run,
-    or this one for nodes that are no containers.
-    """
+    """Return Docker's host if the nodes are containers, and this machine otherwise."""
     return daemon_host.of(docker) if spec.kind.shares_kernel else DockerHost()
 
 
@@ -152,13 +147,14 @@ def require_room(
 def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """Raise if Docker cannot enforce the sizes of nodes.
 
-    Say which of them are larger than its host.
+    Print a line for each node that asks for more than Docker's host has.
     """
     for key, settings in spec.nodes.items():
         if not spec.kind.shares_kernel or not (settings.memory or settings.cpus):
             continue
-        wanted, info = Limits(settings.memory, settings.cpus), docker.info()
-        if ignored := wanted.unenforced(info):
+        requested = Limits(settings.memory, settings.cpus)
+        info = docker.info()
+        if ignored := requested.unenforced(info):
             raise MissingPrerequisite(
                 f"Docker cannot limit {' and '.join(ignored)} on its host; nothing was created",
                 evidence=[
@@ -166,14 +162,15 @@ def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None
                 ],
                 todo=[f"leave it out for {key}", "or boot the host with cgroup_enable=memory"],
             )
-        given = wanted.on(info)
-        if given.cpus < wanted.cpus:
+        granted = requested.on(info)
+        if granted.cpus < requested.cpus:
             console.say(
-                f"{key} gets {given.cpus:g} cpus instead of {wanted.cpus:g}: the host has no more"
+                f"{key} gets {granted.cpus:g} cpus instead of {requested.cpus:g}: "
+                "the host has no more"
             )
-        if given.memory < wanted.memory:
+        if granted.memory < requested.memory:
             console.say(
-                f"{key} gets {given.memory}Mi of memory instead of {wanted.memory}Mi: "
+                f"{key} gets {granted.memory}Mi of memory instead of {requested.memory}Mi: "
                 "the host has no more"
             )
 
@@ -181,8 +178,9 @@ def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None
 def with_free_subnets(
     spec: ClusterSpec, console: Reporter, host: DockerHost | None = None
 ) -> ClusterSpec:
-    """Return the spec of a new cluster, with other subnets for pods and Services if its host uses
-    the usual ones.
+    """Return the spec of a new cluster, with subnets for pods and Services that are free.
+
+    They differ from the usual subnets only if the host uses those.
 
     Args:
         host: the machine on which the nodes will run. None: this one.
@@ -190,11 +188,11 @@ def with_free_subnets(
     Raises:
         InvalidSpec: the user chose a subnet that has a name server of this host.
     """
-    changes = _changes(spec, host or DockerHost())
-    settled = subnets.settled(spec, changes)
-    for change in changes:
-        console.say(str(change))
-    return settled
+    clashes = _find_subnet_clashes(spec, host or DockerHost())
+    settled_spec = subnets.settled(spec, clashes)
+    for clash in clashes:
+        console.say(str(clash))
+    return settled_spec
 
 
 @old_parameters(engine="docker")
@@ -214,14 +212,15 @@ def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Ne
 
 
 def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Network]) -> IPv4Network:
-    allowed, networks = virtualbox.allowed_ranges(), virtualbox.VBox().host_only_networks()
+    allowed = virtualbox.allowed_ranges()
+    networks = virtualbox.VBox().host_only_networks()
     # A removed cluster leaves its network with a route, and Vagrant uses that network again. Else 8
     # clusters in a row would use up the default range.
-    used = [*taken, *(subnet for subnet, attached in networks.items() if attached)]
-    if found := subnets.free_subnet_within(
-        allowed, used, [route for route in routes if route not in networks]
-    ):
-        return found
+    attached_networks = [subnet for subnet, is_attached in networks.items() if is_attached]
+    other_routes = [route for route in routes if route not in networks]
+    free_subnet = subnets.free_subnet_within(allowed, [*taken, *attached_networks], other_routes)
+    if free_subnet:
+        return free_subnet
     raise KubedrillError(
         "no private /24 is free for the nodes in the ranges that VirtualBox allows",
         evidence=[f"allowed: {', '.join(map(str, allowed)) or 'none'}"],
@@ -236,34 +235,32 @@ def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Networ
 def findings(
     provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
 ) -> list[DoctorFinding]:
-    """Return the rows of `invoke doctor` on what Docker does for a cluster,
-    and on the cluster's addresses.
-    """
+    """Return the rows of `invoke doctor` on privileged containers, the API and addresses."""
     try:
-        place = daemon_host.locate(docker)
-        refused = trial.refusal(docker, missing)
+        location = daemon_host.locate(docker)
+        refusal = trial.refusal(docker, missing)
     except DaemonUnavailable:
         return []  # another row says so
-    rows = [
-        DoctorFinding(
-            "containers", f"Docker refuses privileged containers: {refused}", "fail", _ALLOW
-        )
-        if refused
-        else DoctorFinding("containers", "Docker starts them with the privileges of a node", "ok"),
-        _api_row(place),
-    ]
-    if place.why and not daemon_host.has_image(docker):
+    rows = [_containers_row(refusal), _api_row(location)]
+    if location.why and not daemon_host.has_image(docker):
         return rows  # `invoke up` makes the image from which to look at that host
     return [*rows, _addresses_row(provider, docker, spec)]
 
 
-def _api_row(place: docker_check.DockerLocation) -> DoctorFinding:
-    if not place.host:
-        return DoctorFinding("API", place.why, "fail", "; ".join(docker_check.HERE))
-    if place.why:
+def _containers_row(refusal: str | None) -> DoctorFinding:
+    if refusal:
+        problem = f"Docker refuses privileged containers: {refusal}"
+        return DoctorFinding("containers", problem, "fail", _ALLOW_PRIVILEGED)
+    return DoctorFinding("containers", "Docker starts them with the privileges of a node", "ok")
+
+
+def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:
+    if not location.host:
+        return DoctorFinding("API", location.why, "fail", "; ".join(docker_check.HERE))
+    if location.why:
         return DoctorFinding(
             "API",
-            f"{place.why}, and publishes ports at {place.host}",
+            f"{location.why}, and publishes ports at {location.host}",
             "ok",
             "nodes are reached by a proxy",
         )
@@ -271,19 +268,19 @@ def _api_row(place: docker_check.DockerLocation) -> DoctorFinding:
 
 
 def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> DoctorFinding:
-    changes = _changes(spec, read_docker_host(docker, spec))
+    clashes = _find_subnet_clashes(spec, read_docker_host(docker, spec))
     try:
-        settled = subnets.settled(spec, changes)
+        settled = subnets.settled(spec, clashes)
         nodes = node_subnet(provider, docker, settled)
     except KubedrillError as error:
         return DoctorFinding(
             "addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo)
         )
-    found = f"nodes {nodes}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
-    return DoctorFinding("addresses", found, "ok", "; ".join(map(str, changes)))
+    summary = f"nodes {nodes}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
+    return DoctorFinding("addresses", summary, "ok", "; ".join(map(str, clashes)))
 
 
-def _changes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnets.SubnetClash]:
+def _find_subnet_clashes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnets.SubnetClash]:
     if spec.kind.elsewhere:  # the network of another cluster
         return ()
     return subnets.changes(spec, host.networks(), host.nameservers())

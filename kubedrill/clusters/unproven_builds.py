@@ -1,4 +1,4 @@
-"""Hold the failure of a build's first cluster against that build, and name the next source."""
+"""Record whether a build's first cluster comes up. If it fails, suggest another source of nodes."""
 
 from __future__ import annotations
 
@@ -16,35 +16,37 @@ from kubedrill.providers.docker.refusals import Refused
 from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
 # Errors that any other build would get, too.
-_OF_THE_HOST = (Refused, MissingPrerequisite, BrokenKubeconfig)
+_HOST_ERRORS = (Refused, MissingPrerequisite, BrokenKubeconfig)
 
 
 def settings(spec: ClusterSpec) -> str:
     """Return the user's own settings that may keep a cluster from coming up, as one line."""
-    usual = ClusterSpec()
+    default_spec = ClusterSpec()
     harmless = {"name", "kubernetes", "pod_subnet", "service_subnet", "load_balancer"}
-    if spec.workers < usual.workers:
+    if spec.workers < default_spec.workers:
         harmless.add("workers")
-    defaults = usual.model_dump(mode="json")
-    given = spec.model_dump(mode="json", exclude=harmless)
-    own = {key: value for key, value in given.items() if value != defaults[key]}
-    return json.dumps(own, sort_keys=True) if own else first_clusters.PLAIN
+    defaults = default_spec.model_dump(mode="json")
+    values = spec.model_dump(mode="json", exclude=harmless)
+    changed_values = {key: value for key, value in values.items() if value != defaults[key]}
+    return json.dumps(changed_values, sort_keys=True) if changed_values else first_clusters.PLAIN
 
 
 @contextlib.contextmanager
-def on_trial(built: build.Built | None, asked: ClusterSpec, *, keep: bool) -> Iterator[None]:
+def on_trial(
+    built: build.Built | None, requested_spec: ClusterSpec, *, keep: bool
+) -> Iterator[None]:
     """Record whether the bring-up of a new cluster in the `with` block succeeds.
 
     Args:
         built: None if the nodes are not containers of a build.
-        asked: the spec before its Kubernetes version was settled.
+        requested_spec: the spec before its Kubernetes version was settled.
         keep: whether the nodes stay after a failure.
     """
     try:
         yield
     except KubedrillError as error:
         if built and _may_be_cause(built, error):
-            error.todo += _noted(built, asked, keep)
+            error.todo += _note_failure(built, requested_spec, keep)
         raise
     if built:
         first_clusters.note_success(built)
@@ -55,28 +57,30 @@ def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
         return False
     cause: BaseException | None = error
     while isinstance(cause, Exception):
-        if isinstance(cause, _OF_THE_HOST) or failures.ends_all(cause):
+        if isinstance(cause, _HOST_ERRORS) or failures.ends_all(cause):
             return False
         cause = cause.__cause__
     return True
 
 
-def _noted(built: build.Built, asked: ClusterSpec, keep: bool) -> tuple[str, ...]:
+def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -> tuple[str, ...]:
     """Record the failure of a build's first cluster, and return the advice for it."""
-    wanted, own = asked.wanted_kubernetes(), settings(asked)
-    source = build.next_source(built, wanted)
-    if own and source != build.CONDA_FORGE:  # a typo in a flag must not lead to a long compilation
+    version = requested_spec.wanted_kubernetes()
+    user_settings = settings(requested_spec)
+    source = build.next_source(built, version)
+    # A typo in a flag must not lead to a long compilation.
+    if user_settings and source != build.CONDA_FORGE:
         return ()
-    if not first_clusters.note_failure(built, own) or source is None:
+    if not first_clusters.note_failure(built, user_settings) or source is None:
         return ()
     command = f"invoke up --source {source}"
-    if wanted != versions.DEFAULT:
-        command += f" --kubernetes {wanted.removeprefix(versions.ABOUT)}"
-    if asked.name != DEFAULT_CLUSTER:
-        command += f" --name {asked.name}"
+    if version != versions.DEFAULT:
+        command += f" --kubernetes {version.removeprefix(versions.ABOUT)}"
+    if requested_spec.name != DEFAULT_CLUSTER:
+        command += f" --name {requested_spec.name}"
     if keep:
-        command = f"invoke down --name {asked.name} && {command}"
-    if own:
+        command = f"invoke down --name {requested_spec.name} && {command}"
+    if user_settings:
         return (
             "if your settings are not the cause, take the next source, "
             f"with your other flags: {command}",

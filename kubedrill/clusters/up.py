@@ -64,8 +64,7 @@ def up(
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
 ) -> Cluster:
-    """Create or repair a cluster, and wait until all nodes are Ready and the pod network
-    and CoreDNS work.
+    """Create or repair a cluster, and wait until its nodes, pod network and CoreDNS work.
 
     Args:
         source: what nodes are built from: 'auto', 'modules' or 'packages' (see images/build.py).
@@ -73,9 +72,9 @@ def up(
         bare: only create the nodes, and leave kubeadm to the user. The cluster must be new.
         keep: keep the nodes of a new cluster after a failure.
         delete_data: replace nodes whose join is unfinished, even if volumes are on their disks.
-        manifests: the user's, to apply as soon as the API serves.
-        once_serving: called then instead, with the control plane, if the cluster is new and has
-            only one.
+        manifests: the user's manifests, to apply as soon as the API serves.
+        once_serving: called at that moment instead, with the control plane, if the cluster is new
+            and has only one.
         plane_files: returns files that each control plane gets before kubeadm runs, such as
             patches.
 
@@ -114,9 +113,7 @@ def up(
 
 
 def _require_new(provider: Provider, spec: ClusterSpec) -> None:
-    """Raise if `up --bare` cannot create a cluster: it exists,
-    or has settings that kubeadm would not get.
-    """
+    """Raise if `up --bare` finds the cluster, or settings that kubeadm would not get."""
     bare_nodes.require_plain(spec)
     if spec.name in provider.clusters():
         attach(provider, spec.name).require_finished()
@@ -155,49 +152,47 @@ def up_while_locked(
         publishing.require_writable(spec.name)
     surroundings.require_usable_docker(platform.docker, spec)
 
-    guard = functools.partial(_require_no_data, provider, spec, console, delete_data)
-    found = examine(provider, spec, guard)
-    is_new, existing, reset = found.is_new, found.joined, found.reset
+    data_guard = functools.partial(_require_no_data, provider, spec, console, delete_data)
+    survey = examine(provider, spec, data_guard)
+    is_new = survey.is_new
+    existing = survey.joined
+    reset = survey.reset
     spec = _with_stored_version(platform, spec) if existing else _choose_version_for_workers(spec)
-    plan = functools.partial(up_plan.describe, spec, found, merge=merge, bare=bare)
+    describe_plan = functools.partial(up_plan.describe, spec, survey, merge=merge, bare=bare)
     wanted_version = spec.version() if existing else spec.wanted_kubernetes()
-    with dry_run.preparing(lambda: plan(version=wanted_version)):
+    with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
         installer = _prepare_plugin(platform, spec, console, existing)
         if installer and is_new:
-            spec = spec.model_copy(
-                update={"imported": spec.imported.with_files({}, installer.changes)}
-            )
-        remove_remains(provider, spec.name, found, console)
-        requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)
+            imported = spec.imported.with_files({}, installer.changes)
+            spec = spec.model_copy(update={"imported": imported})
+        remove_remains(provider, spec.name, survey, console)
+        if not existing:
+            spec = _fit_to_host(platform, spec, console)
+        requested_spec = spec
         images = _prepare_images(platform, spec, console, source, {**existing, **reset})
     if dry_run.is_on():
         if is_new:  # `_create_network` begins with these two, and each can refuse
             _read_provider_settings(provider, spec, images)
             surroundings.node_subnet(provider, platform.docker, spec)
-        dry_run.stop_before_change(*plan(version=next(iter(images.stores))))
-    prepare_repair(provider, spec, found, console)
+        dry_run.stop_before_change(*describe_plan(version=_version_of(images)))
+    prepare_repair(provider, spec, survey, console)
 
     stopwatch = cpu.Stopwatch()
     kubeconfig_errors: list[KubedrillError] = []
     user_manifests = UserManifests(manifests, console)
     try:
         if is_new:
-            spec = spec.with_version(next(iter(images.stores)))
+            spec = spec.with_version(_version_of(images))
             _create_network(platform, spec, images, {"install": "by hand"} if bare else {})
         cluster = attach(provider, spec.name)
-        restore_volumes = (
-            _start_existing(platform, cluster, existing, reset, console, leftover_error)
-            if existing
-            else None
-        )
+        restore_volumes = None
+        if existing:
+            restore_volumes = _start_existing(
+                platform, cluster, existing, reset, console, leftover_error
+            )
 
-        steps = bring_up(
-            platform,
-            replace(cluster, spec=user_settings.add_lines(cluster.spec, spec)),
-            images,
-            console,
-            existing,
-        )
+        full_spec = user_settings.add_lines(cluster.spec, spec)
+        steps = bring_up(platform, replace(cluster, spec=full_spec), images, console, existing)
         steps.reset = reset
         steps.plane_files = [
             *user_settings.list_files(spec, existing),
@@ -222,7 +217,8 @@ def up_while_locked(
         _clean_up(provider, spec.name, console, error, keep=keep or bool(existing))
         raise
 
-    time_taken, cluster = stopwatch.taken(), attach(provider, spec.name)
+    time_taken = stopwatch.taken()
+    cluster = attach(provider, spec.name)
     if restore_volumes is None:
         _record_bring_up(platform, spec, cluster, time_taken)
     else:
@@ -230,19 +226,24 @@ def up_while_locked(
         _equip_new_nodes(cluster, existing, console)
         cluster = _end_add_node(provider, cluster, kubeconfig_errors)
     if existing or spec.network == "none":
-        for line in host_sysctls.describe_danger(spec, cluster.node(spec.node_keys()[0])):
+        first_node = cluster.node(spec.node_keys()[0])
+        for line in host_sysctls.describe_danger(spec, first_node):
             console.say(line)
     _install_add_ons(platform, spec, cluster, existing, console)
 
     if cluster.upgrading:
-        console.say(
-            f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}"
-        )
+        unfinished_upgrade = record.describe(spec.name, "upgrade", cluster.upgrading)
+        console.say(f"{spec.name} has an {unfinished_upgrade}")
     surroundings.tell_open_ports(provider, platform.docker, spec, console)
     if kubeconfig_errors:
         raise publishing.not_updated(spec.name, kubeconfig_errors[0])
     user_manifests.finish(cluster)
     return cluster
+
+
+def _version_of(images: NodeImages) -> str:
+    """Return the Kubernetes version of the nodes that are made from these images."""
+    return next(iter(images.stores))
 
 
 def _prepare_plugin(
@@ -256,9 +257,8 @@ def _prepare_plugin(
         return None
     from kubedrill.clusters.network_plugin import install
 
-    return install.prepare(
-        platform, spec, console, existing, is_installed=losses.was_ready(list(existing.values()))
-    )
+    is_installed = losses.was_ready(list(existing.values()))
+    return install.prepare(platform, spec, console, existing, is_installed=is_installed)
 
 
 def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
@@ -280,9 +280,8 @@ def _fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> Cl
             "invoke build --load FILE"
         )
     surroundings.require_room(platform.docker, spec, built=is_built)
-    return surroundings.with_free_subnets(
-        spec, console, surroundings.read_docker_host(platform.docker, spec)
-    )
+    docker_host = surroundings.read_docker_host(platform.docker, spec)
+    return surroundings.with_free_subnets(spec, console, docker_host)
 
 
 def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
@@ -305,9 +304,7 @@ def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
 
 
 def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
-    """Raise if the kubelet of a worker is newer than this Kubernetes version,
-    or older than upstream allows.
-    """
+    """Raise if a worker's kubelet is newer than this version, or older than upstream allows."""
     if problems := skew_problems(spec.nodes, kubernetes):
         raise InvalidSpec(
             "a worker's version does not suit the control plane; nothing was created",
@@ -339,10 +336,10 @@ def _prepare_images(
 ) -> NodeImages:
     """Return the images for new nodes.
 
-    Those of an existing cluster get the image store of its other nodes.
+    New nodes of an existing cluster get the image store of its other nodes.
     """
     images = ensure_node_images(platform, spec, console, source=source)
-    version = next(iter(images.stores))
+    version = _version_of(images)
     kubelets = {}
     for key, settings in spec.nodes.items():
         if settings.kubernetes and f"{spec.name}-{key}" not in existing:
@@ -374,9 +371,8 @@ def _start_existing(
 
     kept_nodes = {**existing, **reset}
     are_all_running = len(cluster.running()) == len(kept_nodes)
-    if len(existing) == cluster.spec.count_nodes() and not (
-        are_all_running and outage.answers(cluster)
-    ):
+    have_all_joined = len(existing) == cluster.spec.count_nodes()
+    if have_all_joined and not (are_all_running and outage.answers(cluster)):
         # The cluster was stopped, or needs repair. At first its API still reports the nodes as they
         # were before, so wait for new reports.
         lifecycle.start_and_wait(cluster, console, left=leftover_error)
@@ -411,17 +407,11 @@ def _install_add_ons(
     existing: Mapping[str, Node],
     console: Reporter,
 ) -> None:
-    """Install volumes and network policies, and if the spec asks for them,
-    MetalLB and hollow nodes.
-    """
+    """Install volumes and network policies, and MetalLB and hollow nodes if the spec has them."""
     from kubedrill.clusters.add_ons import applications
 
-    applications.provide(
-        cluster,
-        platform.docker,
-        [node for node in cluster.nodes if node.name not in existing],
-        console,
-    )
+    new_nodes = [node for node in cluster.nodes if node.name not in existing]
+    applications.provide(cluster, platform.docker, new_nodes, console)
     # On an older cluster with flags, the user may have removed these pods.
     if spec.imported.is_kubeadms or (user_settings.has_any(spec) and not existing):
         applications.await_running(cluster, console)
@@ -432,16 +422,14 @@ def _install_add_ons(
         from kubedrill.results import history
 
         kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
-        time_taken = hollow_nodes.add(
-            spec, cluster.nodes, Kube(cluster.admin_conf(), timeout=cluster.limit(5)), console, kwok
-        )
+        api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+        time_taken = hollow_nodes.add(spec, cluster.nodes, api, console, kwok)
         if not existing:
             machine = surroundings.read_docker_host(platform.docker, spec).words()
-            history.append(
-                history.of_bring_up(
-                    spec, time_taken, machine, made=cluster.made, name=history.HOLLOW
-                )
+            entry = history.of_bring_up(
+                spec, time_taken, machine, made=cluster.made, name=history.HOLLOW
             )
+            history.append(entry)
 
 
 def _require_no_data(
@@ -451,9 +439,7 @@ def _require_no_data(
     may_delete: bool,
     nodes: Sequence[Node],
 ) -> None:
-    """Raise if users have data on these nodes,
-    which `up` would delete because their join is unfinished.
-    """
+    """Raise if users have data on nodes that `up` deletes because their join is unfinished."""
     if not nodes:
         return
     from kubedrill.clusters.data import node_data
@@ -474,22 +460,20 @@ def _require_no_data(
 
 
 def _equip_new_nodes(cluster: Cluster, existing: dict[str, Node], console: Reporter) -> None:
-    """Give the new nodes of an existing cluster the registries,
-    images and add-ons of the others.
-    """
+    """Give the new nodes of a cluster the registries, images and add-ons of the others."""
     from kubedrill.clusters.add_ons import addon_manager
     from kubedrill.clusters.container_images import loaded_images, registry
 
-    model = next(
+    model_node = next(
         node for node in cluster.nodes if node.name in existing and node.role == "control-plane"
     )
     # An interrupted `add-node` may have left a node that joined, and lacks these settings.
     new_nodes = [
         node
         for node in cluster.nodes
-        if node.name not in existing or (cluster.adding and node != model)
+        if node.name not in existing or (cluster.adding and node != model_node)
     ]
-    registry.point_like(model, new_nodes)
+    registry.point_like(model_node, new_nodes)
     loaded_images.spread(cluster.spec.name, cluster.nodes, new_nodes, console)
     addon_manager.spread(cluster, console.say)
 
@@ -497,9 +481,7 @@ def _equip_new_nodes(cluster: Cluster, existing: dict[str, Node], console: Repor
 def _end_add_node(
     provider: Provider, cluster: Cluster, kubeconfig_errors: list[KubedrillError]
 ) -> Cluster:
-    """If a node was being added, update the user's kubeconfig,
-    and record that `add-node` has finished.
-    """
+    """If a node was being added, update the user's kubeconfig and record the end of `add-node`."""
     if not cluster.adding:
         return cluster
     try:
@@ -588,17 +570,15 @@ def _create_network(
     # Hold the lock until the network exists: two processes at once would choose the same subnet.
     with in_turn("networks"):
         subnet = surroundings.node_subnet(provider, platform.docker, spec)
-        api = (
-            Endpoint(facts.free_port())
-            if spec.kind.publishes_ports and record.PROXY not in provider_settings
-            else Endpoint(network.API_PORT, network.Addresses(subnet).endpoint(spec))
-        )
-        metadata = record.ClusterRecord(
+        if spec.kind.publishes_ports and record.PROXY not in provider_settings:
+            api = Endpoint(facts.free_port())
+        else:
+            api = Endpoint(network.API_PORT, network.Addresses(subnet).endpoint(spec))
+        cluster_record = record.ClusterRecord(
             spec, api, images.source, unfinished=unfinished, parts=images.parts
-        ).strings()
-        provider.create_network(
-            spec.name, NetworkSpec(str(subnet), {**metadata, **provider_settings})
         )
+        metadata = {**cluster_record.strings(), **provider_settings}
+        provider.create_network(spec.name, NetworkSpec(str(subnet), metadata))
 
 
 def _clean_up(

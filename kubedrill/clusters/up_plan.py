@@ -11,7 +11,7 @@ from kubedrill.terminal.console import several
 
 def describe(
     spec: ClusterSpec,
-    found: ExistingNodes,
+    survey: ExistingNodes,
     *,
     version: str,
     merge: bool,
@@ -22,12 +22,12 @@ def describe(
     Args:
         version: the Kubernetes version, as far as it is known. DEFAULT if the build will decide.
     """
-    verb = "create" if found.is_new else "repair"
+    verb = "create" if survey.is_new else "repair"
     change = f"{verb} the cluster {spec.name}: {_describe_nodes(spec)}"
     if version != versions.DEFAULT:
         change += f", Kubernetes {version.removeprefix(versions.ABOUT)}"
-    details = [] if found.is_new else _describe_repairs(spec, found)
-    if found.is_new and isinstance(spec.network, NetworkPlugin):
+    details = [] if survey.is_new else _describe_repairs(spec, survey)
+    if survey.is_new and isinstance(spec.network, NetworkPlugin):
         source = f"the chart {spec.network.chart}" if spec.network.chart else "its manifests"
         if values := spec.network.without_places().values:
             source += f" with {' and '.join(values)}"
@@ -51,15 +51,15 @@ def _describe_nodes(spec: ClusterSpec) -> str:
     return f"{', '.join(counts[:-1])} and {counts[-1]} ({spec.kind.plural})"
 
 
-def _describe_repairs(spec: ClusterSpec, found: ExistingNodes) -> list[str]:
+def _describe_repairs(spec: ClusterSpec, survey: ExistingNodes) -> list[str]:
     keys = [*spec.etcd_keys(), *spec.node_keys()]
     if spec.control_planes > 1:
         keys.insert(0, "load-balancer")
     names = [f"{spec.name}-{key}" for key in keys]
-    kept_nodes = {**found.joined, **found.reset}
+    kept_nodes = {**survey.joined, **survey.reset}
     repairs = {
         "create again": [name for name in names if name not in kept_nodes],
-        "join again": list(found.reset),
+        "join again": list(survey.reset),
         "start": [name for name, node in kept_nodes.items() if node.state() != "running"],
     }
     lines = [f"it would {verb}: {', '.join(nodes)}" for verb, nodes in repairs.items() if nodes]

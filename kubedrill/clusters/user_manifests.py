@@ -29,9 +29,12 @@ _TOO_EARLY = re.compile(
 _WEBHOOK = "failed calling webhook"
 # kubectl keeps a copy of each object in an annotation, for which large CRDs are too large.
 _TOO_LARGE = "metadata.annotations: Too long"
-# Seconds of attempts while nodes join; once the cluster is up; and then, for a webhook or a CRD of
-# theirs.
-_EARLY, _LATE, _STARTING = 10, 10, 180
+# Seconds of attempts while nodes join.
+_EARLY_SECONDS = 10
+# Seconds of attempts once the cluster is up.
+_LATE_SECONDS = 10
+# Seconds of further attempts, if a webhook or a CRD of the manifests is still starting.
+_STARTING_SECONDS = 180
 
 
 class UserManifests:
@@ -41,65 +44,63 @@ class UserManifests:
     """
 
     def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
-        self._console, self._done, self._said = console, not manifests, ""
+        self._console = console
+        self._is_applied = not manifests
         self._files = {
             f"{_DIRECTORY}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)
         }
         self._flags: list[str] = []
-        self._applied = ""
+        # Output of the last run of kubectl.
+        self._stdout = ""
+        self._stderr = ""
 
-    def apply_early(self, first: Node) -> None:
+    def apply_early(self, control_plane: Node) -> None:
         """Apply the manifests while nodes still join.
 
         `finish` repeats what fails, and reports it.
         """
         with contextlib.suppress(KubedrillError):
-            if not self._done:  # a control plane takes any pod until it is marked
-                first.run(init_phases.mark(), timeout=300)
-            self._apply(first, init_phases.SUPER_ADMIN_CONF, _EARLY)
+            if not self._is_applied:  # a control plane takes any pod until it is marked
+                control_plane.run(init_phases.mark(), timeout=300)
+            self._apply(control_plane, init_phases.SUPER_ADMIN_CONF, _EARLY_SECONDS)
 
     def finish(self, cluster: Cluster) -> None:
         """Apply the manifests unless that has worked."""
-        if self._done:
+        if self._is_applied:
             return
-        first = of_role(cluster.nodes, "control-plane")[0]
+        control_plane = of_role(cluster.nodes, "control-plane")[0]
         with contextlib.suppress(TimedOut):
-            self._apply(first, _ADMIN_CONF, cluster.limit(_LATE))
-        if not self._done and self._awaited():
-            self._console.say(f"waiting for {self._awaited()}")
+            self._apply(control_plane, _ADMIN_CONF, cluster.limit(_LATE_SECONDS))
+        if not self._is_applied and self._describe_awaited():
+            self._console.say(f"waiting for {self._describe_awaited()}")
             with contextlib.suppress(TimedOut):
-                self._apply(first, _ADMIN_CONF, cluster.limit(_STARTING))
-        if not self._done:
+                self._apply(control_plane, _ADMIN_CONF, cluster.limit(_STARTING_SECONDS))
+        if not self._is_applied:
             name = cluster.spec.name
             raise KubedrillError(
                 f"{name} is up, but refused some of the manifests; the others were applied",
-                evidence=self._said.splitlines()[:20],
+                evidence=self._stderr.splitlines()[:20],
                 todo=[f"correct them, then: invoke up --name {name} --apply PATH"],
             )
 
-    def _awaited(self) -> str:
-        """Name what the manifests have brought, but the API cannot use yet;
-        '' if there is nothing.
-        """
-        if _WEBHOOK in self._said:
+    def _describe_awaited(self) -> str:
+        """Name what the manifests have brought, but the API cannot use yet; '' for nothing."""
+        if _WEBHOOK in self._stderr:
             return "a webhook of the manifests"
         for item in objects(list(self._files.values())):
-            is_applied = (
-                f"customresourcedefinition.apiextensions.k8s.io/{item.name} " in self._applied
-            )
-            if item["kind"] == "CustomResourceDefinition" and is_applied:
-                spec = item["spec"]
-                for version in spec["versions"]:
-                    missing = (
-                        f'kind "{spec["names"]["kind"]}" in version '
-                        f'"{spec["group"]}/{version["name"]}"'
-                    )
-                    if version.get("served") and missing in self._said:
-                        return f"the CustomResourceDefinition {item.name}"
+            applied_line = f"customresourcedefinition.apiextensions.k8s.io/{item.name} "
+            if item["kind"] != "CustomResourceDefinition" or applied_line not in self._stdout:
+                continue
+            spec = item["spec"]
+            for version in spec["versions"]:
+                api_version = f"{spec['group']}/{version['name']}"
+                complaint = f'kind "{spec["names"]["kind"]}" in version "{api_version}"'
+                if version.get("served") and complaint in self._stderr:
+                    return f"the CustomResourceDefinition {item.name}"
         return ""
 
     def _apply(self, node: Node, kubeconfig: str, within: float) -> None:
-        if self._done:
+        if self._is_applied:
             return
         node.write([File(path, file.text, 0o600) for path, file in self._files.items()])
         attempt = functools.partial(self._attempt, node, kubeconfig)
@@ -107,31 +108,23 @@ class UserManifests:
             # On a busy machine the first attempt alone may take longer than the limit.
             is_over, _ = attempt()
             if not is_over:
-                until(attempt, lambda over: over, within=within, every=0.5, what="kubectl")
+                until(attempt, lambda result: result, within=within, every=0.5, what="kubectl")
         finally:
             node.run(["rm", "-rf", _DIRECTORY], check=False, show=False)
-        if self._done:
+        if self._is_applied:
             self._console.say(f"applied {several(len(self._files), 'manifest')}")
 
     def _attempt(self, node: Node, kubeconfig: str) -> CheckResult:
         """Run kubectl once. Return true if it has worked, or if another attempt would not."""
-        command = [
-            "kubectl",
-            "--kubeconfig",
-            kubeconfig,
-            "apply",
-            *self._flags,
-            "--filename",
-            _DIRECTORY,
-        ]
-        result = node.run(command, check=False, timeout=300)
-        self._done, self._said = result.status == 0, result.stderr
-        self._applied = result.stdout
+        apply = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags]
+        result = node.run([*apply, "--filename", _DIRECTORY], check=False, timeout=300)
+        self._is_applied = result.status == 0
+        self._stdout = result.stdout
+        self._stderr = result.stderr
         for path, file in self._files.items():
-            self._said = self._said.replace(path, file.name)
-        if _TOO_LARGE in self._said and not self._flags:
+            self._stderr = self._stderr.replace(path, file.name)
+        if _TOO_LARGE in self._stderr and not self._flags:
             self._flags = ["--server-side"]
             return self._attempt(node, kubeconfig)
-        return self._done or not (
-            _TOO_EARLY.search(self._said) or client.unanswered(self._said)
-        ), self._said
+        may_work_later = _TOO_EARLY.search(self._stderr) or client.unanswered(self._stderr)
+        return self._is_applied or not may_work_later, self._stderr
