@@ -11,6 +11,7 @@ from kubedrill.inspect import describe, find, gather
 from kubedrill.inspect.known import NAMES, kinds
 from kubedrill.inspect.model import Check, Component, ComponentFile, Flag, Gate, Source, Start
 from kubedrill.inspect.table import as_data, blocks
+from kubedrill.providers.nodes import of_role
 
 __all__ = [
     "NAMES",
@@ -32,7 +33,7 @@ __all__ = [
 def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component, ...]:
     """Return the components of a cluster as they are now, in the order of nodes.
 
-    The cluster may be in any state. If a node or the API does not answer, the components say so;
+    The cluster may be in any state. If a node or the API does not respond, the components say so;
     nothing is raised.
 
     Args:
@@ -43,30 +44,26 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
         NotFound: the cluster has no such node or no nodes at all, or the node is the load balancer.
     """
     nodes = [cluster.node(node)] if node else list(cluster.nodes)
-    looked_at = [node for node in nodes if node.role != "load-balancer"]
-    if not looked_at:
-        if not nodes:
-            raise NotFound(
-                "the cluster has no nodes",
-                todo=[f"create them: invoke up --name {cluster.spec.name}"],
-            )
+    if not nodes:
+        raise NotFound(
+            "the cluster has no nodes", todo=[f"create them: invoke up --name {cluster.spec.name}"]
+        )
+    nodes_to_inspect = [candidate for candidate in nodes if candidate.role != "load-balancer"]
+    if not nodes_to_inspect:
         raise NotFound(
             f"no component of Kubernetes runs on {nodes[0].name}",
             todo=[f"see the other nodes: invoke components --name {cluster.spec.name}"],
         )
-    facts, api = gather.gather(
-        looked_at, [node for node in cluster.nodes if node.role == "control-plane"]
-    )
-    looked_for = kinds(external=any(node.role == "etcd" for node in cluster.nodes))
-    found = [
-        describe.component(each, node_facts, api)
-        for node_facts in facts
-        for kind in looked_for
-        for each in find.on_node(kind, node_facts, api)
-    ]
+    inspected_nodes, api = gather.gather(nodes_to_inspect, of_role(cluster.nodes, "control-plane"))
+    component_kinds = kinds(external=bool(of_role(cluster.nodes, "etcd")))
+    components = []
+    for inspected_node in inspected_nodes:
+        for kind in component_kinds:
+            for instance in find.on_node(kind, inspected_node, api):
+                components.append(describe.component(instance, inspected_node, api))
     if node:
-        return tuple(found)
-    return tuple(component for component in found if component.state != "absent")
+        return tuple(components)
+    return tuple(component for component in components if component.state != "absent")
 
 
 # Names of earlier releases.

@@ -11,38 +11,46 @@ from kubedrill.inspect.find import Found
 from kubedrill.inspect.model import Check, Component, Flag, Gate, Source
 from kubedrill.system import redaction
 
-_WRAPPED = (
+# A configz page wraps the configuration in one of these keys.
+_WRAPPER_KEYS = (
     "kubeletconfig",
     "kubeproxy.config.k8s.io",
     "kubecontrollermanager.config.k8s.io",
     "componentconfig",
 )
-_BY_FLAG = "flags only, without the configuration file; configz has the values in effect"
-_CERTIFICATE = " with the client certificate of admin.conf"
+# Metrics that name a program's version, each with the label that holds it.
+_VERSION_METRICS = (
+    ("kubernetes_build_info", "git_version"),
+    ("coredns_build_info", "version"),
+    ("etcd_server_version", "server_version"),
+)
+_EMULATION_FLAGS = ("emulated-version", "min-compatibility-version")
+_FLANNEL_LEASE = "/run/flannel/subnet.env"
+_FLAGZ_NOTE = "flags only, without the configuration file; configz has the values in effect"
 
 
 def component(found: Found, node: InspectedNode, api: ApiFacts) -> Component:
-    """Return the full description of a component."""
-    kind, process, pod = found.kind, found.process, found.pod
-    flags, flags_from = _flags(found)
-    part = _Parts(found, node, api)
-    sources = part.sources()
-    gates, gates_from = part.gates(flags, sources)
-    checks = part.checks()
-    version, version_from = part.version(sources)
-    failing = [f"{check.name}: {check.answer}" for check in checks if not check.ok][:1]
-    healthy = None if found.state == "absent" else found.state == "running" and not failing
+    """Return the full description of a component that `find.on_node` has found."""
+    flags, flags_from = _read_flags(found)
+    reader = _ComponentReader(found, node, api)
+    sources = reader.read_sources()
+    gates, gates_from = reader.read_gates(flags, sources)
+    checks = reader.read_checks()
+    version, version_from = reader.read_version(sources)
+    failures = [f"{check.name}: {check.answer}" for check in checks if not check.ok]
+    first_failure = failures[0] if failures else ""
+    is_healthy = found.state == "running" and not failures
     return Component(
-        name=kind.name,
+        name=found.kind.name,
         node=node.name,
         state=found.state,
-        healthy=healthy,
-        why=found.why or "; ".join(failing),
+        healthy=None if found.state == "absent" else is_healthy,
+        why=found.why or first_failure,
         started=found.started,
         version=version,
         version_from=version_from,
-        pid=process.pid if process else None,
-        pod=f"{pod.namespace}/{pod.name}" if pod else "",
+        pid=found.process.pid if found.process else None,
+        pod=f"{found.pod.namespace}/{found.pod.name}" if found.pod else "",
         image=found.image,
         flags=flags,
         flags_from=flags_from,
@@ -54,192 +62,183 @@ def component(found: Found, node: InspectedNode, api: ApiFacts) -> Component:
     )
 
 
-def _flags(found: Found) -> tuple[tuple[Flag, ...], str]:
-    if found.process:
-        return parse.flags(found.process.argv[1:]), f"/proc/{found.process.pid}/cmdline"
-    for container in ((found.manifest or {}).get("spec") or {}).get("containers") or []:
-        if container.get("name") == found.kind.container:
+def _read_flags(instance: Found) -> tuple[tuple[Flag, ...], str]:
+    """Return the flags of a component's process, or else of its manifest, and their source."""
+    if instance.process:
+        return parse.flags(instance.process.argv[1:]), f"/proc/{instance.process.pid}/cmdline"
+    pod_spec = (instance.manifest or {}).get("spec") or {}
+    for container in pod_spec.get("containers") or []:
+        if container.get("name") == instance.kind.container:
             words = [*(container.get("command") or []), *(container.get("args") or [])]
-            return parse.flags([str(word) for word in words[1:]]), found.started.path
+            return parse.flags([str(word) for word in words[1:]]), instance.started.path
     return (), ""
 
 
-class _Parts:
+class _ComponentReader:
     """Reader of one component's properties in the output of node.sh and api.sh."""
 
-    def __init__(self, found: Found, node: InspectedNode, api: ApiFacts) -> None:
-        self._found, self._node, self._api = found, node, api
-        self._kubelet = found.kind.name == "kubelet"
-        self._pid = found.process.pid if found.process else 0
+    def __init__(self, instance: Found, node: InspectedNode, api: ApiFacts) -> None:
+        self._instance = instance
+        self._kind = instance.kind
+        self._node = node
+        self._api = api
+        # 0 if the component is not running.
+        self._pid = instance.process.pid if instance.process else 0
 
-    def sources(self) -> tuple[Source, ...]:
+    def read_sources(self) -> tuple[Source, ...]:
         """Return the sources of the component's effective configuration."""
-        if self._found.state == "absent":
+        if self._instance.state == "absent":
             return ()
-        return tuple(
-            [self._page(name) for name in self._found.kind.pages if self._pid] + self._own()
-        )
+        pages = [self._read_page(name) for name in self._kind.pages] if self._pid else []
+        return (*pages, *self._read_special_sources())
 
-    def checks(self) -> tuple[Check, ...]:
+    def read_checks(self) -> tuple[Check, ...]:
         """Return the results of the component's own health checks."""
         if not self._pid:
             return ()
-        found = []
-        for name in self._found.kind.health:
-            answer = parse.answer(self._node.sections.get(f"{self._pid} {name}"))
-            if answer is None:
-                found.append(Check(name, "", False, "was not checked"))
+        checks = []
+        for name in self._kind.health:
+            response = parse.answer(self._node.sections.get(f"{self._pid} {name}"))
+            if response is None:
+                checks.append(Check(name, "", ok=False, answer="was not checked"))
             else:
-                found.append(Check(name, answer.url, answer.ok, answer.short))
-        if self._found.kind.name == "containerd":
-            served = "Server:" in self._text("version")
-            found.append(
-                Check(
-                    "ctr version",
-                    "ctr version",
-                    served,
-                    "the server responds" if served else "no response",
-                )
-            )
-        if self._found.kind.name == "flannel":
-            lease = "FLANNEL_SUBNET=" in self._node.sections.get("text /run/flannel/subnet.env", "")
-            words = "has this node's lease" if lease else "has no lease"
-            found.append(Check("subnet.env", "/run/flannel/subnet.env", lease, words))
-        return tuple(found)
+                checks.append(Check(name, response.url, response.ok, response.short))
+        if self._kind.name == "containerd":
+            is_serving = "Server:" in self._process_section("version")
+            summary = "the server responds" if is_serving else "no response"
+            checks.append(Check("ctr version", "ctr version", is_serving, summary))
+        if self._kind.name == "flannel":
+            has_lease = "FLANNEL_SUBNET=" in self._read_flannel_lease()
+            summary = "has this node's lease" if has_lease else "has no lease"
+            checks.append(Check("subnet.env", _FLANNEL_LEASE, has_lease, summary))
+        return tuple(checks)
 
-    def gates(
+    def read_gates(
         self, flags: tuple[Flag, ...], sources: tuple[Source, ...]
     ) -> tuple[tuple[Gate, ...], str]:
         """Return the component's feature gates, and where they were read."""
-        if not self._pid or self._found.kind.name in ("containerd", "flannel", "coredns"):
+        if not self._pid or self._kind.name in ("containerd", "flannel", "coredns"):
             return (), ""
-        metrics = parse.answer(self._section("metrics"))
-        if metrics is None or not metrics.ok:
-            return (
-                (),
-                f"metrics: {metrics.short if metrics else self._api.silent or 'were not read'}",
-            )
+        metrics = parse.answer(self._page_section("metrics"))
+        if metrics is None:
+            return (), f"metrics: {self._api.silent or 'were not read'}"
+        if not metrics.ok:
+            return (), f"metrics: {metrics.short}"
         config = next((source.content for source in sources if source.name == "configz"), None)
         # If the component emulates another version, that version's defaults apply, and --help does
         # not show them.
-        other = {flag.name for flag in flags} & {"emulated-version", "min-compatibility-version"}
-        defaults = (
-            {} if other else parse.gate_defaults(self._node.sections.get(f"{self._pid} help", ""))
-        )
-        named = parse.gates_set(flags, config)
-        return parse.gates(metrics.body, defaults, named), _place(metrics.url)
+        is_emulating = any(flag.name in _EMULATION_FLAGS for flag in flags)
+        defaults = {} if is_emulating else parse.gate_defaults(self._process_section("help"))
+        set_by = parse.gates_set(flags, config)
+        return parse.gates(metrics.body, defaults, set_by), _describe_access(metrics.url)
 
-    def version(self, sources: tuple[Source, ...]) -> tuple[str, str]:
+    def read_version(self, sources: tuple[Source, ...]) -> tuple[str, str]:
         """Return the version of the running program, and where it was read."""
-        metrics = parse.answer(self._section("metrics"))
+        metrics = parse.answer(self._page_section("metrics"))
         if metrics is not None and metrics.ok:
-            for metric, label in (
-                ("kubernetes_build_info", "git_version"),
-                ("coredns_build_info", "version"),
-                ("etcd_server_version", "server_version"),
-            ):
-                value = parse.label(metrics.body, metric, label)
-                if value:
-                    return f"v{value.removeprefix('v')}", f"metric {metric}"
-        status = next(
-            (source.content for source in sources if source.name == "statusz" and source.answered),
-            None,
-        )
-        if isinstance(status, dict) and status.get("binaryVersion"):
-            return f"v{status['binaryVersion']}", "statusz"
-        lines = self._text("version").splitlines()
-        if self._found.kind.name == "containerd" and "Server:" in lines:
-            told = [
-                line.split()[-1] for line in lines[lines.index("Server:") :] if "Version:" in line
-            ]
-            return (told[0], "ctr version") if told else ("", "")
-        if self._found.kind.name in ("flannel", "kubelet") and lines:
-            return lines[0].split()[-1], f"{self._found.kind.program} --version"
-        tag = self._found.image.rpartition(":")[2] if ":" in self._found.image else ""
-        return (tag, "image tag") if tag else ("", "")
+            for metric, label in _VERSION_METRICS:
+                if version := parse.label(metrics.body, metric, label):
+                    return f"v{version.removeprefix('v')}", f"metric {metric}"
 
-    def _page(self, name: str) -> Source:
-        section = self._section(name)
-        answer = parse.answer(section)
-        if answer is None:
-            return Source(name, "", False, self._api.silent or "was not read")
+        statusz = next((source.content for source in sources if source.name == "statusz"), None)
+        if isinstance(statusz, dict) and statusz.get("binaryVersion"):
+            return f"v{statusz['binaryVersion']}", "statusz"
+
+        lines = self._process_section("version").splitlines()
+        if self._kind.name == "containerd" and "Server:" in lines:
+            server_lines = lines[lines.index("Server:") :]
+            versions = [line.split()[-1] for line in server_lines if "Version:" in line]
+            return (versions[0], "ctr version") if versions else ("", "")
+        if self._kind.name in ("flannel", "kubelet") and lines:
+            return lines[0].split()[-1], f"{self._kind.program} --version"
+
+        _, colon, tag = self._instance.image.rpartition(":")
+        return (tag, "image tag") if colon and tag else ("", "")
+
+    def _read_page(self, name: str) -> Source:
+        """Return one of the pages configz, flagz and statusz."""
+        section = self._page_section(name)
+        response = parse.answer(section)
+        if response is None:
+            return Source(name, "", answered=False, note=self._api.silent or "was not read")
+        access = _describe_access(response.url)
         content = redaction.tree(parse.data(section))
         if content is None:
-            note = "responds with plain text instead of JSON" if answer.ok else answer.short
-            return Source(name, _place(answer.url), False, note)
+            note = "responds with plain text instead of JSON" if response.ok else response.short
+            return Source(name, access, answered=False, note=note)
         if isinstance(content, dict):
-            wrapped = [key for key in content if key in _WRAPPED]
-            content = content[wrapped[0]] if wrapped else content.get("flags", content)
-        note = _BY_FLAG if name == "flagz" and "configz" in self._found.kind.pages else ""
-        return Source(name, _place(answer.url), True, note, content)
+            wrappers = [key for key in content if key in _WRAPPER_KEYS]
+            content = content[wrappers[0]] if wrappers else content.get("flags", content)
+        note = _FLAGZ_NOTE if name == "flagz" and "configz" in self._kind.pages else ""
+        return Source(name, access, answered=True, note=note, content=content)
 
-    def _own(self) -> list[Source]:
+    def _read_special_sources(self) -> list[Source]:
         """Return the sources that only this component has."""
-        match self._found.kind.name:
+        match self._kind.name:
             case "coredns":
-                return [self._config_map("Corefile", "kube-system", "coredns", "Corefile")]
+                return [self._read_config_map("kube-system", "coredns", "Corefile")]
             case "flannel":
-                lease = self._node.sections.get("text /run/flannel/subnet.env", "")
-                note = "" if lease else "is missing"
-                return [
-                    self._config_map(
-                        "net-conf.json", "kube-flannel", "kube-flannel-cfg", "net-conf.json"
-                    ),
-                    Source(
-                        "subnet.env", "/run/flannel/subnet.env", bool(lease), note, lease or None
-                    ),
-                ]
+                config = self._read_config_map("kube-flannel", "kube-flannel-cfg", "net-conf.json")
+                lease = self._read_flannel_lease() or None
+                return [config, _build_source("subnet.env", _FLANNEL_LEASE, lease, "is missing")]
             case "etcd" if self._pid:
-                status = redaction.tree(parse.as_json(self._text("etcdctl")))
-                note = "" if status else "no response from etcdctl"
+                status = redaction.tree(parse.as_json(self._process_section("etcdctl")))
+                problem = "no response from etcdctl"
                 return [
-                    Source("endpoint status", "etcdctl endpoint status", bool(status), note, status)
+                    _build_source("endpoint status", "etcdctl endpoint status", status, problem)
                 ]
             case "containerd" if self._pid:
                 try:
-                    dump: dict[str, Any] | None = (
-                        redaction.tree(tomllib.loads(self._text("dump"))) or None
-                    )
+                    dump = redaction.tree(tomllib.loads(self._process_section("dump"))) or None
                 except tomllib.TOMLDecodeError:
                     dump = None
-                note = "" if dump else "no response from containerd"
-                return [Source("config dump", "containerd config dump", bool(dump), note, dump)]
+                problem = "no response from containerd"
+                return [_build_source("config dump", "containerd config dump", dump, problem)]
         return []
 
-    def _config_map(self, name: str, namespace: str, config_map: str, key: str) -> Source:
-        place = f"ConfigMap {namespace}/{config_map}"
+    def _read_config_map(self, namespace: str, config_map: str, key: str) -> Source:
+        """Return one key of a ConfigMap. Without the API, CoreDNS's container has the Corefile."""
+        origin = f"ConfigMap {namespace}/{config_map}"
         section = self._api.sections.get(f"configmap {namespace} {config_map}")
-        content = parse.data(section)
-        if isinstance(content, dict) and key in content:
-            return Source(name, place, True, "", redaction.scrub(content[key].strip("\n")))
-        mounted = self._text("corefile") if name == "Corefile" else ""
-        if mounted:
-            return Source(
-                name,
-                f"/proc/{self._pid}/root/etc/coredns/Corefile",
-                True,
-                "",
-                redaction.scrub(mounted),
-            )
-        answer = parse.answer(section)
-        return Source(
-            name, place, False, answer.short if answer else self._api.silent or "was not read"
-        )
+        data = parse.data(section)
+        if isinstance(data, dict) and key in data:
+            content = redaction.scrub(data[key].strip("\n"))
+            return Source(key, origin, answered=True, content=content)
+        mounted_text = self._process_section("corefile") if key == "Corefile" else ""
+        if mounted_text:
+            path = f"/proc/{self._pid}/root/etc/coredns/Corefile"
+            return Source(key, path, answered=True, content=redaction.scrub(mounted_text))
+        if response := parse.answer(section):
+            return Source(key, origin, answered=False, note=response.short)
+        return Source(key, origin, answered=False, note=self._api.silent or "was not read")
 
-    def _section(self, name: str) -> str | None:
+    def _read_flannel_lease(self) -> str:
+        return self._node.sections.get(f"text {_FLANNEL_LEASE}", "")
+
+    def _page_section(self, name: str) -> str | None:
+        """Return curl's output for a page of the component; None if the page was not requested."""
         # Only clients that may read nodes/proxy can read the kubelet's pages. No worker has such a
         # client, so api.sh reads the pages from a control plane.
-        if self._kubelet:
+        if self._kind.name == "kubelet":
             return self._api.sections.get(f"kubelet {self._node.name} {name}")
         return self._node.sections.get(f"{self._pid} {name}")
 
-    def _text(self, name: str) -> str:
+    def _process_section(self, name: str) -> str:
+        """Return a section that node.sh printed about the component's process; '' for none."""
         return self._node.sections.get(f"{self._pid} {name}", "") if self._pid else ""
 
 
-def _place(url: str) -> str:
+def _build_source(name: str, origin: str, content: Any, problem: str) -> Source:
+    """Return a source with its content, or with the note `problem` if the content is empty."""
+    note = "" if content else problem
+    return Source(name, origin, answered=bool(content), note=note, content=content)
+
+
+def _describe_access(url: str) -> str:
     """Return the command or URL with which a user can read the same page."""
-    _, found, path = url.partition("/api/v1/nodes/")
-    if found:
-        return f"kubectl get --raw {found}{path}"
-    return f"{url}{_CERTIFICATE if url.startswith('https') else ''}"
+    _, node_prefix, path = url.partition("/api/v1/nodes/")
+    if node_prefix:
+        return f"kubectl get --raw {node_prefix}{path}"
+    if url.startswith("https"):
+        return f"{url} with the client certificate of admin.conf"
+    return url

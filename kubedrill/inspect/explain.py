@@ -12,23 +12,20 @@ from kubedrill.inspect import parse
 
 
 @functools.cache
-def _texts() -> dict[str, dict[str, dict[str, str]]]:
+def _load_explanations() -> dict[str, dict[str, dict[str, str]]]:
     return tomllib.loads((resources.files(__package__) / "explanations.toml").read_text())
 
 
 def flag(component: str, name: str) -> str:
-    """Return what a flag of a component does and why it matters;
-    '' if there is no text about the flag.
-    """
-    own = _texts().get(component, {}).get("flags", {})
-    return own.get(name) or _texts()["common"]["flags"].get(name, "")
+    """Return what a flag of a component does and why it matters; '' if there is no such text."""
+    component_flags = _load_explanations().get(component, {}).get("flags", {})
+    common_flags = _load_explanations()["common"]["flags"]
+    return component_flags.get(name) or common_flags.get(name, "")
 
 
 def fields(component: str) -> dict[str, str]:
-    """Return {field: what the field decides} for a component's configuration,
-    with a dot between levels.
-    """
-    return _texts().get(component, {}).get("fields", {})
+    """Return the explanation of each configuration field. Names have a dot between levels."""
+    return _load_explanations().get(component, {}).get("fields", {})
 
 
 def value(content: Any, field: str) -> str | None:
@@ -41,12 +38,12 @@ def value(content: Any, field: str) -> str | None:
     if not isinstance(content, dict):
         return None
     if any(key.lower() == field.lower() for key in content):
-        found = parse.field(content, field)
-        return found if isinstance(found, str) else json.dumps(found)
-    for key, inner in content.items():
-        if (
-            field.lower().startswith(f"{key}.".lower())
-            and (found := value(inner, field[len(key) + 1 :])) is not None
-        ):
-            return found
+        field_value = parse.field(content, field)
+        return field_value if isinstance(field_value, str) else json.dumps(field_value)
+    for key, inner_content in content.items():
+        prefix = f"{key}."
+        if field.lower().startswith(prefix.lower()):
+            text = value(inner_content, field[len(prefix) :])
+            if text is not None:
+                return text
     return None

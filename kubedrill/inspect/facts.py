@@ -65,25 +65,30 @@ class InspectedNode:
     @cached_property
     def containers(self) -> list[dict[str, Any]]:
         """The containers that the container runtime lists."""
-        return self._runtime()[1]
+        _, containers = self._parse_runtime_lists()
+        return containers
 
     @cached_property
     def pods(self) -> dict[str, Pod]:
         """{uid: pod} of the pods that the container runtime lists, without owners."""
-        return {
-            pod["uid"]: Pod(
-                pod["uid"],
-                pod["name"],
-                pod["namespace"],
-                pod.get("source") == "file",
-                "",
-                tuple(each["name"] for each in self.containers if each.get("pod") == pod["uid"]),
-                "crictl pods",
+        runtime_pods, _ = self._parse_runtime_lists()
+        pods = {}
+        for pod in runtime_pods:
+            uid = pod["uid"]
+            containers = [container for container in self.containers if container.get("pod") == uid]
+            pods[uid] = Pod(
+                uid=uid,
+                name=pod["name"],
+                namespace=pod["namespace"],
+                static=pod.get("source") == "file",
+                owner="",
+                containers=tuple(container["name"] for container in containers),
+                told_by="crictl pods",
             )
-            for pod in self._runtime()[0]
-        }
+        return pods
 
-    def _runtime(self) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+    def _parse_runtime_lists(self) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+        """Return crictl's lists of pods and of containers. Both are empty if one is missing."""
         lines = [parse.as_json(line) for line in self.sections.get("containers", "").splitlines()]
         lists = [line for line in lines if isinstance(line, list)]
         return (lists[0], lists[1]) if len(lists) == 2 else ([], [])
@@ -103,47 +108,52 @@ class ApiFacts:
 
     def pods(self, node: str) -> dict[str, Pod]:
         """Return {uid: pod} of a node's pods."""
-        found = {}
-        for each in self._listed("pods"):
-            if each["node"] != node:
-                continue
-            uid = each["hash"] if each["mirror"] else each["uid"]
-            owner = "" if each["mirror"] or each["owner"] == "/" else str(each["owner"])
-            found[uid] = Pod(
-                uid,
-                each["name"],
-                each["namespace"],
-                each["mirror"],
-                owner,
-                tuple(each["containers"]),
-                "annotation kubernetes.io/config.mirror of the pod"
-                if each["mirror"]
-                else "ownerReferences of the pod",
-                bool(each.get("ending")),
-            )
-        return found
+        pods = [_to_pod(item) for item in self._list("pods") if item["node"] == node]
+        return {pod.uid: pod for pod in pods}
 
     def workload(self, kind: str, name: str) -> dict[str, Any] | None:
         """Return a DaemonSet, Deployment or ReplicaSet; None if it is missing."""
-        return next((each for each in self._listed(kind) if each["name"] == name), None)
+        return next((workload for workload in self._list(kind) if workload["name"] == name), None)
 
     def with_container(self, container: str) -> tuple[str, dict[str, Any]] | None:
-        """Return the kind and the facts of the DaemonSet or Deployment whose pods have a
-        container of that name.
-        """
+        """Find the DaemonSet or Deployment that has a container. Return its kind and its facts."""
         for kind in ("DaemonSet", "Deployment"):
-            for each in self._listed(kind):
-                if container in each["containers"]:
-                    return kind, each
+            for workload in self._list(kind):
+                if container in workload["containers"]:
+                    return kind, workload
         return None
 
-    def _listed(self, what: str) -> list[dict[str, Any]]:
-        found: list[dict[str, Any]] = []
-        for name, body in self.sections.items():
-            if name.startswith(f"list {what} "):
-                items = parse.data(body)
-                found += items if isinstance(items, list) else []
-        return found
+    def _list(self, kind: str) -> list[dict[str, Any]]:
+        """Return the objects of a kind, from all namespaces that api.sh has listed."""
+        objects: list[dict[str, Any]] = []
+        for name, section in self.sections.items():
+            if name.startswith(f"list {kind} "):
+                items = parse.data(section)
+                if isinstance(items, list):
+                    objects += items
+        return objects
+
+
+def _to_pod(item: Mapping[str, Any]) -> Pod:
+    """Convert a pod as api.sh prints it."""
+    if item["mirror"]:
+        uid = item["hash"]
+        owner = ""
+        source = "annotation kubernetes.io/config.mirror of the pod"
+    else:
+        uid = item["uid"]
+        owner = "" if item["owner"] == "/" else str(item["owner"])
+        source = "ownerReferences of the pod"
+    return Pod(
+        uid=uid,
+        name=item["name"],
+        namespace=item["namespace"],
+        static=item["mirror"],
+        owner=owner,
+        containers=tuple(item["containers"]),
+        told_by=source,
+        ending=bool(item.get("ending")),
+    )
 
 
 # Name of earlier releases.

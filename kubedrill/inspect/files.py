@@ -10,8 +10,8 @@ from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.inspect.find import Found
 from kubedrill.inspect.model import ComponentFile, Flag, Source
 
-# Files that no flag names.
-_FIXED = {
+# Files that no flag names, each with its purpose.
+_FIXED_FILES = {
     "kubelet": (
         ("/var/lib/kubelet", "data"),
         ("/var/lib/kubelet/pki/kubelet-client-current.pem", "client certificate and key"),
@@ -28,7 +28,7 @@ _FIXED = {
     ),
 }
 # Configuration fields that name files, with a dot between levels.
-_FIELDS = {
+_FILE_FIELDS = {
     "kubelet": (
         ("staticPodPath", "static manifests"),
         ("authentication.x509.clientCAFile", "certificate"),
@@ -39,6 +39,7 @@ _FIELDS = {
     "kube-proxy": (("clientConnection.kubeconfig", "kubeconfig"),),
     "containerd": (("root", "data"), ("state", "data until the next boot")),
 }
+# The section of api.sh with a component's ConfigMap, and the name of that ConfigMap.
 _CONFIG_MAPS = {
     "kube-proxy": ("configmap kube-system kube-proxy", "kube-system/kube-proxy"),
     "coredns": ("configmap kube-system coredns", "kube-system/coredns"),
@@ -56,58 +57,65 @@ def files_of(
     """Return the files of a component, each once, and whether they exist."""
     if node.silent or found.state == "absent":
         return ()
-    pid = found.process.pid if found.process else 0
-    inside = (
-        parse.paths(node.sections.get(f"{pid} inside", ""), f"/proc/{pid}/root")
-        if found.pod
-        else {}
-    )
-    named: dict[str, str] = {}
-    fixed = _FIXED.get(found.kind.name, ())
-    for path, purpose in [
-        *_of_start(found, node),
-        *_of_flags(flags),
-        *_of_config(found, sources),
-        *fixed,
-    ]:
-        named.setdefault(path, purpose)
-    result = [_file(path, purpose, node.files, inside) for path, purpose in named.items()]
+    inodes_in_container = {}
+    if found.pod:
+        pid = found.process.pid if found.process else 0
+        section = node.sections.get(f"{pid} inside", "")
+        inodes_in_container = parse.paths(section, f"/proc/{pid}/root")
+    candidates = [
+        *_list_start_files(found, node),
+        *_list_flag_files(flags),
+        *_list_config_files(found, sources),
+        *_FIXED_FILES.get(found.kind.name, ()),
+    ]
+    purposes: dict[str, str] = {}
+    for path, purpose in candidates:
+        purposes.setdefault(path, purpose)
+    files = [
+        _locate(path, purpose, node.files, inodes_in_container)
+        for path, purpose in purposes.items()
+    ]
     if found.kind.name in _CONFIG_MAPS:
-        section, name = _CONFIG_MAPS[found.kind.name]
-        answer = parse.answer(api.sections.get(section))
-        there = None if answer is None or answer.status not in (200, 404) else answer.ok
-        result.append(ComponentFile(f"ConfigMap {name}", "configuration", "API", there))
-    return (*result, *_logs(found, node))
+        files.append(_describe_config_map(found.kind.name, api))
+    return (*files, *_list_logs(found, node))
 
 
-def _file(
-    path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str]
+def _locate(
+    path: str, purpose: str, inodes_on_node: dict[str, str], inodes_in_container: dict[str, str]
 ) -> ComponentFile:
-    if path in inside and inside[path] != on_node.get(path):
-        return ComponentFile(path, purpose, "container", True)
-    return ComponentFile(path, purpose, "node", path in on_node)
+    """Describe a file as the container's if the node has none or another one at that path."""
+    if path in inodes_in_container and inodes_in_container[path] != inodes_on_node.get(path):
+        return ComponentFile(path, purpose, "container", exists=True)
+    return ComponentFile(path, purpose, "node", exists=path in inodes_on_node)
 
 
-def _of_start(found: Found, node: InspectedNode) -> Iterator[tuple[str, str]]:
-    if found.started.path:
-        yield found.started.path, "unit" if found.kind.unit else "manifest"
-    properties = (
-        parse.unit(node.sections.get(f"unit {found.kind.unit}", "")) if found.kind.unit else {}
-    )
+def _describe_config_map(component: str, api: ApiFacts) -> ComponentFile:
+    section, name = _CONFIG_MAPS[component]
+    response = parse.answer(api.sections.get(section))
+    exists = response.ok if response and response.status in (200, 404) else None
+    return ComponentFile(f"ConfigMap {name}", "configuration", "API", exists)
+
+
+def _list_start_files(instance: Found, node: InspectedNode) -> Iterator[tuple[str, str]]:
+    if instance.started.path:
+        yield instance.started.path, "unit" if instance.kind.unit else "manifest"
+    if not instance.kind.unit:
+        return
+    properties = parse.unit(node.sections.get(f"unit {instance.kind.unit}", ""))
     for path in properties.get("DropInPaths", "").split():
         yield path, "drop-in"
     for path in parse.environment_files(properties):
         yield path, "environment"
 
 
-def _of_flags(flags: tuple[Flag, ...]) -> Iterator[tuple[str, str]]:
+def _list_flag_files(flags: tuple[Flag, ...]) -> Iterator[tuple[str, str]]:
     for flag in flags:
         if flag.value.startswith("/"):
             for path in flag.value.split(","):
-                yield path, _purpose(flag.name, path)
+                yield path, _guess_purpose(flag.name, path)
 
 
-def _purpose(flag: str, path: str) -> str:
+def _guess_purpose(flag: str, path: str) -> str:
     if flag in ("config", "conf"):
         return "configuration"
     if flag.endswith("kubeconfig"):
@@ -121,11 +129,11 @@ def _purpose(flag: str, path: str) -> str:
     return "data" if flag == "data-dir" else f"--{flag}"
 
 
-def _of_config(found: Found, sources: tuple[Source, ...]) -> Iterator[tuple[str, str]]:
+def _list_config_files(instance: Found, sources: tuple[Source, ...]) -> Iterator[tuple[str, str]]:
     for source in sources:
         if source.name not in ("configz", "config dump"):
             continue
-        for field, purpose in _FIELDS.get(found.kind.name, ()):
+        for field, purpose in _FILE_FIELDS.get(instance.kind.name, ()):
             value: Any = source.content
             for key in field.split("."):
                 value = value.get(key) if isinstance(value, dict) else None
@@ -133,17 +141,15 @@ def _of_config(found: Found, sources: tuple[Source, ...]) -> Iterator[tuple[str,
                 yield value, purpose
 
 
-def _logs(found: Found, node: InspectedNode) -> Iterator[ComponentFile]:
-    if found.kind.unit:
-        yield ComponentFile(
-            f"journalctl -u {found.kind.unit}",
-            "log",
-            "node",
-            bool(node.files.get("/var/log/journal")),
-        )
-    elif found.pod:
-        directory = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"  # noqa: E501
-        yield ComponentFile(directory, "log", "node", directory in node.files)
+def _list_logs(instance: Found, node: InspectedNode) -> Iterator[ComponentFile]:
+    kind = instance.kind
+    pod = instance.pod
+    if kind.unit:
+        has_journal = bool(node.files.get("/var/log/journal"))
+        yield ComponentFile(f"journalctl -u {kind.unit}", "log", "node", exists=has_journal)
+    elif pod:
+        directory = f"/var/log/pods/{pod.namespace}_{pod.name}_{pod.uid}/{kind.container}"
+        yield ComponentFile(directory, "log", "node", exists=directory in node.files)
 
 
 # Name of earlier releases.

@@ -11,10 +11,18 @@ from kubedrill.inspect.known import SYSTEM_NAMESPACES, ComponentKind
 from kubedrill.inspect.model import Start, State
 from kubedrill.inspect.parse import Process
 
+_UNKNOWN_START = Start("", "")
+
 
 @dataclass(frozen=True)
 class Found:
-    """One component on a node, whether it is running or not."""
+    """One instance of a component on a node, whether it is running or not.
+
+    Args:
+        started: the unit, pod or workload that starts the component.
+        why: the reason if the component is not running.
+        manifest: that of its static pod, if it has one.
+    """
 
     kind: ComponentKind
     state: State
@@ -30,43 +38,46 @@ def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Fou
     """Return all instances of a component on a node. If there is none, the only entry says why."""
     if node.silent:
         state: State = "unknown" if kind.expected_on(node.role) else "absent"
-        return [Found(kind, state, Start("", ""), node.silent)]
+        return [Found(kind, state, _UNKNOWN_START, node.silent)]
     if kind.unit:
-        return [_service(kind, node)]
-    pods = _pods(node, api)
-    running = _running(kind, node, pods, api)
-    seen = {found.pod.uid for found in running if found.pod}
-    down = [
-        _down(kind, pod, node, api)
-        for pod in pods.values()
-        if kind.container in pod.containers
-        and pod.namespace in SYSTEM_NAMESPACES
-        and pod.uid not in seen
+        return [_find_service(kind, node)]
+    pods = _merge_pods(node, api)
+    instances = _find_running(kind, node, pods, api)
+    running_uids = {instance.pod.uid for instance in instances if instance.pod}
+    for pod in pods.values():
+        is_of_kind = kind.container in pod.containers and pod.namespace in SYSTEM_NAMESPACES
+        if not is_of_kind or pod.uid in running_uids:
+            continue
         # The container runtime remembers pods that are long gone; the API does not.
-        and (not api.silent and pod.uid in api.pods(node.name))
-    ]
-    return running + down or [_missing(kind, node, api)]
+        if not api.silent and pod.uid in api.pods(node.name):
+            instances.append(_describe_down(kind, pod, node, api))
+    return instances or [_describe_missing(kind, node, api)]
 
 
-def _service(kind: ComponentKind, node: InspectedNode) -> Found:
+def _find_service(kind: ComponentKind, node: InspectedNode) -> Found:
+    """Describe a component that systemd starts."""
     properties = parse.unit(node.sections.get(f"unit {kind.unit}", ""))
-    process = next(
-        (each for each in node.processes if each.program == kind.program and not each.pod), None
-    )
+    processes = [
+        process for process in node.processes if process.program == kind.program and not process.pod
+    ]
+    process = processes[0] if processes else None
     unit = process.unit if process and process.unit else kind.unit
     path = properties.get("FragmentPath", "") if unit == kind.unit else ""
-    started = Start("systemd unit", f"{unit}.service", path, f"systemctl show {unit}")
+    start = Start("systemd unit", f"{unit}.service", path, told_by=f"systemctl show {unit}")
     if process:
-        return Found(kind, "running", started, process=process)
+        return Found(kind, "running", start, process=process)
     if properties.get("LoadState") != "loaded":
-        return Found(kind, "down", Start("", ""), f"systemd has not loaded {kind.unit}.service")
-    words = f"{properties.get('ActiveState', 'unknown')} ({properties.get('SubState', 'unknown')})"
-    status = properties.get("ExecMainStatus", "0")
-    ended = f", its last exit status was {status}" if status != "0" else ""
-    return Found(kind, "down", started, f"its unit is {words}{ended}")
+        return Found(kind, "down", _UNKNOWN_START, f"systemd has not loaded {kind.unit}.service")
+    active_state = properties.get("ActiveState", "unknown")
+    sub_state = properties.get("SubState", "unknown")
+    reason = f"its unit is {active_state} ({sub_state})"
+    exit_status = properties.get("ExecMainStatus", "0")
+    if exit_status != "0":
+        reason += f", its last exit status was {exit_status}"
+    return Found(kind, "down", start, reason)
 
 
-def _pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
+def _merge_pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
     """Return {uid: pod} from the container runtime and the API.
 
     The API knows more, except about static pods.
@@ -74,151 +85,148 @@ def _pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
     If a pod of a ReplicaSet is being deleted, it is left out: its replacement exists already, here
     or on another node.
     """
-    known = dict(node.pods)
-    for uid, pod in api.pods(node.name).items():
-        there = known.get(uid)
-        known[uid] = (
-            replace(pod, static=True, told_by=there.told_by) if there and there.static else pod
-        )
+    pods = dict(node.pods)
+    for uid, api_pod in api.pods(node.name).items():
+        runtime_pod = pods.get(uid)
+        if runtime_pod and runtime_pod.static:
+            pods[uid] = replace(api_pod, static=True, told_by=runtime_pod.told_by)
+        else:
+            pods[uid] = api_pod
     return {
         uid: pod
-        for uid, pod in known.items()
+        for uid, pod in pods.items()
         if not (pod.ending and pod.owner.startswith("ReplicaSet/"))
     }
 
 
-def _running(
+def _find_running(
     kind: ComponentKind, node: InspectedNode, pods: dict[str, Pod], api: ApiFacts
 ) -> list[Found]:
-    found = []
-    taken = set()
+    """Return an instance for each process of a component, but only one for each container."""
+    instances = []
+    seen_containers = set()
     for process in node.processes:
-        if process.program != kind.program or (process.container and process.container in taken):
+        if process.program != kind.program:
+            continue
+        if process.container and process.container in seen_containers:
             continue
         pod = pods.get(process.pod)
         if pod and pod.namespace not in SYSTEM_NAMESPACES:
             continue
         if process.pod and not pod and not api.silent:
             continue  # the API lists all pods of the system namespaces, but not this one
-        taken.add(process.container)
-        image = next(
-            (
-                each.get("image") or ""
-                for each in node.containers
-                if each["id"] == process.container
-            ),
-            "",
-        )
-        path, manifest = _manifest_of(pod, node) if pod else ("", None)
+        seen_containers.add(process.container)
         if pod:
-            started = _start(pod, path, api)
-        elif process.unit:
-            started = Start(
-                "systemd unit", f"{process.unit}.service", "", f"/proc/{process.pid}/cgroup"
-            )
-        elif process.pod:
-            started = Start(
-                "pod",
-                process.pod,
-                "",
-                f"/proc/{process.pid}/cgroup; runtime and API do not list it",
-            )
+            path, manifest = _find_manifest(pod, node)
+            start = _describe_pod_start(pod, path, api)
         else:
-            started = Start("process", str(process.pid), "", f"/proc/{process.pid}/cgroup")
-        found.append(
-            Found(
-                kind, "running", started, process=process, pod=pod, manifest=manifest, image=image
-            )
+            manifest = None
+            start = _describe_process_start(process)
+        image = _find_image(process, node)
+        instances.append(
+            Found(kind, "running", start, process=process, pod=pod, manifest=manifest, image=image)
         )
-    return found
+    return instances
 
 
-def _start(pod: Pod, path: str, api: ApiFacts) -> Start:
+def _find_image(process: Process, node: InspectedNode) -> str:
+    for container in node.containers:
+        if container["id"] == process.container:
+            return container.get("image") or ""
+    return ""
+
+
+def _describe_process_start(process: Process) -> Start:
+    """Tell from its cgroup what has started a process that belongs to no known pod."""
+    cgroup = f"/proc/{process.pid}/cgroup"
+    if process.unit:
+        return Start("systemd unit", f"{process.unit}.service", told_by=cgroup)
+    if process.pod:
+        return Start("pod", process.pod, told_by=f"{cgroup}; runtime and API do not list it")
+    return Start("process", str(process.pid), told_by=cgroup)
+
+
+def _describe_pod_start(pod: Pod, manifest_path: str, api: ApiFacts) -> Start:
     if pod.static:
-        return Start("static pod", pod.name, path, pod.told_by)
+        return Start("static pod", pod.name, manifest_path, told_by=pod.told_by)
     if not pod.owner:
+        source = pod.told_by
         if api.silent:
-            return Start(
-                "pod", pod.name, "", f"{pod.told_by}; only the API knows its owner: {api.silent}"
-            )
-        return Start("pod", pod.name, "", pod.told_by)
-    owner, _, name = pod.owner.partition("/")
-    above = api.workload(owner, name) if owner == "ReplicaSet" else None
-    if above and above["owner"] != "/":
-        owner, _, name = str(above["owner"]).partition("/")
-    return Start(owner, name, "", pod.told_by)
+            source += f"; only the API knows its owner: {api.silent}"
+        return Start("pod", pod.name, told_by=source)
+    owner_kind, _, owner_name = pod.owner.partition("/")
+    replica_set = api.workload(owner_kind, owner_name) if owner_kind == "ReplicaSet" else None
+    if replica_set and replica_set["owner"] != "/":
+        owner_kind, _, owner_name = str(replica_set["owner"]).partition("/")
+    return Start(owner_kind, owner_name, told_by=pod.told_by)
 
 
-def _down(kind: ComponentKind, pod: Pod, node: InspectedNode, api: ApiFacts) -> Found:
-    path, manifest = _manifest_of(pod, node)
+def _describe_down(kind: ComponentKind, pod: Pod, node: InspectedNode, api: ApiFacts) -> Found:
+    """Describe a component whose pod exists, but has no process."""
     containers = [
-        each
-        for each in node.containers
-        if each.get("pod") == pod.uid and each["name"] == kind.container
+        container
+        for container in node.containers
+        if container.get("pod") == pod.uid and container["name"] == kind.container
     ]
-    last = max(containers, key=lambda each: int(each.get("created") or 0), default=None)
-    if last is None:
-        why = (
-            "its container has not started yet"
-            if node.containers
-            else "the container runtime does not respond"
-        )
+    image = ""
+    if containers:
+        newest = max(containers, key=lambda container: int(container.get("created") or 0))
+        image = str(newest.get("image") or "")
+        state = str(newest["state"]).removeprefix("CONTAINER_").lower()
+        restarts = newest["attempt"]
+        reason = f"no process found; crictl says its container is {state}, restarts: {restarts}"
+    elif node.containers:
+        reason = "its container has not started yet"
     else:
-        state = str(last["state"]).removeprefix("CONTAINER_").lower()
-        why = f"no process found; crictl says its container is {state}, restarts: {last['attempt']}"
-    image = str(last.get("image") or "") if last else ""
-    return Found(kind, "down", _start(pod, path, api), why, pod=pod, manifest=manifest, image=image)
+        reason = "the container runtime does not respond"
+    path, manifest = _find_manifest(pod, node)
+    start = _describe_pod_start(pod, path, api)
+    return Found(kind, "down", start, reason, pod=pod, manifest=manifest, image=image)
 
 
-def _missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> Found:
-    """Describe a component that a node lacks: what should start it there,
-    and why it may be missing.
-    """
+def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> Found:
+    """Describe a component that a node lacks: what should start it, and why it may be missing."""
     for path, manifest in node.manifests.items():
-        if kind.container in _containers(manifest):
-            started = Start("static pod", f"{_name(manifest)}-{node.name}", path, "the manifest")
-            return Found(
-                kind, "down", started, "its manifest exists, but no pod runs", manifest=manifest
-            )
-    workload = api.with_container(kind.container)
-    expected = kind.expected_on(node.role)
-    if workload:
-        owner, found = workload
-        started = Start(owner, str(found["name"]), "", "the API")
-        pods = f"{found['ready']} of {found['desired'] or 0} pods are ready"
+        if kind.container in _list_container_names(manifest):
+            pod_name = _static_pod_name(manifest, node)
+            start = Start("static pod", pod_name, path, told_by="the manifest")
+            reason = "its manifest exists, but no pod runs"
+            return Found(kind, "down", start, reason, manifest=manifest)
+
+    is_expected = kind.expected_on(node.role)
+    if kind_and_workload := api.with_container(kind.container):
+        workload_kind, workload = kind_and_workload
+        start = Start(workload_kind, str(workload["name"]), told_by="the API")
+        readiness = f"{workload['ready']} of {workload['desired'] or 0} pods are ready"
         # A DaemonSet or Deployment may be meant for other nodes; kubeadm's DaemonSet runs on every
         # node.
-        return Found(
-            kind, "down" if expected else "absent", started, f"no pod on this node; {pods}"
-        )
-    if not expected:
-        return Found(
-            kind, "absent", Start("", ""), f"runs on {kind.place.replace('some node', 'any node')}"
-        )
-    if kind.place == "every node":
-        if api.silent:
-            return Found(
-                kind,
-                "down",
-                Start("", ""),
-                f"not running; only the API knows what starts it: {api.silent}",
-            )
-        return Found(
-            kind, "absent", Start("", ""), f"no DaemonSet has a container '{kind.container}'"
-        )
-    return Found(kind, "down", Start("", ""), "no process, no manifest, no DaemonSet")
+        state: State = "down" if is_expected else "absent"
+        return Found(kind, state, start, f"no pod on this node; {readiness}")
+
+    if not is_expected:
+        reason = f"runs on {kind.place.replace('some node', 'any node')}"
+        return Found(kind, "absent", _UNKNOWN_START, reason)
+    if kind.place != "every node":
+        return Found(kind, "down", _UNKNOWN_START, "no process, no manifest, no DaemonSet")
+    if api.silent:
+        reason = f"not running; only the API knows what starts it: {api.silent}"
+        return Found(kind, "down", _UNKNOWN_START, reason)
+    return Found(kind, "absent", _UNKNOWN_START, f"no DaemonSet has a container '{kind.container}'")
 
 
-def _manifest_of(pod: Pod, node: InspectedNode) -> tuple[str, dict[str, Any] | None]:
+def _find_manifest(pod: Pod, node: InspectedNode) -> tuple[str, dict[str, Any] | None]:
+    """Return the path and the content of a static pod's manifest; ('', None) if it has none."""
     for path, manifest in node.manifests.items():
-        if pod.static and pod.name == f"{_name(manifest)}-{node.name}":
+        if pod.static and pod.name == _static_pod_name(manifest, node):
             return path, manifest
     return "", None
 
 
-def _name(manifest: dict[str, Any]) -> str:
-    return str((manifest.get("metadata") or {}).get("name", ""))
+def _static_pod_name(manifest: dict[str, Any], node: InspectedNode) -> str:
+    metadata = manifest.get("metadata") or {}
+    return f"{metadata.get('name', '')}-{node.name}"
 
 
-def _containers(manifest: dict[str, Any]) -> list[str]:
-    return [str(each.get("name")) for each in (manifest.get("spec") or {}).get("containers") or []]
+def _list_container_names(manifest: dict[str, Any]) -> list[str]:
+    pod_spec = manifest.get("spec") or {}
+    return [str(container.get("name")) for container in pod_spec.get("containers") or []]

@@ -14,7 +14,7 @@ from kubedrill.providers.base import Node
 
 # Seconds for a whole script. Each request in it has its own limit of a few seconds, and an
 # overloaded node may need several of these in turn.
-_LIMIT = 120
+_SCRIPT_SECONDS = 120
 
 
 def gather(
@@ -22,64 +22,64 @@ def gather(
 ) -> tuple[list[InspectedNode], ApiFacts]:
     """Return the facts from nodes and the API.
 
-    If one does not answer, its facts say why; nothing is raised.
+    If one does not respond, its facts say why; nothing is raised.
 
     Args:
-        control_planes: nodes from which the API may be asked. The first one that answers is used.
+        control_planes: nodes from which the API may be read. The first one that responds is used.
     """
     with ThreadPoolExecutor(max_workers=8) as pool:
-        api = pool.submit(_api, nodes, control_planes)
-        facts = list(pool.map(_node, nodes))
-        return facts, api.result()
+        api_facts = pool.submit(_inspect_api, nodes, control_planes)
+        inspected_nodes = list(pool.map(_inspect_node, nodes))
+        return inspected_nodes, api_facts.result()
 
 
-def _node(node: Node) -> InspectedNode:
+def _inspect_node(node: Node) -> InspectedNode:
     try:
         state = node.state()
         if state != "running":
             return InspectedNode(node.name, node.role, silent=f"the node is {state}")
-        return InspectedNode(node.name, node.role, _run(node, "node.sh"))
+        return InspectedNode(node.name, node.role, _run_script(node, "node.sh"))
     except KubedrillError as error:
-        return InspectedNode(node.name, node.role, silent=_words(error))
+        return InspectedNode(node.name, node.role, silent=_summarize(error))
 
 
-def _api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:
-    silent = "no control plane is running"
-    for plane in control_planes:
+def _inspect_api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:
+    addresses = [f"{node.name}={node.address}" for node in nodes]
+    problem = "no control plane is running"
+    for control_plane in control_planes:
         try:
-            if plane.state() != "running":
+            if control_plane.state() != "running":
                 continue
-            sections = _run(plane, "api.sh", *(f"{node.name}={node.address}" for node in nodes))
+            sections = _run_script(control_plane, "api.sh", *addresses)
         except KubedrillError as error:
-            silent = _words(error)
+            problem = _summarize(error)
             continue
-        listed = parse.answer(sections.get("list pods kube-system"))
-        if listed is not None and listed.ok:
+        pod_list = parse.answer(sections.get("list pods kube-system"))
+        if pod_list is not None and pod_list.ok:
             return ApiFacts(sections)
-        silent = f"the API does not respond ({listed.short if listed else 'no output'})"
-    return ApiFacts(silent=silent)
+        problem = f"the API does not respond ({pod_list.short if pod_list else 'no output'})"
+    return ApiFacts(silent=problem)
 
 
-def _run(node: Node, script: str, *arguments: str) -> dict[str, str]:
-    # Each part begins with a random word, which no output contains by chance.
+def _run_script(node: Node, script: str, *arguments: str) -> dict[str, str]:
+    """Run node.sh or api.sh, and return the sections of its output by name."""
+    # Each section begins with a random word, which no output contains by chance.
     mark = f"part-{secrets.token_hex(8)}"
     directory = resources.files(__package__)
-    text = "\n".join(
-        [f"mark={mark}", (directory / "lib.sh").read_text(), (directory / script).read_text()]
-    )
-    result = node.run(
-        ["bash", "-c", text, "anatomy", *arguments], check=False, timeout=_LIMIT, show=False
-    )
+    library = (directory / "lib.sh").read_text()
+    text = "\n".join([f"mark={mark}", library, (directory / script).read_text()])
+    command = ["bash", "-c", text, "anatomy", *arguments]
+    result = node.run(command, check=False, timeout=_SCRIPT_SECONDS, show=False)
     sections = parse.sections(result.stdout, mark)
     if "end" not in sections:
-        # With half of an answer, running components would seem to be down.
+        # With half of the output, running components would seem to be down.
         raise KubedrillError(
             f"the response of {node.name} is incomplete", evidence=[result.stderr[-200:]]
         )
     return sections
 
 
-def _words(error: KubedrillError) -> str:
+def _summarize(error: KubedrillError) -> str:
     if isinstance(error, CommandFailed):  # its evidence begins with a script of two hundred lines
         return error.what
     return "; ".join([error.what, *error.evidence[:1]])[:200]

@@ -16,7 +16,9 @@ class ComponentKind:
     Args:
         place: the nodes that must run the component: every node, control planes, nodes for etcd
             alone, or any node that the scheduler chooses.
-        health: pages that answer 200 if the component is healthy.
+        container: the name of its container; '' if systemd starts the component.
+        unit: the name of its systemd unit; '' if it runs in a pod.
+        health: pages that respond with 200 if the component is healthy.
         pages: pages that show the effective configuration.
     """
 
@@ -32,37 +34,47 @@ class ComponentKind:
         """Return whether a node of that role must run the component."""
         if role == "etcd":  # not a Kubernetes node: only systemd units and etcd run there
             return self.place == "etcd nodes" or (self.place == "every node" and bool(self.unit))
-        return self.place == "every node" or (
-            self.place == "control planes" and role == "control-plane"
-        )
+        if self.place == "control planes":
+            return role == "control-plane"
+        return self.place == "every node"
 
 
-def _pod(
-    name: str, place: Placement, health: tuple[str, ...], pages: tuple[str, ...] = ()
+def _in_pod(
+    name: str, place: Placement, *, health: tuple[str, ...], pages: tuple[str, ...] = ()
 ) -> ComponentKind:
     """Return a component that runs in a pod, with its own name for program and container."""
-    return ComponentKind(name, name, place, name, health=health, pages=pages)
+    return ComponentKind(name, name, place, container=name, health=health, pages=pages)
 
 
 KINDS = (
     ComponentKind(
         "kubelet",
-        "kubelet",
-        "every node",
+        program="kubelet",
+        place="every node",
         unit="kubelet",
         health=("healthz",),
         pages=("configz", "flagz", "statusz"),
     ),
-    ComponentKind("containerd", "containerd", "every node", unit="containerd"),
-    _pod("kube-apiserver", "control planes", ("livez", "readyz"), ("flagz", "statusz")),
-    _pod(
-        "kube-controller-manager", "control planes", ("healthz",), ("flagz", "configz", "statusz")
+    ComponentKind("containerd", program="containerd", place="every node", unit="containerd"),
+    _in_pod(
+        "kube-apiserver", "control planes", health=("livez", "readyz"), pages=("flagz", "statusz")
     ),
-    _pod("kube-scheduler", "control planes", ("livez", "readyz"), ("flagz", "configz", "statusz")),
-    _pod("etcd", "control planes", ("health", "readyz")),
-    _pod("kube-proxy", "every node", ("healthz",), ("configz", "flagz", "statusz")),
-    ComponentKind("flannel", "flanneld", "every node", "kube-flannel"),
-    _pod("coredns", "some node", ("health", "ready")),
+    _in_pod(
+        "kube-controller-manager",
+        "control planes",
+        health=("healthz",),
+        pages=("flagz", "configz", "statusz"),
+    ),
+    _in_pod(
+        "kube-scheduler",
+        "control planes",
+        health=("livez", "readyz"),
+        pages=("flagz", "configz", "statusz"),
+    ),
+    _in_pod("etcd", "control planes", health=("health", "readyz")),
+    _in_pod("kube-proxy", "every node", health=("healthz",), pages=("configz", "flagz", "statusz")),
+    ComponentKind("flannel", program="flanneld", place="every node", container="kube-flannel"),
+    _in_pod("coredns", "some node", health=("health", "ready")),
 )
 
 

@@ -15,6 +15,7 @@ class Start:
     Args:
         kind: systemd unit, static pod, DaemonSet, Deployment, or another owner; empty if unknown.
         path: the unit file or the manifest; empty if the node has none.
+        told_by: the command, file or field in which this was read.
     """
 
     kind: str
@@ -98,6 +99,7 @@ class Source:
     Args:
         name: configz, flagz, statusz, Corefile and so on.
         source: the URL, file, command or ConfigMap that was read.
+        answered: whether the source could be read.
         note: why there is no content, or a remark about it.
     """
 
@@ -114,7 +116,7 @@ class Component:
 
     Args:
         state: running; down (the component should run); absent (the node need not have it); unknown
-            (the node does not answer).
+            (the node does not respond).
         healthy: None if the component is absent.
         why: what is wrong, or why the component is absent.
         pod: namespace/name; empty if the component does not run in a pod.

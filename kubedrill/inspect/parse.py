@@ -39,7 +39,7 @@ class Process:
 
 @dataclass(frozen=True)
 class UrlResponse:
-    """The answer from a URL. Status 0 means that there was no answer."""
+    """The response from a URL. Status 0 means that there was none, and `error` says why."""
 
     status: int
     url: str
@@ -53,20 +53,25 @@ class UrlResponse:
 
     @property
     def short(self) -> str:
-        """One line of the answer: the one that names the problem, if there is any."""
+        """One line of the response: the one that names the problem, if there is any."""
         if self.status == 0:
             return self.error.partition(" after ")[0] or "no response"
-        lines = [line.strip() for line in self.body.splitlines() if line.strip()]
-        body = as_json(self.body)
-        if isinstance(body, dict):
-            known = [
-                f"{key}: {json.dumps(body[key])}" for key in ("healthy", "health") if key in body
-            ]
-            lines = [str(body["message"])] if "message" in body else known or lines
+        lines = self._summarize_json()
+        if not lines:
+            lines = [line.strip() for line in self.body.splitlines() if line.strip()]
         # livez and readyz print a line for each of their checks; failed ones begin with [-].
         lines = [line for line in lines if line.startswith("[-]")] or lines
         line = redaction.scrub(lines[0])[:90] if lines else ""
         return line if self.ok else f"{self.status} {line}".strip()
+
+    def _summarize_json(self) -> list[str]:
+        """Return the message or the health fields of a JSON body; nothing for any other body."""
+        body = as_json(self.body)
+        if not isinstance(body, dict):
+            return []
+        if "message" in body:
+            return [str(body["message"])]
+        return [f"{key}: {json.dumps(body[key])}" for key in ("healthy", "health") if key in body]
 
 
 def sections(text: str, mark: str) -> dict[str, str]:
@@ -75,32 +80,29 @@ def sections(text: str, mark: str) -> dict[str, str]:
     Args:
         mark: the word that begins the line before each part.
     """
-    found = {}
+    texts = {}
     for part in f"\n{text}".split(f"\n{mark} ")[1:]:
         name, _, body = part.partition("\n")
-        found[name] = body.strip("\n")
-    return found
+        texts[name] = body.strip("\n")
+    return texts
 
 
 def answer(section: str | None) -> UrlResponse | None:
-    """Parse the output of curl, whose last line holds the status;
-    None if the section is missing.
-    """
+    """Parse the output of curl, whose last line holds the status; None for a missing section."""
     if section is None:
         return None
-    body, _, last = section.strip("\n").rpartition("\n")
-    found = _STATUS.match(last)
-    if not found:
-        return UrlResponse(0, "", "", "no response")
-    return UrlResponse(
-        int(found.group(1)), found.group(2), body.strip("\n"), found.group(3).strip()
-    )
+    body, _, last_line = section.strip("\n").rpartition("\n")
+    match = _STATUS.match(last_line)
+    if not match:
+        return UrlResponse(status=0, url="", body="", error="no response")
+    status, url, error = match.groups()
+    return UrlResponse(int(status), url, body.strip("\n"), error.strip())
 
 
 def data(section: str | None) -> Any:
-    """Return the JSON of an answer; None if there is no good answer, or the answer is not JSON."""
-    got = answer(section)
-    return as_json(got.body) if got is not None and got.ok else None
+    """Return the JSON in the output of curl; None if the request failed, or gave no JSON."""
+    response = answer(section)
+    return as_json(response.body) if response is not None and response.ok else None
 
 
 def as_json(text: str) -> Any:
@@ -113,44 +115,41 @@ def as_json(text: str) -> Any:
 
 def processes(section: str) -> tuple[Process, ...]:
     """Return the processes, sorted by PID."""
-    found = []
+    parsed = []
     for line in section.splitlines():
         words = line.split()
         if len(words) != 4:
             continue
-        pid, program, group, encoded = words
-        argv = base64.b64decode(encoded).decode(errors="replace").split("\0")
-        pod = _POD.search(group)
-        container = _CONTAINER.findall(group)
-        unit = None if pod else _UNIT.search(group)
-        found.append(
-            Process(
-                int(pid),
-                program,
-                pod.group(1).replace("_", "-") if pod else "",
-                container[-1] if container else "",
-                unit.group(1) if unit else "",
-                tuple(word for word in argv if word),
-            )
+        pid, program, cgroup, encoded_argv = words
+        argv = base64.b64decode(encoded_argv).decode(errors="replace").split("\0")
+        pod_match = _POD.search(cgroup)
+        container_ids = _CONTAINER.findall(cgroup)
+        unit_match = None if pod_match else _UNIT.search(cgroup)
+        process = Process(
+            pid=int(pid),
+            program=program,
+            pod=pod_match[1].replace("_", "-") if pod_match else "",
+            container=container_ids[-1] if container_ids else "",
+            unit=unit_match[1] if unit_match else "",
+            argv=tuple(word for word in argv if word),
         )
-    return tuple(sorted(found, key=lambda process: process.pid))
+        parsed.append(process)
+    return tuple(sorted(parsed, key=lambda process: process.pid))
 
 
 def flags(words: Sequence[str]) -> tuple[Flag, ...]:
-    """Parse the arguments of a program into flags: --name=value, --name value, -name value,
-    --name.
-    """
-    found: list[Flag] = []
-    rest = list(words)
-    while rest:
-        word = rest.pop(0)
+    """Parse a program's arguments into flags: --name=value, --name value, -name value, --name."""
+    parsed: list[Flag] = []
+    remaining = list(words)
+    while remaining:
+        word = remaining.pop(0)
         if not word.startswith("-"):
             continue
         name, equals, value = word.lstrip("-").partition("=")
         if not equals:
-            value = rest.pop(0) if rest and not rest[0].startswith("-") else "true"
-        found.append(Flag(name, redaction.value(name, value)))
-    return tuple(found)
+            value = remaining.pop(0) if remaining and not remaining[0].startswith("-") else "true"
+        parsed.append(Flag(name, redaction.value(name, value)))
+    return tuple(parsed)
 
 
 def unit(section: str) -> dict[str, str]:
@@ -158,12 +157,12 @@ def unit(section: str) -> dict[str, str]:
 
     If a property occurs twice, its value has a line for each.
     """
-    found: dict[str, str] = {}
+    properties: dict[str, str] = {}
     for line in section.splitlines():
         name, equals, value = line.partition("=")
         if equals:
-            found[name] = f"{found[name]}\n{value}" if name in found else value
-    return found
+            properties[name] = f"{properties[name]}\n{value}" if name in properties else value
+    return properties
 
 
 def environment_files(properties: Mapping[str, str]) -> tuple[str, ...]:
@@ -185,7 +184,7 @@ def paths(section: str, prefix: str = "") -> dict[str, str]:
 
 def manifests(section: str) -> dict[str, dict[str, Any]]:
     """Return {path: Pod} of the static manifests. Files that contain no Pod are left out."""
-    found = {}
+    pods = {}
     for line in section.splitlines():
         entry = as_json(line)
         try:
@@ -193,18 +192,18 @@ def manifests(section: str) -> dict[str, dict[str, Any]]:
         except yaml.YAMLError:
             continue
         if isinstance(pod, dict) and pod.get("kind") == "Pod":
-            found[str(entry["path"])] = pod
-    return found
+            pods[str(entry["path"])] = pod
+    return pods
 
 
 def gate_defaults(section: str) -> dict[str, bool]:
     """Return {gate: default} from the output of a program's --help."""
-    found: dict[str, bool] = {}
+    defaults: dict[str, bool] = {}
     for name, default in _DEFAULT.findall(section):
         # A line may also give the default under another --min-compatibility-version. The first
         # default applies.
-        found.setdefault(name, default == "true")
-    return found
+        defaults.setdefault(name, default == "true")
+    return defaults
 
 
 def field(content: Mapping[str, Any], name: str) -> Any:
@@ -212,27 +211,30 @@ def field(content: Mapping[str, Any], name: str) -> Any:
 
     Until 1.34, kube-proxy writes its fields as Go names them: FeatureGates instead of featureGates.
     """
-    return content.get(
-        name, next((value for key, value in content.items() if key.lower() == name.lower()), None)
-    )
+    if name in content:
+        return content[name]
+    return next((value for key, value in content.items() if key.lower() == name.lower()), None)
 
 
 def gates_set(found: Iterable[Flag], config: Any) -> dict[str, str]:
-    """Return {gate: what sets the gate}: the flag --feature-gates,
-    or featureGates of the configuration.
+    """Return for each gate what sets it: the flag --feature-gates, or the field featureGates.
+
+    Args:
+        found: the flags of a component.
+        config: the content of its page configz.
     """
-    named: dict[str, str] = {}
+    set_by = {}
     if isinstance(config, dict):
-        named |= dict.fromkeys(
-            field(config, "featureGates") or {}, "featureGates of its configuration"
-        )
+        for gate in field(config, "featureGates") or {}:
+            set_by[gate] = "featureGates of its configuration"
     for flag in found:
-        if flag.name == "feature-gates":
-            words = [
-                pair.partition("=")[0].rpartition(":")[2].strip() for pair in flag.value.split(",")
-            ]
-            named |= dict.fromkeys(filter(None, words), "--feature-gates")
-    return named
+        if flag.name != "feature-gates":
+            continue
+        for pair in flag.value.split(","):  # such as kube:Gate=true
+            gate = pair.partition("=")[0].rpartition(":")[2].strip()
+            if gate:
+                set_by[gate] = "--feature-gates"
+    return set_by
 
 
 def gates(metrics: str, defaults: Mapping[str, bool], named: Mapping[str, str]) -> tuple[Gate, ...]:
@@ -251,8 +253,8 @@ def gates(metrics: str, defaults: Mapping[str, bool], named: Mapping[str, str]) 
 
 def label(metrics: str, metric: str, name: str) -> str:
     """Return the value of a metric's label; '' if there is none."""
-    found = re.search(rf'^{metric}\{{[^}}]*\b{name}="([^"]*)"', metrics, re.MULTILINE)
-    return found.group(1) if found else ""
+    match = re.search(rf'^{metric}\{{[^}}]*\b{name}="([^"]*)"', metrics, re.MULTILINE)
+    return match.group(1) if match else ""
 
 
 # Name of earlier releases.

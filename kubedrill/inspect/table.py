@@ -8,11 +8,18 @@ from itertools import groupby
 from typing import Any
 
 from kubedrill.inspect import explain
-from kubedrill.inspect.model import Component, Gate
+from kubedrill.inspect.model import Check, Component, ComponentFile, Gate, Source
 
 COLUMNS = ("component", "started by", "state", "version", "on/off", "gates set")
-_WORDS = {"running": "running", "down": "DOWN", "absent": "not here", "unknown": "unknown"}
-_SHOWN = 6  # gates that are shown by name; others are only counted
+_STATE_WORDS = {"running": "running", "down": "DOWN", "absent": "not here", "unknown": "unknown"}
+# For an existing file, by its place.
+_EXISTENCE_WORDS = {
+    "node": "yes",
+    "container": "yes, mounted into its container",
+    "API": "yes, in the API",
+}
+# The overview names so many gates, and only counts the others.
+_MAX_GATE_NAMES = 6
 
 
 @dataclass(frozen=True)
@@ -40,197 +47,206 @@ def blocks(components: Sequence[Component], *, detailed: bool, explained: bool) 
 
 
 def as_data(one: Component, *, explained: bool) -> dict[str, Any]:
-    """Return a component as data for JSON: the fields of the dataclass,
-    and explanations of flags if wanted.
-    """
-    found = asdict(one)
-    for flag in found["flags"] if explained else ():
-        flag["explanation"] = explain.flag(one.name, flag["name"])
-    return found
+    """Return a component as data for JSON. With `explained`, each flag has its explanation."""
+    data = asdict(one)
+    if explained:
+        for flag in data["flags"]:
+            flag["explanation"] = explain.flag(one.name, flag["name"])
+    return data
 
 
 def overview(components: Sequence[Component]) -> Iterator[Block]:
-    """Yield a block for each node, with a line for each of its components."""
-    for node, found in groupby(components, key=lambda component: component.node):
-        each = list(found)
-        if all(component.state == "unknown" for component in each):
-            names = ", ".join(component.name for component in each)
-            yield Block(node, lines=(f"{each[0].why}; state unknown: {names}",))
-        else:
-            # Reasons are too long for a column, so they are printed below the table.
-            reasons = tuple(
-                f"  {component.name}: {component.why}"
-                for component in each
-                if component.healthy is False
-            )
-            yield Block(node, COLUMNS, tuple(_line(component) for component in each), reasons)
+    """Yield a block for each node, with a row for each of its components."""
+    for node, group in groupby(components, key=lambda component: component.node):
+        node_components = list(group)
+        if all(component.state == "unknown" for component in node_components):
+            names = ", ".join(component.name for component in node_components)
+            yield Block(node, lines=(f"{node_components[0].why}; state unknown: {names}",))
+            continue
+        rows = tuple(_build_overview_row(component) for component in node_components)
+        # Reasons are too long for a column, so they are printed below the table.
+        reasons = tuple(
+            f"  {component.name}: {component.why}"
+            for component in node_components
+            if component.healthy is False
+        )
+        yield Block(node, COLUMNS, rows, reasons)
 
 
 def details(one: Component, *, explained: bool) -> Iterator[Block]:
-    """Yield blocks with everything about a component,
-    and explanations of flags and fields if wanted.
-    """
-    where = f"{one.name} on {one.node}: {_state(one)}"
-    facts = [
-        (
-            "started by",
-            f"{one.started}{f' ({one.started.told_by})' if one.started.told_by else ''}",
-        ),
-        ("version", f"{one.version} ({one.version_from})" if one.version else ""),
-        ("PID", f"{one.pid}" if one.pid else ""),
-        ("pod", one.pod),
-        ("image", one.image),
-        ("gates", _gates(one)),
-    ]
-    yield Block(where, ("", ""), tuple((f"  {name}", text) for name, text in facts if text))
+    """Yield blocks with all about one component. With `explained`, explain flags and fields."""
+    yield _tabulate_summary(one)
     if one.checks:
-        checks = tuple(
-            (f"  {c.name}", c.source, f"{'' if c.ok else 'FAILS: '}{c.answer}") for c in one.checks
-        )
-        yield Block("", ("  health", "read from", "answer"), checks)
+        yield _tabulate_checks(one.checks)
     if one.files:
-        files = tuple(
-            (f"  {file.purpose}", file.path, _there(file.exists, file.place)) for file in one.files
-        )
-        yield Block("", ("  file", "path", "exists"), files)
+        yield _tabulate_files(one.files)
     flags = [
         (f"--{flag.name}", flag.value, explain.flag(one.name, flag.name)) for flag in one.flags
     ]
-    yield from _values_of("flag", one.flags_from, flags, explained=explained)
-    shown = [gate for gate in one.gates if gate.differs or gate.set_by]
-    if shown:
-        gates = tuple(
-            (f"  {g.name}", g.stage or "GA", *_is_and_default(g), g.set_by or "unknown")
-            for g in shown
-        )
-        yield Block("", ("  gate", "stage", "is", "default", "set by"), gates)
-    yield from _sources(one, explained=explained)
+    yield from _show_values("flag", one.flags_from, flags, explained=explained)
+    if gates := _select_notable_gates(one):
+        yield _tabulate_gates(gates)
+    if one.sources:
+        yield _tabulate_sources(one.sources)
+    for source in one.sources:
+        yield from _show_content(one, source, explained=explained)
 
 
-def _line(component: Component) -> tuple[str, ...]:
-    on = sum(gate.on for gate in component.gates)
-    # A node may have several pods of CoreDNS, which the end of the pod's name distinguishes.
+def _build_overview_row(component: Component) -> tuple[str, ...]:
+    """Return the cells of a component under COLUMNS."""
     name = component.name
+    # A node may have several pods of CoreDNS, which the end of the pod's name distinguishes.
     if name == "coredns" and component.pod:
         name += f" {component.pod.rpartition('-')[2]}"
-    gates = "-"
-    if component.gates:
-        gates = f"{on}/{len(component.gates) - on}"
-    elif component.gates_from:
-        gates = "unknown"
-    state = (
-        "UNHEALTHY"
-        if component.state == "running" and not component.healthy
-        else _WORDS[component.state]
-    )
-    return name, _started(component), state, component.version or "-", gates, _set(component)
 
-
-def _started(component: Component) -> str:
     # The name of a static pod only repeats the names of component and node.
     if component.started.kind == "static pod":
-        return "static pod"
-    return str(component.started).removeprefix("systemd ")
+        started_by = "static pod"
+    else:
+        started_by = str(component.started).removeprefix("systemd ")
+
+    if component.state == "running" and not component.healthy:
+        state = "UNHEALTHY"
+    else:
+        state = _STATE_WORDS[component.state]
+
+    if component.gates:
+        on_count = sum(gate.on for gate in component.gates)
+        gate_counts = f"{on_count}/{len(component.gates) - on_count}"
+    else:
+        gate_counts = "unknown" if component.gates_from else "-"
+
+    version = component.version or "-"
+    return name, started_by, state, version, gate_counts, _name_notable_gates(component)
 
 
-def _state(component: Component) -> str:
+def _select_notable_gates(component: Component) -> list[Gate]:
+    """Return the gates that are set, or differ from their default."""
+    return [gate for gate in component.gates if gate.set_by or gate.differs]
+
+
+def _name_notable_gates(component: Component) -> str:
+    names = [f"{'+' if gate.on else '-'}{gate.name}" for gate in _select_notable_gates(component)]
+    if len(names) > _MAX_GATE_NAMES:
+        return f"{', '.join(names[:_MAX_GATE_NAMES])} and {len(names) - _MAX_GATE_NAMES} more"
+    return ", ".join(names)
+
+
+def _tabulate_summary(component: Component) -> Block:
+    started_by = str(component.started)
+    if component.started.told_by:
+        started_by += f" ({component.started.told_by})"
+    facts = {
+        "started by": started_by,
+        "version": f"{component.version} ({component.version_from})" if component.version else "",
+        "PID": str(component.pid or ""),
+        "pod": component.pod,
+        "image": component.image,
+        "gates": _summarize_gates(component),
+    }
+    heading = f"{component.name} on {component.node}: {_describe_state(component)}"
+    rows = tuple((f"  {name}", text) for name, text in facts.items() if text)
+    return Block(heading, ("", ""), rows)
+
+
+def _describe_state(component: Component) -> str:
     if component.state == "running":
         return "running" if component.healthy else f"running, not healthy: {component.why}"
-    return f"{_WORDS[component.state]}: {component.why}"
+    return f"{_STATE_WORDS[component.state]}: {component.why}"
 
 
-def _set(component: Component) -> str:
-    named = [
-        f"{'+' if gate.on else '-'}{gate.name}"
-        for gate in component.gates
-        if gate.set_by or gate.differs
-    ]
-    if len(named) > _SHOWN:
-        return f"{', '.join(named[:_SHOWN])} and {len(named) - _SHOWN} more"
-    return ", ".join(named)
-
-
-def _gates(component: Component) -> str:
-    if not component.gates:
+def _summarize_gates(component: Component) -> str:
+    gates = component.gates
+    if not gates:
         return f"unknown: {component.gates_from}" if component.gates_from else ""
-    on = sum(gate.on for gate in component.gates)
-    differing = sum(gate.differs for gate in component.gates)
-    named = sum(bool(gate.set_by) for gate in component.gates)
-    told = sum(gate.default is not None for gate in component.gates)
-    default = f", {differing} of {told} known defaults changed" if told else ""
-    return (
-        f"{on} on, {len(component.gates) - on} off; {named} set{default} ({component.gates_from})"
-    )
+    on_count = sum(gate.on for gate in gates)
+    set_count = sum(bool(gate.set_by) for gate in gates)
+    summary = f"{on_count} on, {len(gates) - on_count} off; {set_count} set"
+    default_count = sum(gate.default is not None for gate in gates)
+    if default_count:
+        changed_count = sum(gate.differs for gate in gates)
+        summary += f", {changed_count} of {default_count} known defaults changed"
+    return f"{summary} ({component.gates_from})"
 
 
-def _is_and_default(gate: Gate) -> tuple[str, str]:
-    return str(gate.on).lower(), "unknown" if gate.default is None else str(gate.default).lower()
+def _tabulate_checks(checks: Sequence[Check]) -> Block:
+    rows = []
+    for check in checks:
+        result = check.answer if check.ok else f"FAILS: {check.answer}"
+        rows.append((f"  {check.name}", check.source, result))
+    return Block("", ("  health", "read from", "answer"), tuple(rows))
 
 
-def _there(exists: bool | None, place: str) -> str:
-    if exists is None:
-        return f"unknown: no response from the {place}"
-    if not exists:
-        return "no"
-    return {
-        "node": "yes",
-        "container": "yes, mounted into its container",
-        "API": "yes, in the API",
-    }[place]
+def _tabulate_files(files: Sequence[ComponentFile]) -> Block:
+    rows = tuple((f"  {file.purpose}", file.path, _describe_existence(file)) for file in files)
+    return Block("", ("  file", "path", "exists"), rows)
 
 
-def _values_of(
-    what: str, place: str, values: Sequence[tuple[str, str, str]], *, explained: bool
-) -> Iterator[Block]:
-    """Yield names and values: as a table, or as lines with an explanation below each."""
-    if not values:
-        return
-    if not explained:
-        yield Block(
-            "",
-            (f"  {what}", f"value ({place})"),
-            tuple((f"  {name}", value) for name, value, _ in values),
+def _describe_existence(file: ComponentFile) -> str:
+    if file.exists is None:
+        return f"unknown: no response from the {file.place}"
+    return _EXISTENCE_WORDS[file.place] if file.exists else "no"
+
+
+def _tabulate_gates(gates: Sequence[Gate]) -> Block:
+    rows = []
+    for gate in gates:
+        state = str(gate.on).lower()
+        default = "unknown" if gate.default is None else str(gate.default).lower()
+        rows.append(
+            (f"  {gate.name}", gate.stage or "GA", state, default, gate.set_by or "unknown")
         )
-        return
-    lines = [f"\n  {what}s ({place})"]
-    for name, value, text in values:
-        lines.append(f"    {name}{'=' if what == 'flag' else ': '}{value}")
-        lines += [f"        {text}"] if text else []
-    yield Block("", lines=tuple(lines))
+    return Block("", ("  gate", "stage", "is", "default", "set by"), tuple(rows))
 
 
-def _sources(component: Component, *, explained: bool) -> Iterator[Block]:
-    told = tuple(
-        (
-            f"  {source.name}",
-            source.source or "-",
-            _amount(source.content) if source.answered else "MISSING",
-            source.note,
-        )
-        for source in component.sources
-    )
-    if told:
-        yield Block("", ("  in effect", "read from", "content", "note"), told)
-    for source in component.sources:
-        if isinstance(source.content, str):
-            yield Block(
-                f"  {source.name}",
-                lines=tuple(f"    {line}" for line in source.content.splitlines()),
-            )
-            continue
-        if source.name not in ("configz", "config dump"):
-            continue
-        values = [
-            (name, explain.value(source.content, name), text)
-            for name, text in explain.fields(component.name).items()
-        ]
-        known = [(name, value, text) for name, value, text in values if value is not None]
-        yield from _values_of(
-            "field", f"{source.name}; all fields: --json", known, explained=explained
-        )
+def _tabulate_sources(sources: Sequence[Source]) -> Block:
+    rows = []
+    for source in sources:
+        size = _describe_size(source.content) if source.answered else "MISSING"
+        rows.append((f"  {source.name}", source.source or "-", size, source.note))
+    return Block("", ("  in effect", "read from", "content", "note"), tuple(rows))
 
 
-def _amount(content: object) -> str:
+def _describe_size(content: object) -> str:
     if isinstance(content, str):
         return f"{len(content.splitlines())} lines"
     return f"{len(content)} entries" if isinstance(content, dict | list) else ""
+
+
+def _show_content(component: Component, source: Source, *, explained: bool) -> Iterator[Block]:
+    """Yield the whole text of a source, or the fields of a configuration that have explanations."""
+    if isinstance(source.content, str):
+        lines = tuple(f"    {line}" for line in source.content.splitlines())
+        yield Block(f"  {source.name}", lines=lines)
+    elif source.name in ("configz", "config dump"):
+        fields = []
+        for name, explanation in explain.fields(component.name).items():
+            value = explain.value(source.content, name)
+            if value is not None:
+                fields.append((name, value, explanation))
+        origin = f"{source.name}; all fields: --json"
+        yield from _show_values("field", origin, fields, explained=explained)
+
+
+def _show_values(
+    kind: str, origin: str, values: Sequence[tuple[str, str, str]], *, explained: bool
+) -> Iterator[Block]:
+    """Yield flags or fields: as a table, or as lines with an explanation below each.
+
+    Args:
+        kind: 'flag' or 'field'.
+        values: the name, the value and the explanation of each.
+    """
+    if not values:
+        return
+    if not explained:
+        rows = tuple((f"  {name}", value) for name, value, _ in values)
+        yield Block("", (f"  {kind}", f"value ({origin})"), rows)
+        return
+    separator = "=" if kind == "flag" else ": "
+    lines = [f"\n  {kind}s ({origin})"]
+    for name, value, explanation in values:
+        lines.append(f"    {name}{separator}{value}")
+        if explanation:
+            lines.append(f"        {explanation}")
+    yield Block("", lines=tuple(lines))
