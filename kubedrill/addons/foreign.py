@@ -11,29 +11,28 @@ from kubedrill.providers.nodes import of_role
 
 
 def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None:
-    """Raise if a cluster without an add-on manager has objects with the names of the manager's
-    metrics-server.
+    """Raise if a cluster without an add-on manager has a metrics-server.
 
-    Raises:
-        KubedrillError: the manager would replace or delete them.
+    The manager would replace or delete objects that have the names of its own metrics-server.
     """
-    if any(has_file(node, manifests.DIRECTORY) for node in of_role(cluster.nodes, "control-plane")):
+    control_planes = of_role(cluster.nodes, "control-plane")
+    if any(has_file(node, manifests.DIRECTORY) for node in control_planes):
         return
     names = (f"deployment/{metrics_server.NAME}", f"apiservice/{metrics_server.API_SERVICE}")
-    found = addon_manager.ask(
-        cluster, "get", *names, "--namespace", "kube-system", "--ignore-not-found", "-o", "name"
-    )
-    if there := found.stdout.split():
-        raise KubedrillError(
-            f"{cluster.spec.name} has a metrics-server that `invoke addons` did not install; "
-            "nothing was changed",
-            evidence=there,
-            todo=[
-                "there is no add-on manager to remove"
-                if removing
-                else (
-                    "to use the add-on manager, uninstall that metrics-server first, "
-                    "with the tool that installed it"
-                )
-            ],
+    flags = ("--namespace", "kube-system", "--ignore-not-found", "-o", "name")
+    existing_objects = addon_manager.ask(cluster, "get", *names, *flags).stdout.split()
+    if not existing_objects:
+        return
+    if removing:
+        advice = "there is no add-on manager to remove"
+    else:
+        advice = (
+            "to use the add-on manager, uninstall that metrics-server first, "
+            "with the tool that installed it"
         )
+    raise KubedrillError(
+        f"{cluster.spec.name} has a metrics-server that `invoke addons` did not install; "
+        "nothing was changed",
+        evidence=existing_objects,
+        todo=[advice],
+    )

@@ -23,17 +23,18 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
     """Return the fault that puts the add-ons of a running cluster under a manager.
 
     Raises:
-        KubedrillError: the API does not answer, or an object that kubeadm creates is missing.
+        KubedrillError: the API does not respond, or an object that kubeadm creates is missing.
     """
     if not cluster.spec.has_kube_proxy:
-        what = f"the add-on manager manages kube-proxy, and {cluster.spec.name} has none"
-        raise KubedrillError(what, todo=["use a cluster without `proxyMode: none`"])
-    found = survey(cluster)
-    everything = [manifests.as_found(item) for items in found.values() for item in items]
+        message = f"the add-on manager manages kube-proxy, and {cluster.spec.name} has none"
+        raise KubedrillError(message, todo=["use a cluster without `proxyMode: none`"])
+    objects_by_file = survey(cluster)
+    original_objects = []
+    for objects in objects_by_file.values():
+        original_objects += [manifests.as_found(item) for item in objects]
     control_planes = tuple(node.name for node in of_role(cluster.nodes, "control-plane"))
-    return ManageAddOns(
-        control_planes, tuple(render_files(found).items()), to_yaml(everything), managed
-    )
+    files = tuple(render_files(objects_by_file).items())
+    return ManageAddOns(control_planes, files, to_yaml(original_objects), managed)
 
 
 def install(cluster: Cluster, say: Say) -> None:
@@ -41,16 +42,14 @@ def install(cluster: Cluster, say: Say) -> None:
 
     Another call does no harm.
     """
-    done = change(cluster)
+    fault = change(cluster)
     with dry_run.preparing():
         bring_image(cluster, say)
     dry_run.stop_before_change()
-    for action in _plan(cluster, done).inject:
+    for action in _plan(cluster, fault).inject:
         perform(cluster, action)
-    say(
-        f"wrote {', '.join(name for name, _ in done.files)} to {manifests.DIRECTORY} on "
-        f"{done.subject}"
-    )
+    file_names = ", ".join(name for name, _ in fault.files)
+    say(f"wrote {file_names} to {manifests.DIRECTORY} on {fault.subject}")
     until(
         lambda: ask(cluster, "top", "nodes", check=False),
         lambda result: (result.status == 0, result.output.strip()[-200:]),
@@ -79,8 +78,8 @@ def remove(cluster: Cluster, say: Say) -> None:
     )
 
 
-def _plan(cluster: Cluster, done: ManageAddOns) -> Plan:
-    return done.plans(cluster, "")[0]
+def _plan(cluster: Cluster, fault: ManageAddOns) -> Plan:
+    return fault.plans(cluster, "")[0]
 
 
 # Released names that have moved to other modules.
