@@ -18,8 +18,8 @@ from kubedrill.providers.base import Role, State
 from kubedrill.remote.login import Login
 from kubedrill.system import paths
 
-# Seconds that a foreign API may take to answer.
-_SECONDS = 10
+# Seconds that a foreign API may take to respond.
+_API_SECONDS = 10
 
 
 class ForeignSpec(ClusterSpec):
@@ -81,6 +81,7 @@ class ForeignNode:
     def _refuse(self, *_: Any, **__: Any) -> Any:
         raise self.refusal()
 
+    # The rest of the protocol `Node` needs access to the machine.
     run = write = send = journal = console = read_tree = stream_tree = shell_argv = attach = _refuse
     stop = start = kill = pause = resume = remove = _refuse
 
@@ -91,25 +92,26 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
     A user who may not list nodes gets a handle without nodes.
     """
     login.begin()
-    version = json.loads(login.kubectl("version", "--output=json").stdout)["serverVersion"][
-        "gitVersion"
-    ]
+    versions = json.loads(login.kubectl("version", "--output=json").stdout)
     try:
-        seen = Kube(login.kubeconfig, timeout=_SECONDS).nodes()
+        snapshots = Kube(login.kubeconfig, timeout=_API_SECONDS).nodes()
     except ApiUnavailable:
-        seen = ()
+        snapshots = ()
     nodes = [
         ForeignNode(node.name, "control-plane" if node.control_plane else "worker", node.address)
-        for node in seen
+        for node in snapshots
     ]
-    planes = sum(node.role == "control-plane" for node in nodes)
+    control_plane_count = sum(node.role == "control-plane" for node in nodes)
     spec = ForeignSpec.model_construct(
-        name=short_name(login), control_planes=planes, workers=len(nodes) - planes, exact=version
+        name=short_name(login),
+        control_planes=control_plane_count,
+        workers=len(nodes) - control_plane_count,
+        exact=versions["serverVersion"]["gitVersion"],
     )
     return ForeignCluster(
         spec,
         tuple(nodes),
-        0,
+        api_port=0,
         login=login,
         image=image,
         pull_secret=pull_secret,
@@ -118,34 +120,34 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
 
 
 def remember(login: Login, image: str, pull_secret: str = "") -> None:
-    """Keep which context a cluster's short name stands for, so that `invoke heal` finds it.
+    """Store which context a cluster's short name stands for, so that `invoke heal` finds it.
 
-    No secret is kept.
+    No secret is stored.
     """
-    kept = {
+    entry = {
         "context": login.context,
         "files": [str(file) for file in login.files],
         "image": image,
         "pull_secret": pull_secret,
     }
-    paths.write_whole(_contexts() / f"{short_name(login)}.json", json.dumps(kept))
+    paths.write_whole(_contexts_directory() / f"{short_name(login)}.json", json.dumps(entry))
 
 
 def recall(name: str) -> tuple[Login, str, str] | None:
-    """Return the login of a cluster by its short name,
-    with the image and the pull secret of its drills.
+    """Return the login, the image and the pull secret that `remember` stored under a short name.
 
     Returns:
         None if no such cluster was used here.
     """
-    file = _contexts() / f"{name}.json"
+    file = _contexts_directory() / f"{name}.json"
     if not file.exists():
         return None
     try:
-        kept = json.loads(file.read_text())
-        context, files, image, secret = (
-            kept[key] for key in ("context", "files", "image", "pull_secret")
-        )
+        entry = json.loads(file.read_text())
+        context = entry["context"]
+        kubeconfigs = entry["files"]
+        image = entry["image"]
+        pull_secret = entry["pull_secret"]
     except (ValueError, KeyError, TypeError) as error:
         raise KubedrillError(
             f"the file that says where {name} is cannot be read",
@@ -155,15 +157,15 @@ def recall(name: str) -> tuple[Login, str, str] | None:
                 "invoke scenario hello --context NAME"
             ],
         ) from error
-    return Login.among(context, [Path(file) for file in files]), image, secret
+    return Login.among(context, [Path(path) for path in kubeconfigs]), image, pull_secret
 
 
-def _contexts() -> Path:
+def _contexts_directory() -> Path:
     return paths.state() / "contexts"
 
 
 def short_name(login: Login) -> str:
     """Return the name under which this host keeps locks and faults of a cluster: a DNS label."""
-    word = re.sub("[^a-z0-9]+", "-", login.context.lower()).strip("-")
-    mark = hashlib.sha256(f"{login.context} {login.server}".encode()).hexdigest()[:6]
-    return f"{word[: MAX_NAME - 11].strip('-')}-at-{mark}".strip("-")
+    label = re.sub("[^a-z0-9]+", "-", login.context.lower()).strip("-")
+    digest = hashlib.sha256(f"{login.context} {login.server}".encode()).hexdigest()[:6]
+    return f"{label[: MAX_NAME - 11].strip('-')}-at-{digest}".strip("-")

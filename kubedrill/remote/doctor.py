@@ -1,5 +1,6 @@
-"""The dry run for a cluster that kubedrill did not create:
-what its platform and the user's rights allow.
+"""Tell which drills a cluster that kubedrill did not create allows: `invoke doctor --context`.
+
+That depends on the cluster's platform, and on the user's permissions.
 """
 
 from __future__ import annotations
@@ -18,9 +19,16 @@ from kubedrill.remote.rights import Kubectl, Right, Rule
 from kubedrill.remote.safeguards import is_control_plane, refusals, unready
 from kubedrill.terminal.console import several
 
-# Nodes that a line names.
-_NAMED = 3
+# A row names so many nodes, and only counts the others.
+_MAX_NODE_NAMES = 3
 _LIST_NODES = Right("list", "", "nodes")
+# Rows that are the same for every cluster.
+_OTHER_FAULTS = DoctorFinding(
+    "other faults", "not possible: kill, pause, power off", "warn", "they need the provider's API"
+)
+_PROBES = DoctorFinding(
+    "lanes", "API: reads, writes, watch; inside: Service, DNS", "ok", "no Service from outside"
+)
 
 
 def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFinding]:
@@ -30,18 +38,23 @@ def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFindi
         where: the flags that name the cluster, for hints.
         on_nodes: whether the user allows faults on nodes.
     """
-    needed = {**rights.BY_API, **(rights.ON_NODES if on_nodes else {})}
-    lacking = rights.missing(kubectl, (rule for rules in needed.values() for rule in rules))
+    rules_by_drill = rights.drills(rights.BREAK_NODES if on_nodes else "api")
+    all_rules: list[Rule] = []
+    for rules in rules_by_drill.values():
+        all_rules += rules
+    lacking = rights.missing(kubectl, all_rules)
     nodes = [] if _LIST_NODES in lacking else list_nodes(kubectl)
-    allowed = [name for name, rules in needed.items() if nodes and not _wanting(rules, lacking)]
-    found = {name: obstacles.obstacle(kubectl, name, nodes) for name in allowed}
-    return judge(nodes, lacking, found, where, on_nodes=on_nodes)
+    obstacle_by_drill = {}
+    for drill, rules in rules_by_drill.items():
+        if nodes and not _select_lacking(rules, lacking):
+            obstacle_by_drill[drill] = obstacles.obstacle(kubectl, drill, nodes)
+    return judge(nodes, lacking, obstacle_by_drill, where, on_nodes=on_nodes)
 
 
 def list_nodes(kubectl: Kubectl) -> list[Object]:
     """Return all Node objects."""
-    found: list[Object] = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
-    return found
+    nodes: list[Object] = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
+    return nodes
 
 
 @old_signature("kubedrill._compat.old_forms:judge_remote_cluster")
@@ -53,123 +66,101 @@ def judge(
     *,
     on_nodes: bool,
 ) -> list[DoctorFinding]:
-    """Return the rows of the dry run. This function is pure.
+    """Return the rows of `invoke doctor`. This function is pure.
 
     Args:
         nodes: all Node objects; empty if the user may not list them.
-        hindered: what keeps a drill from running, by its name.
+        lacking: the permissions that the user lacks.
+        hindered: what keeps a drill from running, by the drill's name.
+        where: the flags that name the cluster, for hints.
     """
-    rbac = f"invoke doctor {where}{' --allow nodes' if on_nodes else ''} --rbac"
-    ask = f"print the permissions for an administrator: {rbac}"
-    rows = (
-        _about(nodes)
-        if nodes
-        else [DoctorFinding("platform", "unknown: you may not list nodes", "fail", ask)]
+    allow_flag = " --allow nodes" if on_nodes else ""
+    rbac_hint = (
+        f"print the permissions for an administrator: invoke doctor {where}{allow_flag} --rbac"
     )
-    rows += [_drill(name, rules, lacking, hindered, ask) for name, rules in rights.BY_API.items()]
-    if on_nodes:
-        victims = _victims(nodes)
-        able = victims.verdict == "ok"
-        rows += [
-            _drill(name, rules, lacking, hindered, ask)
-            if able
-            else DoctorFinding(name, "not possible", "fail", "see: faults on nodes")
-            for name, rules in rights.ON_NODES.items()
-        ]
+
+    def check_drill(drill: str, rules: Sequence[Rule]) -> DoctorFinding:
+        if lacking_rights := _select_lacking(rules, lacking):
+            problem = f"you may not {rights.described(lacking_rights)}"
+            return DoctorFinding(drill, problem, "fail", rbac_hint)
+        if obstacle := hindered.get(drill):
+            return DoctorFinding(drill, f"not possible: {obstacle}", "fail")
+        return DoctorFinding(drill, "possible", "ok")
+
+    if nodes:
+        rows = [_describe_platform(nodes), _check_readiness(nodes)]
     else:
-        victims = DoctorFinding(
-            "faults on nodes",
-            "not allowed",
-            "warn",
-            f"for {' and '.join(rights.ON_NODES)}: --allow nodes",
-        )
-    return [
-        *rows,
-        _by_api(lacking),
-        victims,
-        DoctorFinding(
-            "other faults",
-            "not possible: kill, pause, power off",
-            "warn",
-            "they need the provider's API",
-        ),
-        DoctorFinding(
-            "lanes",
-            "API: reads, writes, watch; inside: Service, DNS",
-            "ok",
-            "no Service from outside",
-        ),
-    ]
+        rows = [DoctorFinding("platform", "unknown: you may not list nodes", "fail", rbac_hint)]
+    for drill, rules in rights.BY_API.items():
+        rows.append(check_drill(drill, rules))
+    if on_nodes:
+        node_faults = _check_node_faults(nodes)
+        for drill, rules in rights.ON_NODES.items():
+            if node_faults.verdict == "ok":
+                rows.append(check_drill(drill, rules))
+            else:
+                rows.append(DoctorFinding(drill, "not possible", "fail", "see: faults on nodes"))
+    else:
+        hint = f"for {' and '.join(rights.ON_NODES)}: --allow nodes"
+        node_faults = DoctorFinding("faults on nodes", "not allowed", "warn", hint)
+    return [*rows, _check_api_faults(lacking), node_faults, _OTHER_FAULTS, _PROBES]
 
 
-def _about(nodes: Sequence[Object]) -> list[DoctorFinding]:
-    found = platforms(nodes).values()
-    count = Counter(kind.name for kind in found)
-    planes = sum(map(is_control_plane, nodes))
-    all_nodes = several(len(nodes), "node")
-    size = (
-        f"{planes}+{len(nodes) - planes} nodes"
-        if planes
-        else f"{all_nodes}, and a control plane out of sight"
-    )
-    kinds = ", ".join(
-        f"{name} ({several(number, 'node')})" if len(count) > 1 else name
-        for name, number in count.items()
-    )
-    versions = ", ".join(sorted({objects.kubelet_version(node) for node in nodes}))
-    besides = "; ".join(dict.fromkeys(kind.besides for kind in found if kind.besides))
-    broken = unready([snapshots.node(node) for node in nodes])
-    return [
-        DoctorFinding("platform", f"{kinds}; {size}; Kubernetes {versions}", "ok", besides),
-        DoctorFinding(
-            "nodes", f"not Ready: {', '.join(broken)}", "fail", "drills begin on healthy clusters"
-        )
-        if broken
-        else DoctorFinding("nodes", "all Ready", "ok"),
-    ]
+def _describe_platform(nodes: Sequence[Object]) -> DoctorFinding:
+    node_platforms = platforms(nodes).values()
+    counts = Counter(platform.name for platform in node_platforms)
+    if len(counts) > 1:
+        names = [f"{name} ({several(count, 'node')})" for name, count in counts.items()]
+    else:
+        names = list(counts)
+    control_plane_count = sum(is_control_plane(node) for node in nodes)
+    if control_plane_count:
+        size = f"{control_plane_count}+{len(nodes) - control_plane_count} nodes"
+    else:
+        size = f"{several(len(nodes), 'node')}, and a control plane out of sight"
+    versions = sorted({objects.kubelet_version(node) for node in nodes})
+    summary = f"{', '.join(names)}; {size}; Kubernetes {', '.join(versions)}"
+    notes = dict.fromkeys(platform.besides for platform in node_platforms if platform.besides)
+    return DoctorFinding("platform", summary, "ok", "; ".join(notes))
 
 
-def _drill(
-    name: str,
-    rules: Sequence[Rule],
-    lacking: Sequence[Right],
-    hindered: Mapping[str, str],
-    ask: str,
-) -> DoctorFinding:
-    if wanting := _wanting(rules, lacking):
-        return DoctorFinding(name, f"you may not {rights.described(wanting)}", "fail", ask)
-    if why := hindered.get(name):
-        return DoctorFinding(name, f"not possible: {why}", "fail")
-    return DoctorFinding(name, "possible", "ok")
+def _check_readiness(nodes: Sequence[Object]) -> DoctorFinding:
+    unready_names = unready([snapshots.node(node) for node in nodes])
+    if unready_names:
+        problem = f"not Ready: {', '.join(unready_names)}"
+        return DoctorFinding("nodes", problem, "fail", "drills begin on healthy clusters")
+    return DoctorFinding("nodes", "all Ready", "ok")
 
 
-def _wanting(rules: Sequence[Rule], lacking: Sequence[Right]) -> list[Right]:
-    """Return the rights of these rules that the user lacks."""
-    needed = {right for rule in rules for right in rule.rights()}
+def _select_lacking(rules: Sequence[Rule], lacking: Sequence[Right]) -> list[Right]:
+    """Return the permissions of these rules that the user lacks."""
+    needed: set[Right] = set()
+    for rule in rules:
+        needed.update(rule.rights())
     return [right for right in lacking if right in needed]
 
 
-def _by_api(lacking: Sequence[Right]) -> DoctorFinding:
-    """Return which faults the API allows."""
-    possible = [name for name, rules in rights.FAULTS.items() if not _wanting(rules, lacking)]
-    rest = [name for name in rights.FAULTS if name not in possible]
-    return DoctorFinding(
-        "faults by the API",
-        ", ".join(possible) or "none",
-        "warn" if rest else "ok",
-        f"not possible without more permissions: {', '.join(rest)}" if rest else "",
-    )
+def _check_api_faults(lacking: Sequence[Right]) -> DoctorFinding:
+    """Return the row on the faults that only call the API."""
+    possible = [
+        name for name, rules in rights.FAULTS.items() if not _select_lacking(rules, lacking)
+    ]
+    forbidden = [name for name in rights.FAULTS if name not in possible]
+    summary = ", ".join(possible) or "none"
+    if forbidden:
+        hint = f"not possible without more permissions: {', '.join(forbidden)}"
+        return DoctorFinding("faults by the API", summary, "warn", hint)
+    return DoctorFinding("faults by the API", summary, "ok")
 
 
-def _victims(nodes: Sequence[Object]) -> DoctorFinding:
-    """Return on which nodes a fault is possible. If there are none, return why."""
+def _check_node_faults(nodes: Sequence[Object]) -> DoctorFinding:
+    """Return the row that names the nodes on which a fault is possible, or why there are none."""
     reasons = refusals(nodes)
-    possible = [name for name, why in reasons.items() if not why]
-    if possible:
-        more = f" and {len(possible) - _NAMED} more" if len(possible) > _NAMED else ""
-        where = ", ".join(possible[:_NAMED]) + more
-        return DoctorFinding(
-            "faults on nodes", f"stop the kubelet, add a static pod: on {where}", "ok"
-        )
-    why = "; ".join(dict.fromkeys(reasons.values())) or "you may not list nodes"
-    return DoctorFinding("faults on nodes", f"not possible: {why}", "fail")
+    candidates = [name for name, reason in reasons.items() if not reason]
+    if not candidates:
+        summary = "; ".join(dict.fromkeys(reasons.values())) or "you may not list nodes"
+        return DoctorFinding("faults on nodes", f"not possible: {summary}", "fail")
+    names = ", ".join(candidates[:_MAX_NODE_NAMES])
+    if len(candidates) > _MAX_NODE_NAMES:
+        names += f" and {len(candidates) - _MAX_NODE_NAMES} more"
+    return DoctorFinding("faults on nodes", f"stop the kubelet, add a static pod: on {names}", "ok")

@@ -52,9 +52,8 @@ class SilenceNode(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return a plan that stops the kubelet; the undo starts it."""
         node = node_name(cluster, self.node)
-        active = Command(node, ("systemctl", "is-active", self.unit))
-        # The answer to the command passes through the kubelet, so the kubelet must end a moment
-        # later.
+        is_active = Command(node, ("systemctl", "is-active", self.unit))
+        # The command's response passes through the kubelet, so the kubelet must end a moment later.
         stop = (
             "systemd-run",
             "--quiet",
@@ -76,17 +75,14 @@ class SilenceNode(OnNode):
             "--ignore-not-found",
             "--timeout=50s",
         )
-        return (
-            Plan(
-                before=(active,),
-                inject=(Command(node, stop),),
-                undo=(
-                    Command(ANY_CONTROL_PLANE, delete),
-                    Command(node, ("systemctl", "start", self.unit)),
-                ),
-                healed=(active,),
-            ),
+        start = ("systemctl", "start", self.unit)
+        plan = Plan(
+            before=(is_active,),
+            inject=(Command(node, stop),),
+            undo=(Command(ANY_CONTROL_PLANE, delete), Command(node, start)),
+            healed=(is_active,),
         )
+        return (plan,)
 
 
 def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
@@ -98,14 +94,12 @@ def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
     if isinstance(fault, Drain):
         return replace(fault, only=own_pods("hello"))
     if isinstance(fault, KillNode):
-        return SilenceNode(
-            fault.node, platforms(list_nodes(cluster.login.kubectl))[fault.subject].kubelet
-        )
+        node_platform = platforms(list_nodes(cluster.login.kubectl))[fault.subject]
+        return SilenceNode(fault.node, node_platform.kubelet)
     if isinstance(fault, StaticPod):
         with contextlib.suppress(yaml.YAMLError):  # a drill may want a malformed manifest
-            return replace(
-                fault, manifest=to_yaml([adapted(yaml.safe_load(fault.manifest), cluster)])
-            )
+            pod = adapted(yaml.safe_load(fault.manifest), cluster)
+            return replace(fault, manifest=to_yaml([pod]))
     return fault
 
 

@@ -1,5 +1,4 @@
-"""`NodeShell`, a privileged pod on one node,
-which runs commands as if they were typed on the node itself.
+"""Run commands on a node through a privileged pod, as if they were typed on the node itself.
 
 Whoever deletes the pod heals the node at once, even if its kubelet is stopped.
 """
@@ -25,13 +24,13 @@ from kubedrill.system.wait import CheckResult, until
 # it.
 POD = "hand"
 # Seconds after which the kubelet ends a pod that a killed drill left.
-_LIFE = 3600
+_LIFETIME_SECONDS = 3600
 # Seconds until the pod runs. The node may have to pull its image.
-_STARTED = 180
+_START_SECONDS = 180
 # Annotation of the pod: the machine whose drill created it.
-_MACHINE = "kubedrill/computer"
+_MACHINE_ANNOTATION = "kubedrill/computer"
 # What kubectl says if the pod was deleted or has ended.
-_GONE = (
+_POD_GONE_MESSAGES = (
     f'pods "{POD}" not found',
     f'container not found ("{POD}")',
     "cannot exec into a deleted pod",
@@ -39,7 +38,7 @@ _GONE = (
 )
 # What the API says if the next try may succeed: the controller manager gives a new namespace its
 # ServiceAccount.
-_AGAIN = ("AlreadyExists", 'serviceaccount "default" not found')
+_TRANSIENT_MESSAGES = ("AlreadyExists", 'serviceaccount "default" not found')
 # Enters the namespaces of the node's first process. Not every image has nsenter, but nearly every
 # node does. Its libraries are the node's, too, so the node's dynamic linker starts it.
 _ENTER = """
@@ -82,9 +81,10 @@ class NodeShell:
     """
 
     def __init__(self, kubectl: Kubectl, node: str, image: str, pull_secret: str = "") -> None:
-        self._kubectl, self._node = kubectl, node
+        self._kubectl = kubectl
+        self._node = node
         self._pod = pod(node, image, pull_secret)
-        self._there = False
+        self._has_pod = False
 
     def run(
         self,
@@ -98,87 +98,76 @@ class NodeShell:
 
         Raises:
             CommandFailed: the exit status was not 0 (with `check`), the command ran out of time, or
-                the node's kubelet does not answer.
+                the node's kubelet does not respond.
             Busy: another drill has such a pod.
             KubedrillError: the cluster refuses the pod.
             TimedOut: the pod does not start.
         """
-        if not self._there:
-            self._create()
-        told = ("--stdin",) if stdin is not None else ()
-        inside = (
-            "exec",
-            "--namespace",
-            rights.NODES,
-            POD,
-            *told,
-            "--",
-            "sh",
-            "-c",
-            _ENTER,
-            "sh",
-            *argv,
-        )
+        if not self._has_pod:
+            self._start_pod()
+        stdin_flags = ["--stdin"] if stdin is not None else []
+        exec_in_pod = ["exec", "--namespace", rights.NODES, POD, *stdin_flags, "--"]
+        arguments = [*exec_in_pod, "sh", "-c", _ENTER, "sh", *argv]
         try:
-            result = self._kubectl(*inside, stdin=stdin, check=False, timeout=timeout or 90)
+            result = self._kubectl(*arguments, stdin=stdin, check=False, timeout=timeout or 90)
         except CommandFailed as error:
             raise CommandFailed(pasteable(argv), error.status, error.output, self._node) from None
-        self._there = not any(words in result.stderr for words in _GONE)
-        if (check or not self._there) and result.status != 0:
+        self._has_pod = not any(message in result.stderr for message in _POD_GONE_MESSAGES)
+        if (check or not self._has_pod) and result.status != 0:
             raise CommandFailed(pasteable(argv), result.status, result.output, self._node)
         return result
 
-    def _create(self) -> None:
+    def _start_pod(self) -> None:
         """Create the pod, and wait until it runs."""
-        if not self._kubectl(
-            "get", "namespace", rights.NODES, "--ignore-not-found", "-o", "name"
-        ).stdout:
-            space, *rest = rights.own_objects(rights.NODES)
-            space["metadata"]["labels"] |= OWNER
-            self._order([space, *rest])
+        result = self._kubectl("get", "namespace", rights.NODES, "--ignore-not-found", "-o", "name")
+        if not result.stdout:
+            namespace, *rbac_objects = rights.own_objects(rights.NODES)
+            namespace["metadata"]["labels"] |= OWNER
+            self._create_objects([namespace, *rbac_objects])
         until(
-            self._try,
-            _runs,
-            within=_STARTED,
+            self._get_or_create_pod,
+            _check_running,
+            within=_START_SECONDS,
             every=0.5,
             what=f"the privileged pod on {self._node} runs",
             transient=(CommandFailed,),
         )
-        self._there = True
+        self._has_pod = True
 
-    def _try(self) -> dict[str, Any]:
-        """Return the pod. Create it if it is missing.
+    def _get_or_create_pod(self) -> dict[str, Any]:
+        """Return the pod. If it is missing or has ended, prepare a new one, and return {}.
 
         Raises:
             Busy: the pod belongs to another drill.
         """
-        said = self._kubectl(
-            "get", "pod", "--namespace", rights.NODES, POD, "--ignore-not-found", "-o", "json"
-        ).stdout
-        if not said:
-            self._order([self._pod])
+        target = ("pod", "--namespace", rights.NODES, POD, "--ignore-not-found")
+        output = self._kubectl("get", *target, "-o", "json").stdout
+        if not output:
+            self._create_objects([self._pod])
             return {}
-        found: dict[str, Any] = json.loads(said)
-        # Its time limit has ended.
-        if found.get("status", {}).get("phase") in ("Succeeded", "Failed"):
-            self._kubectl("delete", "pod", "--namespace", rights.NODES, POD, "--ignore-not-found")
+        live_pod: dict[str, Any] = json.loads(output)
+        if live_pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
+            # Its time limit has ended. The next call creates a new pod.
+            self._kubectl("delete", *target)
             return {}
-        if "deletionTimestamp" in found["metadata"] or (
-            _is_mine(found) and found["spec"]["nodeName"] == self._node
-        ):
-            return found
+        if "deletionTimestamp" in live_pod["metadata"]:
+            return live_pod
+        pod_node = live_pod["spec"]["nodeName"]
+        if _is_from_this_machine(live_pod) and pod_node == self._node:
+            return live_pod
         raise Busy(
-            f"another drill breaks the node {found['spec']['nodeName']}; "
-            "only one node is broken at a time",
+            f"another drill breaks the node {pod_node}; only one node is broken at a time",
             todo=[f"if no drill is running: kubectl delete pod --namespace {rights.NODES} {POD}"],
         )
 
-    def _order(self, objects: Sequence[dict[str, Any]]) -> None:
-        done = self._kubectl("create", "-f", "-", stdin=to_yaml(objects), check=False)
-        if done.status != 0 and not any(words in done.stderr for words in _AGAIN):
+    def _create_objects(self, objects: Sequence[dict[str, Any]]) -> None:
+        result = self._kubectl("create", "-f", "-", stdin=to_yaml(objects), check=False)
+        if result.status != 0 and not any(
+            message in result.stderr for message in _TRANSIENT_MESSAGES
+        ):
             raise KubedrillError(
                 f"the cluster refuses a privileged pod on {self._node}",
-                evidence=done.output.splitlines()[-5:],
+                evidence=result.output.splitlines()[-5:],
                 todo=["see what the cluster allows: invoke doctor --allow nodes --context NAME"],
             )
 
@@ -188,15 +177,13 @@ def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> Non
 
     The pod undoes whatever is still armed on its node.
     """
-    where = ("--namespace", rights.NODES, "--ignore-not-found")
-    said = kubectl("get", "pod", POD, *where, "-o", "json", check=False).stdout
-    if not said or not _is_mine(json.loads(said)):
+    flags = ("--namespace", rights.NODES, "--ignore-not-found")
+    output = kubectl("get", "pod", POD, *flags, "-o", "json", check=False).stdout
+    if not output or not _is_from_this_machine(json.loads(output)):
         return
-    kubectl("delete", "pod", POD, *where, "--timeout=60s")
-    labels = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)["metadata"][
-        "labels"
-    ]
-    if OWNER.items() <= labels.items():
+    kubectl("delete", "pod", POD, *flags, "--timeout=60s")
+    namespace = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)
+    if OWNER.items() <= namespace["metadata"]["labels"].items():
         NamespaceRemover(kubectl, say).remove(rights.NODES)
 
 
@@ -208,13 +195,13 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
         "metadata": {
             "name": POD,
             "namespace": rights.NODES,
-            "annotations": {_MACHINE: Owner.me().boot},
+            "annotations": {_MACHINE_ANNOTATION: Owner.me().boot},
         },
         "spec": {
             "nodeName": node,
             "hostPID": True,
             "hostNetwork": True,
-            "activeDeadlineSeconds": _LIFE,
+            "activeDeadlineSeconds": _LIFETIME_SECONDS,
             "terminationGracePeriodSeconds": 20,
             "restartPolicy": "Never",
             "tolerations": [{"operator": "Exists"}],
@@ -232,22 +219,22 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
     }
 
 
-def _is_mine(found: dict[str, Any]) -> bool:
-    return bool(found["metadata"].get("annotations", {}).get(_MACHINE) == Owner.me().boot)
+def _is_from_this_machine(live_pod: dict[str, Any]) -> bool:
+    annotations = live_pod["metadata"].get("annotations", {})
+    return bool(annotations.get(_MACHINE_ANNOTATION) == Owner.me().boot)
 
 
-def _runs(found: dict[str, Any]) -> CheckResult:
-    status = found.get("status", {})
-    if "deletionTimestamp" in found.get("metadata", {}):
+def _check_running(live_pod: dict[str, Any]) -> CheckResult:
+    if "deletionTimestamp" in live_pod.get("metadata", {}):
         return False, "the pod of the last fault is still ending"
-    waiting = [
-        container.get("state", {}).get("waiting", {})
-        for container in status.get("containerStatuses", [])
-    ]
-    why = "; ".join(
-        f"{item['reason']}: {item.get('message', '')}" for item in waiting if item.get("reason")
-    )
-    return status.get("phase") == "Running", why or status.get("phase", "the pod was just created")
+    status = live_pod.get("status", {})
+    reasons = []
+    for container in status.get("containerStatuses", []):
+        waiting = container.get("state", {}).get("waiting", {})
+        if waiting.get("reason"):
+            reasons.append(f"{waiting['reason']}: {waiting.get('message', '')}")
+    description = "; ".join(reasons) or status.get("phase", "the pod was just created")
+    return status.get("phase") == "Running", description
 
 
 # Name of earlier releases.

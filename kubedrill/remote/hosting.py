@@ -1,5 +1,6 @@
-"""Tell whether a cluster can run the nodes of a lab as pods:
-`invoke doctor --provider kubernetes --context CTX`.
+"""Tell whether a cluster can host another one, whose nodes are then pods.
+
+The command is `invoke doctor --provider kubernetes --context CTX`.
 """
 
 from __future__ import annotations
@@ -21,49 +22,39 @@ from kubedrill.remote.rights import Kubectl, Right, Rule
 from kubedrill.remote.safeguards import hosts, name_of
 from kubedrill.terminal.console import several
 
-_ALL = ("get", "list", "create", "delete")
-# What a user needs who brings labs up. Whoever makes a Role must have its rights: here, to watch
-# pods.
+_USUAL_VERBS = ("get", "list", "create", "delete")
+# The permissions for creating such clusters. Whoever creates a Role must have its permissions:
+# here, to watch pods.
 RULES = (
     Rule("", ("nodes",), ("list",)),
-    Rule("", ("namespaces", "pods"), (*_ALL, "watch")),
-    Rule("", ("configmaps", "services"), (*_ALL, "update")),
+    Rule("", ("namespaces", "pods"), (*_USUAL_VERBS, "watch")),
+    Rule("", ("configmaps", "services"), (*_USUAL_VERBS, "update")),
     Rule("apps", ("deployments",), ("create",)),
     Rule("", ("pods/exec",), ("get", "create")),
     Rule("", ("pods/log",), ("get",)),
     Rule("rbac.authorization.k8s.io", ("roles", "rolebindings"), ("create",)),
 )
-# On OpenShift, what lets pods be privileged. Whoever gives the lab's pods this right must have it.
+# On OpenShift, this lets pods be privileged. Whoever grants it to the nodes' pods must have it.
 _CONSTRAINT = Rule(
     "security.openshift.io", ("securitycontextconstraints",), ("use",), names=("privileged",)
 )
 # Platforms that run no privileged pods.
-_UNABLE = ("Windows", "virtual node", "EKS Fargate", "GKE Autopilot")
+_WITHOUT_PRIVILEGED_PODS = ("Windows", "virtual node", "EKS Fargate", "GKE Autopilot")
 
 
 def rules(kubectl: Kubectl) -> tuple[Rule, ...]:
-    """Return the rights that bringing up labs takes in a cluster."""
+    """Return the permissions that a user needs to create clusters of pods in this cluster."""
     return (*RULES, _CONSTRAINT) if has_constraints(kubectl) else RULES
 
 
 def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
-    """Return whether a lab fits, and what an administrator must allow. This changes nothing."""
+    """Return whether a cluster fits, and what an administrator must allow. Nothing is changed."""
     lacking = rights.missing(kubectl, rules(kubectl))
     nodes = [] if Right("list", "", "nodes") in lacking else list_nodes(kubectl)
-    home = kubectl(
-        "create",
-        "--dry-run=server",
-        "--filename=-",
-        stdin=json.dumps(objects.home("doctor", "kubedrill-doctor")),
-        check=False,
-    )
-    return judge(
-        spec,
-        nodes,
-        lacking,
-        reachable(addresses_of(nodes)),
-        "" if home.status == 0 else home.output.strip(),
-    )
+    manifest = json.dumps(objects.home("doctor", "kubedrill-doctor"))
+    result = kubectl("create", "--dry-run=server", "--filename=-", stdin=manifest, check=False)
+    refusal = "" if result.status == 0 else result.output.strip()
+    return judge(spec, nodes, lacking, reachable(addresses_of(nodes)), refusal)
 
 
 def judge(
@@ -73,69 +64,71 @@ def judge(
     answering: Sequence[str],
     refusal: str,
 ) -> list[DoctorFinding]:
-    """Return the rows of the dry run. This function is pure.
+    """Return the rows of `invoke doctor`. This function is pure.
 
     Args:
         nodes: all Node objects; empty if the user may not list them.
-        answering: addresses of nodes that this host reaches.
-        refusal: why the cluster refuses the namespace of a lab; '' if it does not.
+        lacking: the permissions that the user lacks.
+        answering: addresses of nodes that this machine reaches.
+        refusal: why the cluster refuses the namespace for the nodes' pods; '' if it does not.
     """
-    ask = "print them for an administrator: the same command with --rbac"
-    return [
-        DoctorFinding("rights", f"you may not {rights.described(lacking)}", "fail", ask)
-        if lacking
-        else DoctorFinding("rights", "all that a cluster of pods needs", "ok"),
-        DoctorFinding(
-            "namespace",
-            refusal.splitlines()[-1],
-            "fail",
-            "it needs the Pod Security level 'privileged'",
-        )
-        if refusal
-        else DoctorFinding(
-            "namespace", "can be created, with the Pod Security level 'privileged'", "ok"
-        ),
-        *(_about(spec, nodes) if nodes else []),
-        DoctorFinding(
-            "way to the nodes",
-            f"your machine reaches {answering[0]}",
-            "ok",
-            "node ports must be open, too",
-        )
-        if answering
-        else DoctorFinding(
-            "way to the nodes",
-            "no kubelet responds",
-            "warn",
-            "their node ports must be open to your machine",
-        ),
-    ]
+    rows = [_check_permissions(lacking), _check_namespace(refusal)]
+    if nodes:
+        rows += _check_hosts(spec, nodes)
+    rows.append(_check_reachability(answering))
+    return rows
 
 
-def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
-    kinds, there = platforms(nodes), {node.name for node in hosts(list(map(snapshots.node, nodes)))}
-    able = [
-        node
-        for node in nodes
-        if name_of(node) in there and kinds[name_of(node)].name not in _UNABLE
-    ]
-    names = ", ".join(sorted({kind.name for kind in kinds.values()}))
-    if not able:
-        return [
-            DoctorFinding(
-                "hosts", f"{names}: no node takes privileged pods", "fail", "use another cluster"
-            )
-        ]
-    needed, room = objects.requests(spec), [objects.allocatable(node) for node in able]
-    cores, memory = (sum(amount[index] for amount in room) for index in (0, 1))
-    fits = needed[0] <= cores and needed[1] <= memory
-    return [
-        DoctorFinding("hosts", f"{names}; {several(len(able), 'node')} take pods", "ok"),
-        DoctorFinding(
-            "room",
-            f"{cores:g} cores and {memory:.0f} GiB, of which other pods use a part",
-            "ok" if fits else "fail",
-            f"{spec.control_planes}+{spec.workers} nodes request {needed[0]:g} cores and "
-            f"{needed[1]:.1f} GiB",
-        ),
-    ]
+def _check_permissions(lacking: Sequence[Right]) -> DoctorFinding:
+    if lacking:
+        hint = "print them for an administrator: the same command with --rbac"
+        return DoctorFinding("rights", f"you may not {rights.described(lacking)}", "fail", hint)
+    return DoctorFinding("rights", "all that a cluster of pods needs", "ok")
+
+
+def _check_namespace(refusal: str) -> DoctorFinding:
+    level = "the Pod Security level 'privileged'"
+    if refusal:
+        return DoctorFinding("namespace", refusal.splitlines()[-1], "fail", f"it needs {level}")
+    return DoctorFinding("namespace", f"can be created, with {level}", "ok")
+
+
+def _check_reachability(addresses: Sequence[str]) -> DoctorFinding:
+    title = "way to the nodes"
+    if addresses:
+        summary = f"your machine reaches {addresses[0]}"
+        return DoctorFinding(title, summary, "ok", "node ports must be open, too")
+    hint = "their node ports must be open to your machine"
+    return DoctorFinding(title, "no kubelet responds", "warn", hint)
+
+
+def _check_hosts(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
+    """Return the rows on the nodes that take privileged pods, and on their room."""
+    node_platforms = platforms(nodes)
+    schedulable_names = {node.name for node in hosts([snapshots.node(node) for node in nodes])}
+    usable_nodes = []
+    for node in nodes:
+        name = name_of(node)
+        if name in schedulable_names and node_platforms[name].name not in _WITHOUT_PRIVILEGED_PODS:
+            usable_nodes.append(node)
+    platform_names = ", ".join(sorted({platform.name for platform in node_platforms.values()}))
+    if not usable_nodes:
+        problem = f"{platform_names}: no node takes privileged pods"
+        return [DoctorFinding("hosts", problem, "fail", "use another cluster")]
+    summary = f"{platform_names}; {several(len(usable_nodes), 'node')} take pods"
+    return [DoctorFinding("hosts", summary, "ok"), _check_room(spec, usable_nodes)]
+
+
+def _check_room(spec: ClusterSpec, nodes: Sequence[Object]) -> DoctorFinding:
+    requested_cores, requested_memory = objects.requests(spec)
+    capacities = [objects.allocatable(node) for node in nodes]
+    total_cores = sum(cores for cores, _ in capacities)
+    total_memory = sum(memory for _, memory in capacities)
+    does_fit = requested_cores <= total_cores and requested_memory <= total_memory
+    return DoctorFinding(
+        "room",
+        f"{total_cores:g} cores and {total_memory:.0f} GiB, of which other pods use a part",
+        "ok" if does_fit else "fail",
+        f"{spec.control_planes}+{spec.workers} nodes request {requested_cores:g} cores and "
+        f"{requested_memory:.1f} GiB",
+    )

@@ -23,10 +23,10 @@ from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
 # Keys whose value is a path. A relative path begins in the directory of its kubeconfig.
-_PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
+_PATH_KEYS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 # All other single values of a kubeconfig are strings, even if they look like numbers, dates or
 # booleans.
-_NO_STRINGS = (
+_NON_STRING_KEYS = (
     "insecure-skip-tls-verify",
     "disable-compression",
     "provideClusterInfo",
@@ -66,50 +66,46 @@ class Login:
 
     @classmethod
     def among(cls, context: str, listed: Sequence[Path]) -> Login:
-        """Return the login of a context in one of several files. See `of`."""
-        files = tuple(entry.absolute() for entry in listed)
+        """Return the login of a context in the `listed` kubeconfigs; '' is the current context."""
+        files = tuple(path.absolute() for path in listed)
         roots = [(file.parent, kubeconfig_files.load(file)) for file in files]
         name = context or kubeconfig.current_context(files)
-        _, chosen = _find(roots, "contexts", name)
-        if chosen is None:
-            raise _no_context(name, roots, files)
-        entries = {"contexts": chosen}
-        for key, of in (("clusters", "cluster"), ("users", "user")):
-            directory, found = _find(
-                roots, key, kubeconfig_yaml.scalar(kubeconfig_yaml.get(chosen, of)) or ""
-            )
-            if found is not None:
-                _make_absolute(found, directory)
-                entries[key] = found
-        server = kubeconfig_yaml.scalar(kubeconfig_yaml.get(entries.get("clusters"), "server"))
+        _, context_entry = _find_entry(roots, "contexts", name)
+        if context_entry is None:
+            raise _build_no_context_error(name, roots, files)
+        entries = {"contexts": context_entry}
+        for key, kind in (("clusters", "cluster"), ("users", "user")):
+            directory, entry = _find_entry(roots, key, _read_text(context_entry, kind))
+            if entry is not None:
+                _make_absolute(entry, directory)
+                entries[key] = entry
+        server = _read_text(entries.get("clusters"), "server")
         if not server:
             raise BrokenKubeconfig(
                 f"the context '{name}' names no cluster with a server",
-                evidence=[f"kubeconfig: {_listed(files)}"],
+                evidence=[f"kubeconfig: {_join_paths(files)}"],
                 todo=[f"see how kubectl reads it: kubectl config view --minify --context {name}"],
             )
-        if (proxy := proxies.of_url(server)) and kubeconfig_yaml.get(
-            entries["clusters"], "proxy-url"
-        ) is None:
+        proxy = proxies.of_url(server)
+        if proxy and kubeconfig_yaml.get(entries["clusters"], "proxy-url") is None:
             kubeconfig_yaml.put(entries["clusters"], "proxy-url", kubeconfig_yaml.text(proxy))
-        return cls(name, server, _write(name, entries), files)
+        return cls(name, server, _render_kubeconfig(name, entries), files)
 
     def begin(self) -> None:
         """Let a login plugin ask the user something, if there is a terminal.
 
-        Plugins keep the login for later calls.
-
-        Other calls of kubectl have no terminal. A plugin that waits for a code or a browser would
-        wait in silence.
+        Plugins keep the login for later calls. Those calls of kubectl have no terminal, so a plugin
+        that needs a code or a browser would wait in silence.
 
         Raises:
             KubedrillError: kubectl cannot log in or reach the API. It has told the user why.
         """
         if not sys.stdin.isatty() or not self._has_plugin():
             return
-        files = [f"{key}={value}" for key, value in kubectl.environment(self.files).items()]
-        ask = [kubectl.program(), f"--context={self.context}", "get", "--raw", "/version"]
-        if shell.interactive(["env", *files, "sh", "-c", 'exec "$@" >/dev/null', "sh", *ask]) != 0:
+        variables = [f"{key}={value}" for key, value in kubectl.environment(self.files).items()]
+        request = [kubectl.program(), f"--context={self.context}", "get", "--raw", "/version"]
+        quiet_request = ["sh", "-c", 'exec "$@" >/dev/null', "sh", *request]
+        if shell.interactive(["env", *variables, *quiet_request]) != 0:
             raise KubedrillError(
                 f"kubectl cannot log in to {self.context}, or does not reach it",
                 todo=[f"see: kubectl --context {self.context} auth whoami"],
@@ -136,7 +132,7 @@ class Login:
 program = kubectl.program
 
 
-def _find(
+def _find_entry(
     roots: Sequence[tuple[Path, MappingNode]], key: str, name: str
 ) -> tuple[Path, MappingNode | None]:
     """Return an entry, and the directory of its kubeconfig.
@@ -144,75 +140,76 @@ def _find(
     Of several entries with one name, the first one counts.
     """
     for directory, root in roots:
-        if (found := kubeconfig.entry(root, key, name)) is not None:
-            return directory, found
+        entry = kubeconfig.entry(root, key, name)
+        if entry is not None:
+            return directory, entry
     return Path(), None
 
 
+def _read_text(mapping: Node | None, key: str) -> str:
+    """Return the text under a key of a YAML mapping; '' if there is none."""
+    return kubeconfig_yaml.scalar(kubeconfig_yaml.get(mapping, key)) or ""
+
+
 def _make_absolute(entry: MappingNode, directory: Path) -> None:
-    for key in _PATHS:
-        if path := kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry, key)):
+    """Make the paths in a cluster's or a user's entry absolute, in place."""
+    for key in _PATH_KEYS:
+        if path := _read_text(entry, key):
             kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(directory / path)))
     plugin = kubeconfig_yaml.get(entry, "exec")
-    command = kubeconfig_yaml.scalar(kubeconfig_yaml.get(plugin, "command")) or ""
+    command = _read_text(plugin, "command")
     # Other commands are searched in $PATH.
     if isinstance(plugin, MappingNode) and os.sep in command:
         kubeconfig_yaml.put(plugin, "command", kubeconfig_yaml.text(str(directory / command)))
 
 
-def _write(name: str, entries: dict[str, MappingNode]) -> str:
+def _render_kubeconfig(name: str, entries: dict[str, MappingNode]) -> str:
     """Return a kubeconfig of one context, its cluster and its user."""
     root = kubeconfig_yaml.parse("")
     for key, content in entries.items():
         kind = kubeconfig_yaml.LISTS[key]
-        title = (
-            name
-            if key == "contexts"
-            else kubeconfig_yaml.scalar(kubeconfig_yaml.get(entries["contexts"], kind)) or ""
-        )
-        entry = kubeconfig_yaml.mapping(
-            name=kubeconfig_yaml.text(title), **{kind: _strings(content)}
-        )
+        entry_name = name if key == "contexts" else _read_text(entries["contexts"], kind)
+        fields = {"name": kubeconfig_yaml.text(entry_name), kind: _force_strings(content)}
+        entry = kubeconfig_yaml.mapping(**fields)
         kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([entry]))
     kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(name))
     return kubeconfig_yaml.write(root)
 
 
-def _strings(node: Node) -> Node:
-    """Return a node whose values are strings wherever client-go reads strings,
-    whatever YAML takes them for.
-    """
+def _force_strings(node: Node) -> Node:
+    """Return a YAML node with strings wherever client-go reads strings, whatever they look like."""
     if isinstance(node, ScalarNode):
         return node if node.tag == _NULL else kubeconfig_yaml.text(node.value)
     if isinstance(node, SequenceNode):
-        return kubeconfig_yaml.sequence([_strings(child) for child in node.value])
-    return MappingNode(
-        node.tag,
-        [
-            (key, value if kubeconfig_yaml.scalar(key) in _NO_STRINGS else _strings(value))
-            for key, value in node.value
-        ],
-    )
+        return kubeconfig_yaml.sequence([_force_strings(child) for child in node.value])
+    pairs = []
+    for key, value in node.value:
+        keeps_type = kubeconfig_yaml.scalar(key) in _NON_STRING_KEYS
+        pairs.append((key, value if keeps_type else _force_strings(value)))
+    return MappingNode(node.tag, pairs)
 
 
-def _no_context(
+def _build_no_context_error(
     name: str, roots: Sequence[tuple[Path, MappingNode]], files: Sequence[Path]
 ) -> NotFound:
-    known = list(
-        dict.fromkeys(
-            kubeconfig_yaml.name_of(item) or ""
-            for _, root in roots
-            for item in kubeconfig_yaml.items(root, "contexts")
-        )
-    )
+    context_names = []
+    for _, root in roots:
+        for item in kubeconfig_yaml.items(root, "contexts"):
+            context_names.append(kubeconfig_yaml.name_of(item) or "")
+    context_names = list(dict.fromkeys(context_names))
+    if name:
+        message = f"there is no context '{name}'{nearest(name, context_names)}"
+    else:
+        message = "the kubeconfig has no current context"
     return NotFound(
-        f"there is no context '{name}'{nearest(name, known)}"
-        if name
-        else "the kubeconfig has no current context",
-        evidence=[f"kubeconfig: {_listed(files)}", f"contexts: {', '.join(known) or 'none'}"],
+        message,
+        evidence=[
+            f"kubeconfig: {_join_paths(files)}",
+            f"contexts: {', '.join(context_names) or 'none'}",
+        ],
         todo=["choose one: --context NAME", "or another kubeconfig: --kubeconfig FILE"],
     )
 
 
-def _listed(files: Sequence[Path]) -> str:
+def _join_paths(files: Sequence[Path]) -> str:
     return os.pathsep.join(map(str, files))

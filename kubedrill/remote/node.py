@@ -35,14 +35,14 @@ class RemoteNode(ForeignNode):
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, and create missing directories."""
         for file in files:
-            self._put(file.path, file.content.encode(), file.mode)
+            self._write_bytes(file.path, file.content.encode(), file.mode)
 
     def send(self, source: Path, path: str) -> None:
         """Copy a file of this machine into the node.
 
         It passes through the API, so it should be small.
         """
-        self._put(path, source.read_bytes(), 0o644)
+        self._write_bytes(path, source.read_bytes(), 0o644)
 
     def journal(self) -> str:
         """Return the journal of the node's services."""
@@ -56,18 +56,20 @@ class RemoteNode(ForeignNode):
         """
         if self.run(["test", "-e", path], check=False, show=False).status != 0:
             raise NotFound(f"{self.name} has no {path}")
-        where = PurePosixPath(path)
-        line = f"tar -C {shlex.quote(str(where.parent))} -c {shlex.quote(where.name)} | base64"
-        return base64.b64decode(self.run(["sh", "-c", line], show=False).stdout)
+        directory = shlex.quote(str(PurePosixPath(path).parent))
+        name = shlex.quote(PurePosixPath(path).name)
+        script = f"tar -C {directory} -c {name} | base64"
+        return base64.b64decode(self.run(["sh", "-c", script], show=False).stdout)
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
         """Yield the tar of `read_tree` in one piece: it is the output of one command."""
         yield self.read_tree(path)
 
-    def _put(self, path: str, content: bytes, mode: int) -> None:
-        directory, file = shlex.quote(str(PurePosixPath(path).parent)), shlex.quote(path)
-        line = f"mkdir -p {directory} && base64 -d >{file} && chmod {mode:o} {file}"
-        self.run(["sh", "-c", line], stdin=base64.b64encode(content).decode())
+    def _write_bytes(self, path: str, content: bytes, mode: int) -> None:
+        directory = shlex.quote(str(PurePosixPath(path).parent))
+        file = shlex.quote(path)
+        script = f"mkdir -p {directory} && base64 -d >{file} && chmod {mode:o} {file}"
+        self.run(["sh", "-c", script], stdin=base64.b64encode(content).decode())
 
     def refusal(self) -> KubedrillError:
         """Return the error of everything that needs the provider's API."""
@@ -98,20 +100,22 @@ class LocalKubectl(ForeignNode):
             return self.login.kubectl(*arguments, stdin=stdin, check=check, timeout=timeout or 90)
         if command != "sh" or len(arguments) != 2:
             raise self.refusal()
-        known = f"{shlex.quote(kubectl.program())} --context={shlex.quote(self.login.context)}"
-        script = f'kubectl() {{ {known} "$@"; }}\n{arguments[1]}'
+        binary = shlex.quote(kubectl.program())
+        context = shlex.quote(self.login.context)
+        # In the script, `kubectl` becomes a shell function that names the user's context.
+        script = f'kubectl() {{ {binary} --context={context} "$@"; }}\n{arguments[1]}'
         env = kubectl.environment(self.login.files)
         return shell.run(["sh", "-c", script], env=env, stdin=stdin, check=check, timeout=timeout)
 
 
 @dataclass(frozen=True)
 class SparedNode(ForeignNode):
-    """A node on which no fault may be injected."""
+    """A node on which no fault may be injected. `why` is the reason."""
 
     why: str
 
     def refusal(self) -> KubedrillError:
-        """Return the reason with what helps."""
+        """Return the error that gives the reason, and the command that lists other nodes."""
         return KubedrillError(
             f"no fault is possible on {self.name}: {self.why}",
             todo=["see which nodes can bear one: invoke doctor --allow nodes --context NAME"],
@@ -140,15 +144,15 @@ class RemoteNodes:
         login = cluster.login
 
         def wrap(node: Node) -> ForeignNode:
-            why = "use --allow nodes" if spared is None else spared.get(node.name)
-            if why:
-                return SparedNode(node.name, "worker", node.address, why)
-            hand = NodeShell(login.kubectl, node.name, cluster.image, cluster.pull_secret)
-            return RemoteNode(node.name, "worker", node.address, hand)
+            reason = "use --allow nodes" if spared is None else spared.get(node.name)
+            if reason:
+                return SparedNode(node.name, "worker", node.address, reason)
+            node_shell = NodeShell(login.kubectl, node.name, cluster.image, cluster.pull_secret)
+            return RemoteNode(node.name, "worker", node.address, node_shell)
 
-        return cls(
-            (LocalKubectl("your machine", "control-plane", "", login), *map(wrap, cluster.nodes))
-        )
+        this_machine = LocalKubectl("your machine", "control-plane", "", login)
+        workers = [wrap(node) for node in cluster.nodes]
+        return cls((this_machine, *workers))
 
     def node(self, name: str) -> Node:
         """Return a node by its name.
@@ -156,14 +160,14 @@ class RemoteNodes:
         Raises:
             NotFound: the cluster has no such node.
         """
-        found = next((node for node in self.nodes if node.name == name), None)
-        if found is None:
-            raise NotFound(
-                f"there is no node '{name}'",
-                evidence=[f"nodes: {', '.join(node.name for node in self.nodes)}"],
-                todo=["see: kubectl get nodes"],
-            )
-        return found
+        for node in self.nodes:
+            if node.name == name:
+                return node
+        raise NotFound(
+            f"there is no node '{name}'",
+            evidence=[f"nodes: {', '.join(node.name for node in self.nodes)}"],
+            todo=["see: kubectl get nodes"],
+        )
 
 
 # Names of earlier releases.

@@ -17,16 +17,16 @@ from kubedrill.remote.rights import Kubectl
 
 # What the Pod Security level `restricted` demands.
 # https://kubernetes.io/docs/concepts/security/pod-security-standards/#restricted
-_POD = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
+_POD_SECURITY = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
 # The image names no user. OpenShift chooses one for each namespace, and refuses any other.
-_USER = {"runAsUser": 65532}
-_CONTAINER = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+_RUN_AS_USER = {"runAsUser": 65532}
+_CONTAINER_SECURITY = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 
 
 def adapted(
     made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Return an object for kubedrill's namespace.
+    """Return a copy of the object `made` for kubedrill's namespace.
 
     Pods pass the Pod Security level `restricted` and use the user's image. Services take no port of
     the nodes.
@@ -34,24 +34,29 @@ def adapted(
     Args:
         prefer: names of the nodes that the pods of a Deployment prefer.
     """
-    changed = copy.deepcopy(dict(made))
-    changed["metadata"] = {**changed["metadata"], "namespace": NAMESPACE}
-    _own(changed)
-    if changed["kind"] == "Service":
-        changed["spec"]["type"] = "ClusterIP"
-        for port in changed["spec"]["ports"]:
+    item = copy.deepcopy(dict(made))
+    item["metadata"] = {**item["metadata"], "namespace": NAMESPACE}
+    _add_owner_label(item)
+    if item["kind"] == "Service":
+        item["spec"]["type"] = "ClusterIP"
+        for port in item["spec"]["ports"]:
             port.pop("nodePort", None)
-    if changed["kind"] == "Pod":
-        _restrict(changed["spec"], cluster)
-    elif "template" in changed.get("spec", {}):
-        _own(changed["spec"]["template"])
-        _restrict(changed["spec"]["template"]["spec"], cluster)
-    if changed["kind"] == "Deployment" and prefer:
-        fields = [[{"key": "metadata.name", "operator": "In", "values": [name]}] for name in prefer]
-        terms = [{"weight": 100, "preference": {"matchFields": field}} for field in fields]
-        affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
-        changed["spec"]["template"]["spec"].setdefault("affinity", affinity)
-    return changed
+    if item["kind"] == "Pod":
+        _restrict(item["spec"], cluster)
+    elif "template" in item.get("spec", {}):
+        _add_owner_label(item["spec"]["template"])
+        _restrict(item["spec"]["template"]["spec"], cluster)
+    if item["kind"] == "Deployment" and prefer:
+        item["spec"]["template"]["spec"].setdefault("affinity", _build_affinity(prefer))
+    return item
+
+
+def _build_affinity(node_names: Sequence[str]) -> dict[str, Any]:
+    terms = []
+    for name in node_names:
+        has_name = {"key": "metadata.name", "operator": "In", "values": [name]}
+        terms.append({"weight": 100, "preference": {"matchFields": [has_name]}})
+    return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
 
 
 def own_pods(app: str) -> str:
@@ -59,44 +64,53 @@ def own_pods(app: str) -> str:
 
     A drain applies it to all namespaces, where others use `app`, too.
     """
-    return ",".join(f"{key}={value}" for key, value in {"app": app, **OWNER}.items())
+    return _to_selector({"app": app, **OWNER})
+
+
+def _to_selector(labels: Mapping[str, str]) -> str:
+    return ",".join(f"{key}={value}" for key, value in labels.items())
 
 
 def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> None:
     """Remove all objects of kubedrill, and their namespace if kubedrill created it."""
-    said = kubectl(
+    result = kubectl(
         "get", "namespace", NAMESPACE, "--ignore-not-found", "--output=json", check=False
     )
-    if not said.status and not said.stdout:
-        return
-    labels = json.loads(said.stdout)["metadata"].get("labels") or {} if not said.status else {}
-    where, ours = (
-        ("--namespace", NAMESPACE),
-        ",".join(f"{key}={value}" for key, value in OWNER.items()),
-    )
+    namespace_labels: dict[str, str] = {}
+    if result.status == 0:
+        if not result.stdout:  # there is no such namespace
+            return
+        namespace_labels = json.loads(result.stdout)["metadata"].get("labels") or {}
+    scope = ("--namespace", NAMESPACE)
     # A user who may not delete the Secret could not create it.
-    kubectl("delete", "secret", SECRET, *where, "--ignore-not-found", "--wait=false", check=False)
+    kubectl("delete", "secret", SECRET, *scope, "--ignore-not-found", "--wait=false", check=False)
     kinds = "deployments,poddisruptionbudgets,services,pods,configmaps"
-    kubectl("delete", kinds, *where, f"--selector={ours}", "--cascade=foreground", "--timeout=60s")
-    kubectl("delete", "configmaps", *where, f"--selector={RUN_LABEL}", "--timeout=60s")
-    if OWNER.items() <= labels.items():
+    selector = f"--selector={_to_selector(OWNER)}"
+    kubectl("delete", kinds, *scope, selector, "--cascade=foreground", "--timeout=60s")
+    kubectl("delete", "configmaps", *scope, f"--selector={RUN_LABEL}", "--timeout=60s")
+    if OWNER.items() <= namespace_labels.items():
         NamespaceRemover(kubectl, say).remove(NAMESPACE)
 
 
-def _own(made: dict[str, Any]) -> None:
-    made["metadata"]["labels"] = {**made["metadata"].get("labels", {}), **OWNER}
+def _add_owner_label(item: dict[str, Any]) -> None:
+    item["metadata"]["labels"] = {**item["metadata"].get("labels", {}), **OWNER}
 
 
-def _restrict(pod: dict[str, Any], cluster: ForeignCluster) -> None:
-    pod["securityContext"] = _POD if cluster.chooses_users else {**_POD, **_USER}
+def _restrict(pod_spec: dict[str, Any], cluster: ForeignCluster) -> None:
+    pod_spec["securityContext"] = (
+        _POD_SECURITY if cluster.chooses_users else {**_POD_SECURITY, **_RUN_AS_USER}
+    )
     # The image was built for this host's processor.
-    pod["nodeSelector"] = {"kubernetes.io/os": "linux", "kubernetes.io/arch": facts.architecture()}
-    pod["automountServiceAccountToken"] = False
+    pod_spec["nodeSelector"] = {
+        "kubernetes.io/os": "linux",
+        "kubernetes.io/arch": facts.architecture(),
+    }
+    pod_spec["automountServiceAccountToken"] = False
     if cluster.pull_secret:
-        pod["imagePullSecrets"] = [{"name": cluster.pull_secret}]
-    for container in pod["containers"]:
+        pod_spec["imagePullSecrets"] = [{"name": cluster.pull_secret}]
+    for container in pod_spec["containers"]:
         container |= {
             "image": cluster.image,
             "imagePullPolicy": "IfNotPresent",
-            "securityContext": _CONTAINER,
+            "securityContext": _CONTAINER_SECURITY,
         }

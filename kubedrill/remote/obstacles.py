@@ -1,6 +1,6 @@
 """Find out what in a cluster keeps a drill from running.
 
-The dry run and the drill itself ask here.
+Both `invoke doctor` and the drill itself use this module.
 """
 
 from __future__ import annotations
@@ -17,99 +17,104 @@ from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import CHECKUP, Kubectl
 from kubedrill.remote.safeguards import hosts, is_control_plane, name_of, needed, refusals
 
-_DEPLOYMENT, _DNS_PODS = "coredns", "kube-dns"
+_DEPLOYMENT = "coredns"
+# The value of the label k8s-app on the pods that serve DNS.
+_DNS_APP = "kube-dns"
 # How the cluster-proportional-autoscaler, which GKE, AKS and others run, is told what to scale.
-_TARGET = re.compile(rf"--target[= ]\S*deployment/{_DEPLOYMENT}\b", re.IGNORECASE)
+_AUTOSCALER_TARGET = re.compile(rf"--target[= ]\S*deployment/{_DEPLOYMENT}\b", re.IGNORECASE)
 
 
 def require_none(kubectl: Kubectl, drill: str) -> None:
     """Raise if something in the cluster keeps a drill from running. Nothing is changed."""
     nodes = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
-    if why := obstacle(kubectl, drill, nodes):
+    if reason := obstacle(kubectl, drill, nodes):
         raise KubedrillError(
-            f"the drill {drill} is not possible in this cluster: {why}",
+            f"the drill {drill} is not possible in this cluster: {reason}",
             todo=["see which drills are: invoke doctor --context NAME"],
         )
 
 
 def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
     """Return what keeps a drill from running; '' if nothing does."""
-    known = [
+    real_nodes = [
         snapshots.node(node)
         for node in nodes
         if HOLLOW not in (node["metadata"].get("labels") or {})
     ]
-    there = hosts(known)
     if drill == "hello":
-        # With a single worker, its pods also run on control planes.
-        single = sum(not node.control_plane for node in known) == 1
-        return (
-            ""
-            if len(hosts(known, control_planes=single)) > 1
-            else "it needs two nodes that take its pods"
-        )
-    if not there:
+        # With a single worker, the drill's pods also run on control planes.
+        has_single_worker = sum(not node.control_plane for node in real_nodes) == 1
+        if len(hosts(real_nodes, control_planes=has_single_worker)) < 2:
+            return "it needs two nodes that take its pods"
+        return ""
+    host_names = [node.name for node in hosts(real_nodes)]
+    if not host_names:
         return "no node takes its pods, which tolerate no taints"
     if drill in ("drain", CHECKUP):
-        return next((why for node in there if (why := needed(known, node.name))), "")
-    return (
-        _of_dns(kubectl)
-        if drill == "dns"
-        else _of_nodes(drill, nodes, [node.name for node in there])
-    )
+        for name in host_names:
+            if reason := needed(real_nodes, name):
+                return reason
+        return ""
+    if drill == "dns":
+        return _find_dns_obstacle(kubectl)
+    return _find_node_obstacle(drill, nodes, host_names)
 
 
-def _of_nodes(drill: str, nodes: Sequence[Object], there: Sequence[str]) -> str:
-    """Return why no worker can bear the fault of a drill."""
-    reasons, kinds = refusals(nodes), platforms(nodes)
+def _find_node_obstacle(drill: str, nodes: Sequence[Object], host_names: Sequence[str]) -> str:
+    """Return why no worker can bear the fault of a drill; '' if one can.
+
+    Args:
+        host_names: the nodes that take the drill's pods.
+    """
+    reasons = refusals(nodes)
     workers = [name_of(node) for node in nodes if not is_control_plane(node)]
-    able = [name for name in workers if not reasons[name]]
-    if not able:
-        return "; ".join(dict.fromkeys(reasons[name] for name in workers)) or "there are no workers"
-    if drill == "static-pods" and not kinds[able[0]].static_pods:
-        return f"the directory of static pods is unknown on {kinds[able[0]].name}"
-    if drill == "node-failure" and not set(able) & set(there):
-        return f"{', '.join(able)} could bear the fault, but take no pods"
+    if not workers:
+        return "there are no workers"
+    candidates = [name for name in workers if not reasons[name]]
+    if not candidates:
+        return "; ".join(dict.fromkeys(reasons[name] for name in workers))
+    platform = platforms(nodes)[candidates[0]]
+    if drill == "static-pods" and not platform.static_pods:
+        return f"the directory of static pods is unknown on {platform.name}"
+    if drill == "node-failure" and set(candidates).isdisjoint(host_names):
+        return f"{', '.join(candidates)} could bear the fault, but take no pods"
     return ""
 
 
-def _of_dns(kubectl: Kubectl) -> str:
-    """Return why CoreDNS cannot be scaled here: it is no Deployment, has a single pod,
-    or is scaled by others.
-    """
-    where = ("--namespace", "kube-system", "-o", "json")
-    pods: list[Object] = json.loads(kubectl("get", "pods", *where).stdout)["items"]
-    servers = [
-        pod for pod in pods if (pod["metadata"].get("labels") or {}).get("k8s-app") == _DNS_PODS
+def _find_dns_obstacle(kubectl: Kubectl) -> str:
+    """Return why a drill cannot scale CoreDNS in this cluster; '' if it can."""
+    flags = ("--namespace", "kube-system", "-o", "json")
+    pods: list[Object] = json.loads(kubectl("get", "pods", *flags).stdout)["items"]
+    dns_pods = [
+        pod for pod in pods if (pod["metadata"].get("labels") or {}).get("k8s-app") == _DNS_APP
     ]
-    # A ReplicaSet has the name of its Deployment, and a hash.
-    owners = {
-        owner["name"].rpartition("-")[0]
-        for pod in servers
-        for owner in pod["metadata"].get("ownerReferences", [])
-    }
-    if owners != {_DEPLOYMENT}:
+    deployments = set()
+    for pod in dns_pods:
+        for owner in pod["metadata"].get("ownerReferences", []):
+            # A ReplicaSet has the name of its Deployment, and a hash.
+            deployments.add(owner["name"].rpartition("-")[0])
+    if deployments != {_DEPLOYMENT}:
         return (
-            f"names come from {', '.join(sorted(owners)) or 'elsewhere'}, "
+            f"names come from {', '.join(sorted(deployments)) or 'elsewhere'}, "
             f"not from a Deployment {_DEPLOYMENT}"
         )
-    if len(servers) < 2:
+    if len(dns_pods) < 2:
         return "CoreDNS has a single pod, and names would fail without it"
     for pod in pods:
-        if any(
-            _TARGET.search(" ".join(_command(container)))
-            for container in pod["spec"].get("containers", [])
-        ):
+        if _is_dns_autoscaler(pod):
             return f"the autoscaler {pod['metadata']['name']} sets the number of CoreDNS's pods"
-    # Few users may list these. Then nobody knows.
-    said = kubectl("get", "horizontalpodautoscalers", *where, check=False)
-    scalers: list[Object] = (
-        json.loads(said.stdout)["items"] if said.status == 0 and said.stdout else []
-    )
-    if any(scaler["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT for scaler in scalers):
-        return "a HorizontalPodAutoscaler sets the number of CoreDNS's pods"
+    result = kubectl("get", "horizontalpodautoscalers", *flags, check=False)
+    # Few users may list these. For the others, assume that there is none.
+    if result.status == 0 and result.stdout:
+        for autoscaler in json.loads(result.stdout)["items"]:
+            if autoscaler["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT:
+                return "a HorizontalPodAutoscaler sets the number of CoreDNS's pods"
     return ""
 
 
-def _command(container: Object) -> list[str]:
-    return [*(container.get("command") or []), *(container.get("args") or [])]
+def _is_dns_autoscaler(pod: Object) -> bool:
+    for container in pod["spec"].get("containers", []):
+        words = [*(container.get("command") or []), *(container.get("args") or [])]
+        if _AUTOSCALER_TARGET.search(" ".join(words)):
+            return True
+    return False

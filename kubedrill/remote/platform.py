@@ -1,6 +1,4 @@
-"""Recognise the platform of a node by its Node object,
-and tell whether its nodes can bear a fault.
-"""
+"""Recognise a node's platform by its Node object, and tell whether the node can bear a fault."""
 
 from __future__ import annotations
 
@@ -23,7 +21,7 @@ class NodePlatform:
         kubelet: the systemd unit that runs the kubelet.
         static_pods: whether kubelets are configured as kubeadm does, so that the directory of
             static pods is known.
-        besides: what users of node faults must know.
+        besides: a note for users who inject faults on such nodes.
     """
 
     name: str
@@ -34,26 +32,26 @@ class NodePlatform:
 
 
 @dataclass(frozen=True)
-class _Signs:
+class _NodeTraits:
     """The fields of a Node object that differ between platforms."""
 
     name: str
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
-    provider: str
-    os: str
-    kubelet: str
+    provider_id: str
+    os_image: str
+    kubelet_version: str
 
     @classmethod
-    def of(cls, node: Object) -> _Signs:
-        about, info = node["metadata"], node.get("status", {}).get("nodeInfo", {})
+    def of(cls, node: Object) -> _NodeTraits:
+        metadata = node["metadata"]
         return cls(
-            about["name"],
-            about.get("labels") or {},
-            about.get("annotations") or {},
-            node.get("spec", {}).get("providerID", ""),
-            info.get("osImage", ""),
-            objects.kubelet_version(node),
+            name=metadata["name"],
+            labels=metadata.get("labels") or {},
+            annotations=metadata.get("annotations") or {},
+            provider_id=node.get("spec", {}).get("providerID", ""),
+            os_image=node.get("status", {}).get("nodeInfo", {}).get("osImage", ""),
+            kubelet_version=objects.kubelet_version(node),
         )
 
 
@@ -68,7 +66,7 @@ KUBEDRILL = NodePlatform(
 )
 _NO_SYSTEMD = "its nodes have no systemd, which would heal them"
 # The first match counts: special kinds of a platform come before the platform itself.
-_PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
+_PLATFORMS: tuple[tuple[NodePlatform, Callable[[_NodeTraits], bool]], ...] = (
     (
         NodePlatform("Windows", _NO_SYSTEMD),
         lambda node: node.labels.get("kubernetes.io/os") == "windows",
@@ -89,11 +87,11 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
         NodePlatform(
             "Talos", "Talos has neither a shell nor systemd; only its own API changes a node"
         ),
-        lambda node: node.os.startswith("Talos"),
+        lambda node: node.os_image.startswith("Talos"),
     ),
     (
         NodePlatform("Bottlerocket", "Bottlerocket has no shell, which the undo needs"),
-        lambda node: node.os.startswith("Bottlerocket"),
+        lambda node: node.os_image.startswith("Bottlerocket"),
     ),
     (
         NodePlatform(
@@ -112,7 +110,7 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
     ),
     (
         NodePlatform("EKS", besides="EKS can replace a node that is NotReady for 30 minutes"),
-        lambda node: "-eks-" in node.kubelet,
+        lambda node: "-eks-" in node.kubelet_version,
     ),
     (
         NodePlatform(
@@ -125,33 +123,37 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
         NodePlatform("minikube", static_pods=True),
         lambda node: "minikube.k8s.io/name" in node.labels,
     ),
-    (NodePlatform("kind", static_pods=True), lambda node: node.provider.startswith("kind://")),
-    (NodePlatform("k3d", _NO_SYSTEMD), lambda node: node.os.startswith("K3s")),
+    (NodePlatform("kind", static_pods=True), lambda node: node.provider_id.startswith("kind://")),
+    (NodePlatform("k3d", _NO_SYSTEMD), lambda node: node.os_image.startswith("K3s")),
     (
         NodePlatform("k3s server", "one systemd unit runs its kubelet and its API server"),
-        lambda node: "+k3s" in node.kubelet and CONTROL_PLANE in node.labels,
+        lambda node: "+k3s" in node.kubelet_version and CONTROL_PLANE in node.labels,
     ),
-    (NodePlatform("k3s agent", kubelet="k3s-agent"), lambda node: "+k3s" in node.kubelet),
+    (NodePlatform("k3s agent", kubelet="k3s-agent"), lambda node: "+k3s" in node.kubelet_version),
     (
         KUBEDRILL,
-        lambda node: _by_kubeadm(node) and re.search(r"-control-plane-\d+$", node.name) is not None,
+        lambda node: (
+            _is_kubeadm_control_plane(node)
+            and re.search(r"-control-plane-\d+$", node.name) is not None
+        ),
     ),
-    (KUBEADM, lambda node: _by_kubeadm(node)),
+    (KUBEADM, lambda node: _is_kubeadm_control_plane(node)),
 )
 # Annotations of nodes that belong to a Machine object, of Cluster API or of OpenShift.
-_MACHINES = {"cluster.x-k8s.io/machine", "machine.openshift.io/machine"}
-_HEALTH_CHECK = (
+_MACHINE_ANNOTATIONS = {"cluster.x-k8s.io/machine", "machine.openshift.io/machine"}
+_HEALTH_CHECK_NOTE = (
     "a MachineHealthCheck may replace nodes that are NotReady: it must wait for at least 4 minutes"
 )
 
 
-def _by_kubeadm(node: _Signs) -> bool:
-    """Return whether kubeadm created a control plane.
+def _is_kubeadm_control_plane(node: _NodeTraits) -> bool:
+    """Return whether a node has the labels of kubeadm's phase mark-control-plane.
 
-    It labels no workers (its phase mark-control-plane).
+    kubeadm labels no workers.
     """
-    return {CONTROL_PLANE, "node.kubernetes.io/exclude-from-external-load-balancers"} <= set(
-        node.labels
+    return (
+        CONTROL_PLANE in node.labels
+        and "node.kubernetes.io/exclude-from-external-load-balancers" in node.labels
     )
 
 
@@ -161,21 +163,24 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
     Workers of kubeadm carry no sign of their own. They are recognised by the control planes of
     their cluster.
     """
-    signs = [_Signs.of(node) for node in nodes]
-    found = {node.name: _platform(node) for node in signs}
-    rest = next((kind for kind in found.values() if kind in (KUBEDRILL, KUBEADM)), UNKNOWN)
-    known = {}
-    for node in signs:
-        platform = rest if found[node.name] == UNKNOWN else found[node.name]
-        if _MACHINES & node.annotations.keys():
-            platform = replace(
-                platform, besides="; ".join(filter(None, [platform.besides, _HEALTH_CHECK]))
+    all_traits = [_NodeTraits.of(node) for node in nodes]
+    matches = [_match_platform(traits) for traits in all_traits]
+    fallback = next((match for match in matches if match in (KUBEDRILL, KUBEADM)), UNKNOWN)
+    platform_by_node = {}
+    for traits, match in zip(all_traits, matches, strict=True):
+        platform = fallback if match == UNKNOWN else match
+        if _MACHINE_ANNOTATIONS & traits.annotations.keys():
+            note = (
+                f"{platform.besides}; {_HEALTH_CHECK_NOTE}"
+                if platform.besides
+                else _HEALTH_CHECK_NOTE
             )
-        known[node.name] = platform
-    return known
+            platform = replace(platform, besides=note)
+        platform_by_node[traits.name] = platform
+    return platform_by_node
 
 
-def _platform(node: _Signs) -> NodePlatform:
+def _match_platform(node: _NodeTraits) -> NodePlatform:
     return next((platform for platform, matches in _PLATFORMS if matches(node)), UNKNOWN)
 
 

@@ -1,5 +1,6 @@
-"""Rights that drills need in a cluster that kubedrill did not create:
-one table for questions and for RBAC.
+"""The permissions that drills need in a cluster that kubedrill did not create.
+
+The same tables serve to check a user's permissions, and to print RBAC objects that grant them.
 """
 
 from __future__ import annotations
@@ -17,14 +18,17 @@ from kubedrill.system.shell import Result
 
 # Namespace of the privileged pod through which kubedrill breaks a node.
 NODES = "kubedrill-nodes"
-# Questions that one kubectl process asks, and processes at the same time.
-_BATCH, _PROCESSES = 25, 4
-# Parts of a list of missing rights that a message names.
-_NAMED = 3
+# Permissions that one kubectl process checks.
+_BATCH_SIZE = 25
+# kubectl processes that run at the same time.
+_PROCESSES = 4
+# A message names so many groups of missing permissions, and only counts the others.
+_MAX_GROUPS = 3
 _READ = ("get", "list", "watch")
 _ALL = (*_READ, "create", "update", "patch", "delete")
-_GROUP = "group:"
+_GROUP_PREFIX = "group:"
 _SERVICE_ACCOUNT = re.compile(r"system:serviceaccount:([^:]+):([^:]+)")
+_RBAC_GROUP = "rbac.authorization.k8s.io"
 
 
 class Kubectl(Protocol):
@@ -39,7 +43,7 @@ class Kubectl(Protocol):
 
 @dataclass(frozen=True)
 class Right:
-    """One verb on one resource.
+    """A permission: one verb on one resource.
 
     Args:
         group: the API group; '' for the core group.
@@ -57,7 +61,7 @@ class Right:
 
 @dataclass(frozen=True)
 class Rule:
-    """Several rights, as RBAC grants them. See `Right`."""
+    """Several permissions, as RBAC grants them. See `Right` for the fields."""
 
     group: str
     resources: tuple[str, ...]
@@ -73,8 +77,8 @@ class Rule:
                     yield Right(verb, self.group, resource, self.namespace, name)
 
 
-def _there(namespace: str) -> Rule:
-    """Return the right to see one of kubedrill's namespaces.
+def _get_namespace_rule(namespace: str) -> Rule:
+    """Return the permission to get one of kubedrill's namespaces.
 
     An administrator creates them. Whoever may change a namespace may also change its Pod Security
     level.
@@ -82,9 +86,9 @@ def _there(namespace: str) -> Rule:
     return Rule("", ("namespaces",), ("get",), namespace)
 
 
-_LOOK = (
+_EVERY_DRILL = (
     Rule("", ("events", "nodes", "pods"), _READ),
-    _there(manifest.NAMESPACE),
+    _get_namespace_rule(manifest.NAMESPACE),
     Rule("", ("configmaps", "pods", "services"), _ALL, manifest.NAMESPACE),
     Rule("", ("pods/log",), ("get",), manifest.NAMESPACE),
     # kubectl exec sends a GET that becomes a WebSocket. The API server also asks for `create`.
@@ -101,13 +105,13 @@ _DNS = (
     Rule("", ("pods/log",), ("get",), "kube-system"),
 )
 _NODE = (
-    _there(NODES),
+    _get_namespace_rule(NODES),
     Rule("", ("pods",), (*_READ, "create", "delete"), NODES),
     Rule("", ("pods/exec",), ("get", "create"), NODES),
 )
 # What a check-up reads, and its drill needs.
 _CHECKUP = (
-    *_LOOK,
+    *_EVERY_DRILL,
     *_DRAIN,
     Rule("", ("services",), _READ),
     Rule("apps", ("deployments", "statefulsets"), _READ),
@@ -137,17 +141,17 @@ FAULTS: Mapping[str, tuple[Rule, ...]] = {
     "change CoreDNS": _DNS,
 }
 CHECKUP = "checkup"
-# What each drill needs, and the task `checkup`. The first part needs only the API, the second one
-# breaks nodes.
+# What each drill needs, and the command `checkup`. Those in BY_API need only the API, and those in
+# ON_NODES break nodes.
 BY_API: Mapping[str, tuple[Rule, ...]] = {
-    "hello": _LOOK,
-    "drain": (*_LOOK, *_DRAIN),
-    "dns": (*_LOOK, *_DNS),
+    "hello": _EVERY_DRILL,
+    "drain": (*_EVERY_DRILL, *_DRAIN),
+    "dns": (*_EVERY_DRILL, *_DNS),
     CHECKUP: _CHECKUP,
 }
 ON_NODES: Mapping[str, tuple[Rule, ...]] = {
-    "node-failure": (*_LOOK, *_NODE),
-    "static-pods": (*_LOOK, *_DRAIN, *_NODE),
+    "node-failure": (*_EVERY_DRILL, *_NODE),
+    "static-pods": (*_EVERY_DRILL, *_DRAIN, *_NODE),
 }
 
 # The level of `--allow` at which drills may break nodes, too.
@@ -155,7 +159,7 @@ BREAK_NODES = "nodes"
 
 
 def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
-    """Return what each drill needs that a user allows.
+    """Return the rules that each drill needs, for the drills that a user allows.
 
     Args:
         allow: 'api' or '' for drills that only call the API, 'nodes' for those that break nodes,
@@ -170,20 +174,21 @@ def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
 
 
 def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
-    """Return the rights that the user lacks. The API decides, whatever grants the rights."""
-    rights = list(dict.fromkeys(right for rule in rules for right in rule.rights()))
-    batches = [rights[start : start + _BATCH] for start in range(0, len(rights), _BATCH)]
+    """Return the permissions that the user lacks. The API decides, whatever grants them."""
+    rights: list[Right] = []
+    for rule in rules:
+        rights += rule.rights()
+    rights = list(dict.fromkeys(rights))
+    batches = [rights[start : start + _BATCH_SIZE] for start in range(0, len(rights), _BATCH_SIZE)]
+    verdicts = []
     with ThreadPoolExecutor(_PROCESSES) as pool:
-        allowed = [
-            answer
-            for answers in pool.map(lambda batch: _ask(kubectl, batch), batches)
-            for answer in answers
-        ]
-    return [right for right, ok in zip(rights, allowed, strict=True) if not ok]
+        for batch_verdicts in pool.map(lambda batch: _review_access(kubectl, batch), batches):
+            verdicts += batch_verdicts
+    return [right for right, is_allowed in zip(rights, verdicts, strict=True) if not is_allowed]
 
 
 def require(kubectl: Kubectl, drill: str) -> None:
-    """Raise if the user lacks a right that a drill needs. Nothing is changed."""
+    """Raise if the user lacks a permission that a drill needs. Nothing is changed."""
     if lacking := missing(kubectl, {**BY_API, **ON_NODES}[drill]):
         level = "nodes" if drill in ON_NODES else "api"
         raise KubedrillError(
@@ -201,79 +206,79 @@ def whoami(kubectl: Kubectl) -> str:
     Raises:
         KubedrillError: the API does not tell, as before Kubernetes 1.28.
     """
-    said = kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}", check=False)
-    if said.status or not said.stdout:
+    result = kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}", check=False)
+    if result.status or not result.stdout:
         raise KubedrillError(
             "the API does not tell your user name",
-            evidence=said.output.splitlines()[-3:],
+            evidence=result.output.splitlines()[-3:],
             todo=["name the user yourself: --user NAME"],
         )
-    return said.stdout
+    return result.stdout
 
 
 def groups(kubectl: Kubectl) -> list[str]:
     """Return the groups of the user, without those that Kubernetes itself adds."""
-    said = kubectl(
-        "auth", "whoami", "-o", "jsonpath={.status.userInfo.groups[*]}", check=False
-    ).stdout
-    return [name for name in said.split() if not name.startswith("system:")]
+    result = kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.groups[*]}", check=False)
+    return [name for name in result.stdout.split() if not name.startswith("system:")]
 
 
 def is_session(user: str) -> bool:
     """Return whether a user may have another name after the next login.
 
-    On EKS, a role's ends with the session's.
+    On EKS, the user name of an assumed role ends with the name of the session.
     """
     return ":assumed-role/" in user
 
 
 def described(rights: Sequence[Right]) -> str:
-    """Return rights in words, such as 'patch nodes; get, list pods, services in kubedrill'."""
-    verbs: dict[tuple[str, str], list[str]] = {}
+    """Return permissions in words, such as 'patch nodes; get, list pods, services in kubedrill'."""
+    verbs_by_resource: dict[tuple[str, str], list[str]] = {}
     for right in rights:
-        what = f"{right.resource}{f' {right.name}' if right.name else ''}"
-        verbs.setdefault((what, right.namespace), []).append(right.verb)
-    things: dict[tuple[str, str], list[str]] = {}
-    for (what, namespace), found in verbs.items():
-        things.setdefault((", ".join(found), namespace), []).append(what)
-    lines = [
-        f"{how} {', '.join(what)}{f' in {where}' if where else ''}"
-        for (how, where), what in things.items()
-    ]
-    more = len(lines) - _NAMED
-    return "; ".join(lines[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
+        resource = f"{right.resource} {right.name}" if right.name else right.resource
+        verbs_by_resource.setdefault((resource, right.namespace), []).append(right.verb)
+    # Resources with the same verbs in the same namespace form a group.
+    resources_by_verbs: dict[tuple[str, str], list[str]] = {}
+    for (resource, namespace), verbs in verbs_by_resource.items():
+        resources_by_verbs.setdefault((", ".join(verbs), namespace), []).append(resource)
+    phrases = []
+    for (verb_list, namespace), resources in resources_by_verbs.items():
+        phrase = f"{verb_list} {', '.join(resources)}"
+        phrases.append(f"{phrase} in {namespace}" if namespace else phrase)
+    if len(phrases) > _MAX_GROUPS:
+        phrases = [*phrases[:_MAX_GROUPS], f"and {len(phrases) - _MAX_GROUPS} more"]
+    return "; ".join(phrases)
 
 
 def rbac(user: str, rules: Iterable[Rule]) -> str:
-    """Return the objects that give a user these rights, as YAML for `kubectl apply`.
+    """Return the objects that give a user these permissions, as YAML for `kubectl apply`.
 
     Args:
         user: the name by which the API knows the user. A ServiceAccount,
             system:serviceaccount:NAMESPACE:NAME, is created if it is missing, as is its namespace.
             group:NAME is a group.
     """
-    wanted = list(dict.fromkeys(rules))
-    own = [rule.namespace for rule in wanted if rule.resources == ("namespaces",)]
-    account = _SERVICE_ACCOUNT.fullmatch(user)
-    if account:
-        subject = {"kind": "ServiceAccount", "namespace": account[1], "name": account[2]}
-    else:
-        kind = "Group" if user.startswith(_GROUP) else "User"
-        subject = {
-            "kind": kind,
-            "apiGroup": "rbac.authorization.k8s.io",
-            "name": user.removeprefix(_GROUP),
-        }
-    spaces = dict.fromkeys([*own, account[1]] if account else own)
-    objects = [item for name in spaces for item in own_objects(name)]
-    if account:
-        about = {"namespace": account[1], "name": account[2]}
-        objects.append({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": about})
-    for place in dict.fromkeys(rule.namespace for rule in wanted):
-        of_user = f"kubedrill:{re.sub('[/%]', '-', user)}"  # names may contain all other characters
-        objects += _role(
-            "kubedrill", [rule for rule in wanted if rule.namespace == place], of_user, subject
+    unique_rules = list(dict.fromkeys(rules))
+    namespaces = [rule.namespace for rule in unique_rules if rule.resources == ("namespaces",)]
+    service_accounts = []
+    if account := _SERVICE_ACCOUNT.fullmatch(user):
+        metadata = {"namespace": account[1], "name": account[2]}
+        subject = {"kind": "ServiceAccount", **metadata}
+        namespaces.append(account[1])
+        service_accounts.append(
+            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
         )
+    else:
+        kind = "Group" if user.startswith(_GROUP_PREFIX) else "User"
+        subject = {"kind": kind, "apiGroup": _RBAC_GROUP, "name": user.removeprefix(_GROUP_PREFIX)}
+
+    objects = []
+    for namespace in dict.fromkeys(namespaces):
+        objects += own_objects(namespace)
+    objects += service_accounts
+    binding_name = f"kubedrill:{re.sub('[/%]', '-', user)}"  # all other characters are allowed
+    for namespace in dict.fromkeys(rule.namespace for rule in unique_rules):
+        namespace_rules = [rule for rule in unique_rules if rule.namespace == namespace]
+        objects += _build_role_and_binding("kubedrill", namespace_rules, binding_name, subject)
     return to_yaml(objects)
 
 
@@ -283,82 +288,79 @@ def own_objects(namespace: str) -> list[dict[str, Any]]:
     The one for the privileged pod has the Pod Security label that such a pod needs. The pod may
     read itself, to notice that somebody deletes it.
     """
-    made: dict[str, Any] = {
+    namespace_object: dict[str, Any] = {
         "apiVersion": "v1",
         "kind": "Namespace",
         "metadata": {"name": namespace},
     }
     if namespace != NODES:
-        return [made]
-    made["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": "privileged"}
+        return [namespace_object]
+    namespace_object["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": "privileged"}
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": "default"}
-    return [
-        made,
-        *_role("hand", [Rule("", ("pods",), ("get",), namespace, ("hand",))], "hand", account),
-    ]
+    read_itself = Rule("", ("pods",), ("get",), namespace, names=("hand",))
+    return [namespace_object, *_build_role_and_binding("hand", [read_itself], "hand", account)]
 
 
-def _role(
-    name: str, rules: Sequence[Rule], binding: str, subject: Mapping[str, str]
+def _build_role_and_binding(
+    name: str, rules: Sequence[Rule], binding_name: str, subject: Mapping[str, str]
 ) -> list[dict[str, Any]]:
     """Return a role for rules that all have the same namespace, and its binding."""
-    place, group = rules[0].namespace, "rbac.authorization.k8s.io"
-    kind, where = ("Role", {"namespace": place}) if place else ("ClusterRole", {})
-    granted = [
-        {
-            "apiGroups": [rule.group],
-            "resources": list(rule.resources),
-            **({"resourceNames": list(rule.names)} if rule.names else {}),
-            "verbs": list(rule.verbs),
-        }
-        for rule in rules
-    ]
-    return [
-        {
-            "apiVersion": f"{group}/v1",
-            "kind": kind,
-            "metadata": {**where, "name": name},
-            "rules": granted,
-        },
-        {
-            "apiVersion": f"{group}/v1",
-            "kind": f"{kind}Binding",
-            "metadata": {**where, "name": binding},
-            "roleRef": {"apiGroup": group, "kind": kind, "name": name},
-            "subjects": [dict(subject)],
-        },
-    ]
+    namespace = rules[0].namespace
+    kind = "Role" if namespace else "ClusterRole"
+    scope = {"namespace": namespace} if namespace else {}
+    role = {
+        "apiVersion": f"{_RBAC_GROUP}/v1",
+        "kind": kind,
+        "metadata": {**scope, "name": name},
+        "rules": [_to_policy_rule(rule) for rule in rules],
+    }
+    binding = {
+        "apiVersion": f"{_RBAC_GROUP}/v1",
+        "kind": f"{kind}Binding",
+        "metadata": {**scope, "name": binding_name},
+        "roleRef": {"apiGroup": _RBAC_GROUP, "kind": kind, "name": name},
+        "subjects": [dict(subject)],
+    }
+    return [role, binding]
 
 
-def _ask(kubectl: Kubectl, rights: Sequence[Right]) -> list[bool]:
+def _to_policy_rule(rule: Rule) -> dict[str, list[str]]:
+    policy_rule = {"apiGroups": [rule.group], "resources": list(rule.resources)}
+    if rule.names:
+        policy_rule["resourceNames"] = list(rule.names)
+    policy_rule["verbs"] = list(rule.verbs)
+    return policy_rule
+
+
+def _review_access(kubectl: Kubectl, rights: Sequence[Right]) -> list[bool]:
+    """Return for each permission whether the user has it."""
     reviews = [
         {
             "apiVersion": "authorization.k8s.io/v1",
             "kind": "SelfSubjectAccessReview",
-            "spec": {"resourceAttributes": _attributes(right)},
+            "spec": {"resourceAttributes": _to_resource_attributes(right)},
         }
         for right in rights
     ]
-    form = 'jsonpath={.status.allowed}{"\\n"}'
-    said = kubectl(
-        "create", "--validate=false", "-f", "-", "-o", form, stdin=to_yaml(reviews)
-    ).stdout.split()
-    if len(said) != len(rights):
+    output_format = 'jsonpath={.status.allowed}{"\\n"}'
+    create = ("create", "--validate=false", "-f", "-", "-o", output_format)
+    words = kubectl(*create, stdin=to_yaml(reviews)).stdout.split()
+    if len(words) != len(rights):
         raise KubedrillError(
             "the API did not say which permissions you have",
-            evidence=said[-3:],
+            evidence=words[-3:],
             todo=["see whether kubectl gets a response: kubectl auth can-i --list"],
         )
-    return [answer == "true" for answer in said]
+    return [word == "true" for word in words]
 
 
-def _attributes(right: Right) -> dict[str, str]:
-    resource, _, part = right.resource.partition("/")
+def _to_resource_attributes(right: Right) -> dict[str, str]:
+    resource, _, subresource = right.resource.partition("/")
     return {
         "verb": right.verb,
         "group": right.group,
         "resource": resource,
-        "subresource": part,
+        "subresource": subresource,
         "namespace": right.namespace,
         "name": right.name,
     }

@@ -1,6 +1,6 @@
 """Tell which nodes a cluster can do without for a while, and which take the pods of drills.
 
-Pure.
+All functions are pure.
 """
 
 from __future__ import annotations
@@ -17,30 +17,35 @@ from kubedrill.remote.platform import platforms
 
 def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
     """Return for each node why no fault may be injected there; '' if the cluster can bear one."""
-    kinds, known = platforms(nodes), [snapshots.node(node) for node in nodes]
-    planes = [name_of(node) for node in nodes if is_control_plane(node)]
-    machines = {node.name: node.machine for node in known}
+    node_platforms = platforms(nodes)
+    node_snapshots = [snapshots.node(node) for node in nodes]
+    machines = {node.name: node.machine for node in node_snapshots}
+    control_planes = [name_of(node) for node in nodes if is_control_plane(node)]
+    can_lose_a_member = len(control_planes) - 1 > len(control_planes) / 2
 
-    def reason(name: str) -> str:
-        if kinds[name].refuses:
-            return f"{kinds[name].name}: {kinds[name].refuses}"
+    def find_reason(name: str) -> str:
+        platform = node_platforms[name]
+        if platform.refuses:
+            return f"{platform.name}: {platform.refuses}"
         if not runs_image(machines[name]):
             return (
                 f"it is {machines[name]}, and the image of drills is for "
                 f"linux/{facts.architecture()}"
             )
-        if name in planes and 2 * (len(planes) - 1) <= len(planes):
+        if name in control_planes and not can_lose_a_member:
             return "etcd would lose its quorum"
-        return needed(known, name)
+        return needed(node_snapshots, name)
 
-    return {name_of(node): reason(name_of(node)) for node in nodes}
+    return {name_of(node): find_reason(name_of(node)) for node in nodes}
 
 
 def needed(nodes: Sequence[NodeSnapshot], victim: str) -> str:
-    """Return why pods need a node now; '' if the others can take them."""
-    if broken := unready(nodes):
-        return f"the cluster is not healthy: {', '.join(broken)} not Ready"
-    return "" if any(node.name != victim for node in hosts(nodes)) else "no other node takes pods"
+    """Return why the cluster cannot do without the node `victim` now; '' if it can."""
+    if unready_names := unready(nodes):
+        return f"the cluster is not healthy: {', '.join(unready_names)} not Ready"
+    if all(node.name == victim for node in hosts(nodes)):
+        return "no other node takes pods"
+    return ""
 
 
 def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> list[NodeSnapshot]:
@@ -53,7 +58,7 @@ def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> lis
     """
     tolerated = CONTROL_PLANE_TAINT if control_planes else ""
 
-    def open_(node: NodeSnapshot) -> bool:
+    def tolerates_taints(node: NodeSnapshot) -> bool:
         return all(
             taint == tolerated or taint.endswith(":PreferNoSchedule") for taint in node.taints
         )
@@ -61,13 +66,14 @@ def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> lis
     return [
         node
         for node in nodes
-        if not node.unschedulable and runs_image(node.machine) and open_(node)
+        if not node.unschedulable and runs_image(node.machine) and tolerates_taints(node)
     ]
 
 
 def runs_image(machine: str) -> bool:
-    """Return whether a machine runs kubedrill's image,
-    which was built for this host's processor.
+    """Return whether a platform such as linux/amd64 runs kubedrill's image.
+
+    The image was built for this host's processor.
     """
     return machine in ("", f"linux/{facts.architecture()}")
 

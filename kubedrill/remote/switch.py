@@ -1,5 +1,4 @@
-"""Let a node undo a fault by itself, after a time limit, whatever happens to kubedrill,
-the network or the API.
+"""Let a node undo a fault by itself after a time limit, even without kubedrill, network or API.
 
 The undo is a transient timer of the node's systemd. It needs neither the kubelet nor a pod.
 """
@@ -34,7 +33,8 @@ class SelfHealing(Journal):
 
     def __init__(self, journal: Journal, cluster: ClusterNodes, limit: int = LIMIT) -> None:
         super().__init__(journal.folder, journal.owner)
-        self._cluster, self._limit = cluster, limit
+        self._cluster = cluster
+        self._limit = limit
 
     def write(self, entry: Entry) -> None:
         """Write an entry to the disk, then arm its undo on each of its nodes."""
@@ -46,7 +46,7 @@ class SelfHealing(Journal):
         """Disarm the undo of a fault that was undone, then remove its entry.
 
         Raises:
-            CommandFailed: a node does not answer. The entry stays.
+            CommandFailed: a node does not respond. The entry stays.
         """
         for node in scripts(entry.undo):
             self._cluster.node(node).run(disarm(entry.mark))
@@ -56,14 +56,16 @@ class SelfHealing(Journal):
 def scripts(undo: Sequence[Action]) -> dict[str, str]:
     """Return the shell script of an undo for each node on which it runs commands.
 
-    Commands that run on any control plane only call the API, and are not a node's business.
+    Commands for any control plane, whose node begins with '@', only call the API, and are left out.
     """
-    found: dict[str, list[str]] = {}
+    lines_by_node: dict[str, list[str]] = {}
     for action in undo:
         if isinstance(action, Command) and not action.node.startswith("@"):
-            fed = f"printf %s {shlex.quote(action.stdin)} | " if action.stdin else ""
-            found.setdefault(action.node, []).append(fed + shlex.join(action.argv))
-    return {node: "\n".join(lines) for node, lines in found.items()}
+            line = shlex.join(action.argv)
+            if action.stdin:
+                line = f"printf %s {shlex.quote(action.stdin)} | {line}"
+            lines_by_node.setdefault(action.node, []).append(line)
+    return {node: "\n".join(lines) for node, lines in lines_by_node.items()}
 
 
 def arm(mark: str, script: str, limit: int) -> list[str]:

@@ -201,7 +201,7 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
 
 
 def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
-    """Return commands that remove some settings from a cluster's ConfigMaps and its nodes' files."""
+    """Return commands that remove some settings from a cluster's ConfigMaps and node files."""
     gates = "|".join(sorted({setting.gate for setting in bad}))
     # One expression for both YAML (GATE: true) and flags (GATE=true,).
     edit = f"sed -E 's/\\b(kube:)?({gates})(=|: )(true|false),?//g'"
