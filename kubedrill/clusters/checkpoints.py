@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from kubedrill._renamed import old_parameters
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import fault_journals, lifecycle, publishing
 from kubedrill.clusters.cluster import Cluster
@@ -64,7 +65,7 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
     if was_running:
         _require_healthy(cluster)
     volatile.tell_losses(cluster, console.say)
-    for mount in volatile.outside(cluster.spec):
+    for mount in volatile.describe_host_mounts(cluster.spec):
         console.say(f"not in the checkpoint: {mount}")
     details = ["it would stop the cluster, and start it again"] if was_running else []
     dry_run.stop_before_change(f"save {cluster_name} as the checkpoint '{name}'", details)
@@ -100,15 +101,15 @@ def _list_names(store: CheckpointStore, cluster_name: str) -> list[str]:
     return [checkpoint.name for checkpoint in store.saved(cluster_name)]
 
 
+@old_parameters(whose="cluster_name")
 def restore(
-    provider: Provider, whose: str, name: str, console: Reporter, *, forget: bool = True
+    provider: Provider, cluster_name: str, name: str, console: Reporter, *, forget: bool = True
 ) -> Cluster:
     """Restore a cluster to a checkpoint, whatever the cluster's state, and start it.
 
     Everything that happened after the checkpoint is lost.
 
     Args:
-        whose: the cluster's name.
         forget: whether to remove the fault journal. Callers that restore in order to undo a fault
             set False, and update the journal themselves.
 
@@ -117,9 +118,9 @@ def restore(
         KubedrillError: the nodes are pods, or the restore failed, or the cluster did not start.
             Another call begins the restore again.
     """
-    cluster = need(provider, whose, name)
+    cluster = require_checkpoint(provider, cluster_name, name)
     store = keeper_of(provider)
-    saved = next(checkpoint for checkpoint in store.saved(whose) if checkpoint.name == name)
+    saved = next(checkpoint for checkpoint in store.saved(cluster_name) if checkpoint.name == name)
     added_nodes = [node.name for node in cluster.nodes if node.name not in saved.nodes]
     details = [f"it would remove {node} with its disk" for node in added_nodes]
     dry_run.stop_before_change(details=details)
@@ -128,20 +129,20 @@ def restore(
             "removing nodes that were added after the checkpoint, with their disks: "
             f"{', '.join(added_nodes)}"
         )
-    with console.step(f"{whose} restored to checkpoint {name}"):
-        store.put_back(whose, name)
+    with console.step(f"{cluster_name} restored to checkpoint {name}"):
+        store.put_back(cluster_name, name)
     # Faults that were injected after the checkpoint do not exist in the restored cluster.
     if forget:
-        fault_journals.forget(whose)
-    restored = clusters.attach(provider, whose)
-    for mount in volatile.outside(restored.spec):
+        fault_journals.forget(cluster_name)
+    restored = clusters.attach(provider, cluster_name)
+    for mount in volatile.describe_host_mounts(restored.spec):
         console.say(f"not restored, and left as it is: {mount}")
     problem: KubedrillError | None = None
     try:
         publishing.republish(restored)
     except KubedrillError as error:
         # No reason to leave the cluster stopped, or to call a drill's fault not undone.
-        problem = publishing.not_updated(whose, error)
+        problem = publishing.not_updated(cluster_name, error)
     _start(restored, console)
     if problem is not None:
         console.say(str(problem))
@@ -180,42 +181,43 @@ def _start(cluster: Cluster, console: Reporter) -> None:
         raise
 
 
-def restore_network(provider: Provider, whose: str, name: str) -> None:
+@old_parameters(whose="cluster_name")
+def restore_network(provider: Provider, cluster_name: str, name: str) -> None:
     """Create a cluster's network as it was at a checkpoint, if the network is missing.
 
     `docker system prune` removes the network of a stopped cluster, but not its checkpoints.
 
     Args:
-        whose: the cluster's name.
         name: the checkpoint's name. If no such checkpoint exists, nothing happens.
     """
     if (
         isinstance(provider, CheckpointStore)
-        and whose in provider.clusters()
-        and provider.network(whose) is None
+        and cluster_name in provider.clusters()
+        and provider.network(cluster_name) is None
     ):
-        for saved in provider.saved(whose):
+        for saved in provider.saved(cluster_name):
             if saved.name == name and saved.network is not None:
                 dry_run.stop_before_change(details=["first it would create its network again"])
-                provider.create_network(whose, saved.network)
+                provider.create_network(cluster_name, saved.network)
 
 
-def need(provider: Provider, whose: str, name: str) -> Cluster:
-    """Return the cluster named `whose`, if it can be restored to a checkpoint. Otherwise raise."""
+@old_parameters(whose="cluster_name")
+def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Cluster:
+    """Return a cluster if it can be restored to a checkpoint. Otherwise raise."""
     valid_name(name)
-    if not whose:
+    if not cluster_name:
         raise InvalidSpec(
             f"checkpoint '{name}' needs the name of its cluster",
             todo=["add the name of the cluster: --name lab"],
         )
-    cluster = clusters.attach(provider, whose)
+    cluster = clusters.attach(provider, cluster_name)
     _require_checkpoints(cluster)
-    checkpoint_names = _list_names(keeper_of(provider), whose)
+    checkpoint_names = _list_names(keeper_of(provider), cluster_name)
     if name not in checkpoint_names:
         raise NotFound(
-            f"there is no checkpoint '{name}' of {whose}",
+            f"there is no checkpoint '{name}' of {cluster_name}",
             evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
-            todo=[f"create one with: invoke checkpoint {name} --name {whose}"],
+            todo=[f"create one with: invoke checkpoint {name} --name {cluster_name}"],
         )
     return cluster
 
@@ -240,10 +242,12 @@ def keeper_of(provider: Provider) -> CheckpointStore:
     return provider
 
 
-def listed(provider: Provider, whose: str) -> Sequence[Checkpoint]:
-    """Return the checkpoints of the cluster named `whose`; none if its provider saves none."""
-    return provider.saved(whose) if isinstance(provider, CheckpointStore) else ()
+@old_parameters(whose="cluster_name")
+def listed(provider: Provider, cluster_name: str) -> Sequence[Checkpoint]:
+    """Return the checkpoints of a cluster; none if its provider saves none."""
+    return provider.saved(cluster_name) if isinstance(provider, CheckpointStore) else ()
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+need = require_checkpoint
 take = create

@@ -88,10 +88,10 @@ def find_left(cluster: str) -> tuple[LeftFault, ...]:
     return () if has_lab(cluster) else tuple(faults)
 
 
-def describe_left(cluster: str, left: tuple[LeftFault, ...]) -> list[str]:
+def describe_left(cluster: str, faults: tuple[LeftFault, ...]) -> list[str]:
     """Return a line for each fault that is left, and one with the command that undoes them."""
-    lines = [f"a drill has left a fault in {cluster}: {fault.fault}" for fault in left]
-    return [*lines, f"undo it: invoke heal --name {cluster}"] if left else []
+    lines = [f"a drill has left a fault in {cluster}: {fault.fault}" for fault in faults]
+    return [*lines, f"undo it: invoke heal --name {cluster}"] if faults else []
 
 
 def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
@@ -108,14 +108,14 @@ def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
     )
 
 
-def suspect(left: Hopeless | None, after: float) -> Callable[[], Hopeless | None]:
-    """Return a function that gives None at first, and the error `left` after `after` seconds.
+def suspect(error: Hopeless | None, after: float) -> Callable[[], Hopeless | None]:
+    """Return a function that gives None at first, and `error` after `after` seconds.
 
     A wait takes it as `because`, and so blames a drill's faults only after some time.
     Many faults, such as an audit log, do not keep a cluster from starting.
     """
     deadline = time.monotonic() + after
-    return lambda: left if time.monotonic() >= deadline else None
+    return lambda: error if time.monotonic() >= deadline else None
 
 
 def clusters() -> list[str]:

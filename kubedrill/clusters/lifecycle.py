@@ -175,7 +175,7 @@ def start_and_wait(
     console: Steps,
     *,
     within: float = _HEALTHY_SECONDS,
-    left: Hopeless | None = None,
+    leftover_error: Hopeless | None = None,
 ) -> bool:
     """Start or resume all nodes, renew expired certificates, and wait until the cluster is healthy.
 
@@ -183,7 +183,8 @@ def start_and_wait(
     deleted register again, unless a lab is open.
 
     Args:
-        left: the error for faults that a drill has left; raised unless the cluster is healthy soon.
+        leftover_error: the error for faults that a drill has left; raised unless the cluster is
+            healthy soon.
 
     Returns:
         Whether any node had to be started or resumed.
@@ -197,15 +198,15 @@ def start_and_wait(
     if certificates.renew(cluster, console):
         has_changed = True
     control_planes = of_role(cluster.nodes, "control-plane")
-    if left and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
-        raise left
+    if leftover_error and not outage.has_api_manifest(cluster) and not outage.is_api_ready(cluster):
+        raise leftover_error
     if not fault_journals.has_lab(cluster.spec.name):
         outage.require_no_reset(cluster)
     dry_run.stop_before_change(
         f"wait until {cluster.spec.name} is healthy: its nodes are running already",
         ["if needed, it would restart kubelets, and register nodes again"],
     )
-    if not has_changed and not outage.answers(cluster):
+    if not has_changed and not outage.is_api_ready(cluster):
         has_changed = True
         # The nodes may have started with this host, a moment ago.
         stuck_nodes = [
@@ -228,7 +229,7 @@ def start_and_wait(
         resumed=_names_in_state(old_states, "paused"),
         within=within,
         once_responding=register,
-        suspect=fault_journals.suspect(left, cluster.limit(outage.STARTING)),
+        suspect=fault_journals.suspect(leftover_error, cluster.limit(outage.STARTING)),
     )
     return has_changed
 
@@ -317,7 +318,7 @@ def wait_until_whole(
             what="the API",
             seen=live_line.now,
             transient=(client.ApiUnavailable,),
-            because=lambda: suspect() or outage.why(cluster),
+            because=lambda: suspect() or outage.find_cause(cluster),
         )
     once_responding(api)
     with console.step(checks.goal(flannel=flannel)):

@@ -19,7 +19,7 @@ from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 _HOST_ERRORS = (Refused, MissingPrerequisite, BrokenKubeconfig)
 
 
-def settings(spec: ClusterSpec) -> str:
+def describe_settings(spec: ClusterSpec) -> str:
     """Return the user's own settings that may keep a cluster from coming up, as one line."""
     default_spec = ClusterSpec()
     harmless = {"name", "kubernetes", "pod_subnet", "service_subnet", "load_balancer"}
@@ -66,7 +66,7 @@ def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
 def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -> tuple[str, ...]:
     """Record the failure of a build's first cluster, and return the advice for it."""
     version = requested_spec.wanted_kubernetes()
-    user_settings = settings(requested_spec)
+    user_settings = describe_settings(requested_spec)
     source = build.next_source(built, version)
     # A typo in a flag must not lead to a long compilation.
     if user_settings and source != build.CONDA_FORGE:

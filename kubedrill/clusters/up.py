@@ -372,11 +372,13 @@ def _start_existing(
     kept_nodes = {**existing, **reset}
     are_all_running = len(cluster.running()) == len(kept_nodes)
     have_all_joined = len(existing) == cluster.spec.count_nodes()
-    if have_all_joined and not (are_all_running and outage.answers(cluster)):
+    if have_all_joined and not (are_all_running and outage.is_api_ready(cluster)):
         # The cluster was stopped, or needs repair. At first its API still reports the nodes as they
         # were before, so wait for new reports.
-        lifecycle.start_and_wait(cluster, console, left=leftover_error)
-    elif leftover_error and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
+        lifecycle.start_and_wait(cluster, console, leftover_error=leftover_error)
+    elif (
+        leftover_error and not outage.has_api_manifest(cluster) and not outage.is_api_ready(cluster)
+    ):
         raise leftover_error
     elif are_all_running and all(node.role == "worker" for node in reset.values()):
         # A reset takes a member out of etcd. `examine` has asked etcd for its quorum then.
@@ -501,7 +503,7 @@ def ensure_node_images(
     existing_network = platform.provider.network(spec.name)
     stored_source = existing_network.metadata.get(record.SOURCE, "") if existing_network else ""
     version = versions.exact(spec.kubernetes) if existing_network else spec.wanted_kubernetes()
-    settings = unproven_builds.settings(spec)
+    settings = unproven_builds.describe_settings(spec)
     node_build = build.ensure(
         platform.docker,
         version,

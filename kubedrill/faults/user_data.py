@@ -98,7 +98,7 @@ def _find_losses(
         return [data.what for data in found if pods is None or data.pod in pods]
 
     survey = Survey.of(cluster.nodes, cluster.slow)
-    empty_dirs = node_data.existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
+    empty_dirs = node_data.select_existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
     return describe(empty_dirs), describe(survey.lone_pods(node, OWN))
 
 

@@ -121,7 +121,7 @@ class _ComponentReader:
             return (), ""
         metrics = parse.answer(self._page_section("metrics"))
         if metrics is None:
-            return (), f"metrics: {self._api.silent or 'were not read'}"
+            return (), f"metrics: {self._api.error or 'were not read'}"
         if not metrics.ok:
             return (), f"metrics: {metrics.short}"
         config = next((source.content for source in sources if source.name == "configz"), None)
@@ -160,7 +160,7 @@ class _ComponentReader:
         section = self._page_section(name)
         response = parse.answer(section)
         if response is None:
-            return Source(name, "", answered=False, note=self._api.silent or "was not read")
+            return Source(name, "", answered=False, note=self._api.error or "was not read")
         access = _describe_access(response.url)
         content = redaction.tree(parse.data(section))
         if content is None:
@@ -210,7 +210,7 @@ class _ComponentReader:
             return Source(key, path, answered=True, content=redaction.scrub(mounted_text))
         if response := parse.answer(section):
             return Source(key, origin, answered=False, note=response.short)
-        return Source(key, origin, answered=False, note=self._api.silent or "was not read")
+        return Source(key, origin, answered=False, note=self._api.error or "was not read")
 
     def _read_flannel_lease(self) -> str:
         return self._node.sections.get(f"text {_FLANNEL_LEASE}", "")

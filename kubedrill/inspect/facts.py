@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.inspect import parse
 from kubedrill.inspect.parse import Process
 
@@ -33,19 +34,23 @@ class Pod:
     ending: bool = False
 
 
+@old_parameters(silent="error")
 @dataclass(frozen=True)
 class InspectedNode:
     """The facts from one node.
 
     Args:
         sections: {name: text} of the parts that node.sh printed.
-        silent: why there are no facts; empty if there are some.
+        error: why there are no facts; empty if there are some.
     """
 
     name: str
     role: str
     sections: Mapping[str, str] = field(default_factory=dict)
-    silent: str = ""
+    error: str = ""
+
+    # Name of earlier releases.
+    silent = OldName("error")
 
     @cached_property
     def processes(self) -> tuple[Process, ...]:
@@ -94,17 +99,21 @@ class InspectedNode:
         return (lists[0], lists[1]) if len(lists) == 2 else ([], [])
 
 
+@old_parameters(silent="error")
 @dataclass(frozen=True)
 class ApiFacts:
     """The facts from the API.
 
     Args:
         sections: {name: text} of the parts that api.sh printed.
-        silent: why there are no facts; empty if there are some.
+        error: why there are no facts; empty if there are some.
     """
 
     sections: Mapping[str, str] = field(default_factory=dict)
-    silent: str = ""
+    error: str = ""
+
+    # Name of earlier releases.
+    silent = OldName("error")
 
     def pods(self, node: str) -> dict[str, Pod]:
         """Return {uid: pod} of a node's pods."""

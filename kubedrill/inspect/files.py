@@ -55,7 +55,7 @@ def files_of(
     sources: tuple[Source, ...],
 ) -> tuple[ComponentFile, ...]:
     """Return the files of a component, each once, and whether they exist."""
-    if node.silent or found.state == "absent":
+    if node.error or found.state == "absent":
         return ()
     inodes_in_container = {}
     if found.pod:

@@ -36,9 +36,9 @@ class Found:
 
 def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Found]:
     """Return all instances of a component on a node. If there is none, the only entry says why."""
-    if node.silent:
+    if node.error:
         state: State = "unknown" if kind.expected_on(node.role) else "absent"
-        return [Found(kind, state, _UNKNOWN_START, node.silent)]
+        return [Found(kind, state, _UNKNOWN_START, node.error)]
     if kind.unit:
         return [_find_service(kind, node)]
     pods = _merge_pods(node, api)
@@ -49,7 +49,7 @@ def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Fou
         if not is_of_kind or pod.uid in running_uids:
             continue
         # The container runtime remembers pods that are long gone; the API does not.
-        if not api.silent and pod.uid in api.pods(node.name):
+        if not api.error and pod.uid in api.pods(node.name):
             instances.append(_describe_down(kind, pod, node, api))
     return instances or [_describe_missing(kind, node, api)]
 
@@ -113,7 +113,7 @@ def _find_running(
         pod = pods.get(process.pod)
         if pod and pod.namespace not in SYSTEM_NAMESPACES:
             continue
-        if process.pod and not pod and not api.silent:
+        if process.pod and not pod and not api.error:
             continue  # the API lists all pods of the system namespaces, but not this one
         seen_containers.add(process.container)
         if pod:
@@ -151,8 +151,8 @@ def _describe_pod_start(pod: Pod, manifest_path: str, api: ApiFacts) -> Start:
         return Start("static pod", pod.name, manifest_path, told_by=pod.told_by)
     if not pod.owner:
         source = pod.told_by
-        if api.silent:
-            source += f"; only the API knows its owner: {api.silent}"
+        if api.error:
+            source += f"; only the API knows its owner: {api.error}"
         return Start("pod", pod.name, told_by=source)
     owner_kind, _, owner_name = pod.owner.partition("/")
     replica_set = api.workload(owner_kind, owner_name) if owner_kind == "ReplicaSet" else None
@@ -208,8 +208,8 @@ def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -
         return Found(kind, "absent", _UNKNOWN_START, reason)
     if kind.place != "every node":
         return Found(kind, "down", _UNKNOWN_START, "no process, no manifest, no DaemonSet")
-    if api.silent:
-        reason = f"not running; only the API knows what starts it: {api.silent}"
+    if api.error:
+        reason = f"not running; only the API knows what starts it: {api.error}"
         return Found(kind, "down", _UNKNOWN_START, reason)
     return Found(kind, "absent", _UNKNOWN_START, f"no DaemonSet has a container '{kind.container}'")
 

@@ -37,10 +37,10 @@ def _inspect_node(node: Node) -> InspectedNode:
     try:
         state = node.state()
         if state != "running":
-            return InspectedNode(node.name, node.role, silent=f"the node is {state}")
+            return InspectedNode(node.name, node.role, error=f"the node is {state}")
         return InspectedNode(node.name, node.role, _run_script(node, "node.sh"))
     except KubedrillError as error:
-        return InspectedNode(node.name, node.role, silent=_summarize(error))
+        return InspectedNode(node.name, node.role, error=_summarize(error))
 
 
 def _inspect_api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:
@@ -58,7 +58,7 @@ def _inspect_api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFa
         if pod_list is not None and pod_list.ok:
             return ApiFacts(sections)
         problem = f"the API does not respond ({pod_list.short if pod_list else 'no output'})"
-    return ApiFacts(silent=problem)
+    return ApiFacts(error=problem)
 
 
 def _run_script(node: Node, script: str, *arguments: str) -> dict[str, str]:

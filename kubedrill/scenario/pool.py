@@ -264,7 +264,7 @@ class Pool:
         have grown since the checkpoint.
         """
         # Refuse an unknown name before locking it.
-        checkpoints.need(platform.provider, self._name, self._checkpoint)
+        checkpoints.require_checkpoint(platform.provider, self._name, self._checkpoint)
         with only_one(self._name):
             dry_run.stop_before_change(
                 f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', "

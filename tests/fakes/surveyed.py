@@ -58,7 +58,7 @@ class Node:
 def cluster(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     """One control plane and two workers. Tests add to its `objects`, and to `worker.paths`."""
     monkeypatch.setattr(node_files, "contents", Node.contents)
-    monkeypatch.setattr(node_files, "filled", Node.filled)
+    monkeypatch.setattr(node_files, "list_filled", Node.filled)
     objects: list[Item] = []
     nodes = [Node(PLANE, "control-plane", objects=objects), Node(WORKER), Node(OTHER)]
     by_name = {node.name: node for node in nodes}

@@ -39,7 +39,7 @@ def start(console: Console, name: str) -> None:
     with alone(console, name) as (platform, target):
         surroundings.require_usable_docker(platform.docker, target.spec)
         leftover_faults = fault_journals.announce_left(name, console.say)
-        has_changed = lifecycle.start_and_wait(target, console, left=leftover_faults)
+        has_changed = lifecycle.start_and_wait(target, console, leftover_error=leftover_faults)
         addon_manager.renew(target, console.say)
     state = "is up again" if has_changed else "is already running"
     console.say(f"{name} {state}: {_describe_access(target)}")
@@ -118,7 +118,7 @@ def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
     """Raise if drills cannot begin from a checkpoint. Called before the first drill begins."""
     platform = cluster.local_platform(console)
     platform.provider.check()
-    checkpoints.need(platform.provider, name, checkpoint)
+    checkpoints.require_checkpoint(platform.provider, name, checkpoint)
 
 
 def add_node(console: Console, name: str, *, control_plane: bool) -> None:
@@ -180,7 +180,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
             destination = f"every node of {name}"
         with (
             _provide_source(console, platform, target, image) as source,
-            loading.found(platform.docker, str(source), new_name) as archive,
+            loading.open_archive(platform.docker, str(source), new_name) as archive,
         ):
             if registry:
                 loading.require_one_name(archive)

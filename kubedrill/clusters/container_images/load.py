@@ -56,7 +56,7 @@ def load(
         InvalidSpec: the file is not an image archive, or the image has no name.
         KubedrillError: a node refused the image.
     """
-    with found(docker, image) as archive:
+    with open_archive(docker, image) as archive:
         distribute(archive, nodes, into)
 
 
@@ -92,7 +92,7 @@ class Archive:
 
 @old_parameters(engine="docker")
 @contextlib.contextmanager
-def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
+def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
     """Find an image, and yield it as an archive that is removed at the end of the `with` block.
 
     Args:
@@ -298,6 +298,9 @@ def _give_to_each(
             evidence=problems,
         )
 
+
+# Name of earlier releases.
+found = open_archive
 
 # A released name that has moved to another module.
 _MOVED = {"PLATFORM": "kubedrill._compat.clusters"}

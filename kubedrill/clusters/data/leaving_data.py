@@ -31,13 +31,13 @@ class LeavingData:
     allowed: bool
 
     @property
-    def again(self) -> str:
+    def retry_command(self) -> str:
         """The command that continues the removal."""
         return f"{self._command} {node_data.FLAG}" if self.allowed else self._command
 
-    def without_api(self) -> None:
+    def check_if_api_is_down(self) -> None:
         """If the API is down, check the node's disk. Call this before etcd is changed."""
-        if self._node and not self.allowed and not outage.answers(self.cluster):
+        if self._node and not self.allowed and not outage.is_api_ready(self.cluster):
             data = node_data.on_disk(self.cluster.spec, self._node, None)
             self._require_allowed(data, node_data.how_to_copy(self.cluster.spec.name, self._node))
 

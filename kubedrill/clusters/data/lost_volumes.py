@@ -164,7 +164,7 @@ def _list_recovery_steps(
     )
 
 
-def mark(
+def annotate_volumes(
     control_plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter
 ) -> bool:
     """Annotate the PersistentVolumes of a node whose disk is gone.
@@ -188,7 +188,7 @@ def mark(
     return has_lost_data
 
 
-def tell(cluster: Cluster, console: Reporter) -> None:
+def report_lost_claims(cluster: Cluster, console: Reporter) -> None:
     """Name the claims whose data is gone, and how to recover."""
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(30))
     for claim in lost_claims(cluster, api):
@@ -250,10 +250,10 @@ def after_replacement(
                 line += f"; look for it in the Docker volume {old_disk}"
             console.say(line)
         control_plane = of_role(cluster.nodes, "control-plane")[0]
-        if mark(control_plane, spec, name, lost_data, console):
+        if annotate_volumes(control_plane, spec, name, lost_data, console):
             has_lost_data = True
     if has_lost_data:
-        tell(cluster, console)
+        report_lost_claims(cluster, console)
 
 
 def _copy_back(

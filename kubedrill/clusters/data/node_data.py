@@ -175,7 +175,7 @@ class NoSurvey(KubedrillError):
     """Failed survey: no API server responds."""
 
 
-def existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
+def select_existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
     """Return the candidates that really are on a node.
 
     These are directories with files, and bound volumes, even empty ones.
@@ -231,18 +231,18 @@ def on_disk(
     if survey is None:
         if are_volumes_on_host:
             return []
-        return [Data("volume", path) for path in node_files.filled(node, storage.FOLDER)]
+        return [Data("volume", path) for path in node_files.list_filled(node, storage.FOLDER)]
     candidates = [
         *survey.volumes_on(name),
         *survey.host_paths(name, but),
         *survey.empty_dirs(name, but),
     ]
     candidates = [candidate for candidate in candidates if not on_host(spec, name, candidate.path)]
-    data = existing(node, candidates)
+    data = select_existing(node, candidates)
     # Reading all volumes of a node that is not running would take long.
     if node.state() == "running" and not are_volumes_on_host:
         volume_paths = {volume.path for volume in survey.volumes()}
-        for path in node_files.filled(node, storage.FOLDER):
+        for path in node_files.list_filled(node, storage.FOLDER):
             if path not in volume_paths:
                 data.append(Data("files of a deleted PersistentVolume", path, stops=False))
     return [*data, *survey.lone_pods(name, but)]

@@ -39,7 +39,7 @@ def contents(node: Node, paths: Sequence[str], timeout: float = _SECONDS) -> dic
     return by_path
 
 
-def filled(node: Node, directory: str) -> list[str]:
+def list_filled(node: Node, directory: str) -> list[str]:
     """Return the paths of a directory's entries that have files."""
     if node.state() == "running":
         output = node.run(["sh", "-c", _LIST, "sh", directory], show=False, timeout=_SECONDS).stdout

@@ -62,7 +62,7 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
         )
 
 
-def outside(spec: ClusterSpec) -> list[str]:
+def describe_host_mounts(spec: ClusterSpec) -> list[str]:
     """Return a line for each writable mount of a directory of the host.
 
     A checkpoint does not contain it, and a restore does not change it.

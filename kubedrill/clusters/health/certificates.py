@@ -82,7 +82,7 @@ def ended(said: str, now: float) -> dict[str, str]:
     }
 
 
-def told(found: Mapping[str, Mapping[str, str]]) -> list[str]:
+def describe_expired(found: Mapping[str, Mapping[str, str]]) -> list[str]:
     """Return a result of `expired` in words, one line for each node."""
     return [
         f"{node}: {', '.join(expiries)} (since {min(expiries.values())})"
@@ -139,7 +139,7 @@ def _require_valid_cas(name: str, expired_by_node: Mapping[str, Mapping[str, str
         if any(path.endswith("ca.crt") for path in paths):
             raise KubedrillError(
                 f"a CA of {name} has expired, and with it all its certificates",
-                evidence=told(expired_by_node),
+                evidence=describe_expired(expired_by_node),
                 todo=[f"create the cluster again: invoke down --name {name}"],
             )
 
@@ -185,3 +185,7 @@ def _render_kubeadm_config(cluster: Cluster, node: Node) -> str:
         }
         settings["etcd"] = {"external": external}
     return kubeadm_config.phase_config(to_yaml([settings]), node.name, node.address)
+
+
+# Name of earlier releases.
+told = describe_expired

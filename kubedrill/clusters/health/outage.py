@@ -42,7 +42,7 @@ _MEMBER_RUNS = "its member runs"
 _MEMBER_STARTS = "its kubelet is starting"
 
 
-def answers(cluster: Cluster) -> bool:
+def is_api_ready(cluster: Cluster) -> bool:
     """Return whether the API is ready now."""
     try:
         return Kube(cluster.admin_conf(), timeout=cluster.limit(_RESPONSE_SECONDS)).readyz() == "ok"
@@ -58,7 +58,7 @@ def require_api(cluster: Cluster) -> None:
     Raises:
         Hopeless: etcd has no quorum, or certificates have expired.
     """
-    if not answers(cluster) and (reason := why(cluster)):
+    if not is_api_ready(cluster) and (reason := find_cause(cluster)):
         raise reason
 
 
@@ -77,7 +77,7 @@ def require_no_reset(cluster: Cluster) -> None:
         )
 
 
-def why(cluster: Cluster) -> Hopeless | None:
+def find_cause(cluster: Cluster) -> Hopeless | None:
     """Return why the API does not respond; None if etcd has a quorum and certificates are valid."""
     try:
         if error := expired(cluster):
@@ -98,7 +98,7 @@ def expired(cluster: Cluster) -> Hopeless | None:
     first_expiry = min(min(expiries.values()) for expiries in expired_by_node.values())
     return Hopeless(
         f"certificates of {cluster.spec.name} have expired, the first one on {first_expiry}",
-        evidence=certificates.told(expired_by_node),
+        evidence=certificates.describe_expired(expired_by_node),
         todo=[f"renew them: invoke start --name {cluster.spec.name}"],
     )
 
@@ -168,3 +168,8 @@ def suggest_etcd_log(cluster: str, node: str) -> str:
     """Return the advice for a member of etcd that does not run."""
     log = "/var/log/pods/kube-system_etcd-*/etcd/*.log"
     return f"see why: invoke exec --name {cluster} {node} 'tail {log}'"
+
+
+# Names of earlier releases.
+answers = is_api_ready
+why = find_cause

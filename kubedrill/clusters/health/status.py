@@ -219,7 +219,7 @@ def _read_api(
 
 def _explain_outage(cluster: Cluster, error: client.ApiUnavailable) -> str:
     # Learners find the cause themselves.
-    reason = None if fault_journals.has_lab(cluster.spec.name) else outage.why(cluster)
+    reason = None if fault_journals.has_lab(cluster.spec.name) else outage.find_cause(cluster)
     if reason:
         return "; ".join([reason.what, *reason.todo])
     return f"{error.what}: {'; '.join(error.evidence)}"[:120]

@@ -79,14 +79,18 @@ class NodeRemoval:
         running_node = self._node if self._node and self._node.state() == "running" else None
 
         if self._has_etcd_member and self._direct_api and not running_node:
-            data.without_api()
+            data.check_if_api_is_down()
             self._regain_quorum(leader)
         self._await_api(leader)
         volumes = data.find(self._provider)
         if running_node and drained and _has_node_object(leader, name):
             with console.step(f"{name}: drained"):
                 drain.drain(
-                    leader, name, _DRAIN_FLAGS, within=_DRAIN_SECONDS, retry_command=data.again
+                    leader,
+                    name,
+                    _DRAIN_FLAGS,
+                    within=_DRAIN_SECONDS,
+                    retry_command=data.retry_command,
                 )
         dry_run.stop_before_change(f"remove {name} with its disk, without a drain")
         if self._is_control_plane:
@@ -96,7 +100,9 @@ class NodeRemoval:
             leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
             if self._node:
                 self._node.remove()
-            has_lost_volumes = lost_volumes.mark(leader, self._cluster.spec, name, volumes, console)
+            has_lost_volumes = lost_volumes.annotate_volumes(
+                leader, self._cluster.spec, name, volumes, console
+            )
             _delete_pods(leader, name)
         self._remove_unused_balancer(leader, unbalanced)
         self._save_record()  # last, because a repeated removal needs the old record
@@ -104,7 +110,7 @@ class NodeRemoval:
         smaller_cluster = clusters.attach(self._provider, self._new_spec.name)
         lifecycle.wait_until_whole(smaller_cluster, console, [], 0)
         if has_lost_volumes:
-            lost_volumes.tell(smaller_cluster, console)
+            lost_volumes.report_lost_claims(smaller_cluster, console)
         return smaller_cluster
 
     def _require_preconditions(self, delete_data: bool) -> None:

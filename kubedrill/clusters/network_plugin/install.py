@@ -72,7 +72,7 @@ class PluginInstaller:
             with contextlib.ExitStack() as open_files:
                 try:
                     with self.console.step(f"read {image} from Docker"):
-                        archive = open_files.enter_context(load.found(docker, image))
+                        archive = open_files.enter_context(load.open_archive(docker, image))
                 except KubedrillError as error:
                     # Docker may have an image without all its layers, or only for another
                     # processor.

@@ -194,7 +194,7 @@ def upgrade(
     new_record = replace(
         interim_record,
         spec=spec.with_version(bundle.version),
-        parts=upgrade_parts.after(interim_record.parts, built),
+        parts=upgrade_parts.list_upgraded_parts(interim_record.parts, built),
     )
     record.save(platform.provider, interim_record, new_record.ended("upgrade"))
     upgraded = clusters.attach(platform.provider, name)
@@ -279,7 +279,7 @@ class _UpgradeSteps:
                 every=1,
                 what="all nodes",
                 transient=(ApiUnavailable,),
-                because=lambda: outage.why(self._cluster),
+                because=lambda: outage.find_cause(self._cluster),
             )
 
     def _require_ready_nodes(self) -> None:
@@ -328,7 +328,7 @@ class _UpgradeSteps:
         survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
         data = []
         for node in nodes:
-            data += node_data.existing(node, list(survey.empty_dirs(node.name)))
+            data += node_data.select_existing(node, list(survey.empty_dirs(node.name)))
         return data
 
     def run(self, bundle: Bundle, after_each: Callable[[Node], None]) -> None:

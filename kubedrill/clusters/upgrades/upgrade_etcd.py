@@ -93,7 +93,7 @@ class EtcdNodes:
         return TimedOut(error.what, evidence=error.evidence, todo=todo)
 
     def _replace_kubelet(self, node: Node, install: Callable[[Node], None]) -> None:
-        old_containers, _ = looked(self._await_healthy(node, _SERVE_SECONDS))
+        old_containers, _ = parse_health(self._await_healthy(node, _SERVE_SECONDS))
         install(node)
         node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
         began_at = time.monotonic()
@@ -122,7 +122,7 @@ class EtcdNodes:
         return node.run(["sh", "-c", LOOK], check=False, show=False, timeout=30)
 
 
-def looked(said: Result) -> tuple[frozenset[str], int]:
+def parse_health(said: Result) -> tuple[frozenset[str], int]:
     """Parse the result of the script LOOK.
 
     Returns:
@@ -136,7 +136,7 @@ def looked(said: Result) -> tuple[frozenset[str], int]:
 
 def healthy(said: Result, members: int) -> CheckResult:
     """Check in the result of the script LOOK whether all members serve."""
-    _, healthy_count = looked(said)
+    _, healthy_count = parse_health(said)
     return (
         said.status == 0 and healthy_count == members,
         f"{healthy_count} of {members} members healthy; {said.output[-200:]}",
@@ -151,7 +151,7 @@ def settled(said: Result, before: frozenset[str], members: int, passed: float) -
         before: the IDs of etcd's containers under the old kubelet.
         passed: seconds since the new kubelet started.
     """
-    containers, _ = looked(said)
+    containers, _ = parse_health(said)
     if not containers:
         return False, "etcd is not running"
     is_restarted = containers.isdisjoint(before)
@@ -161,5 +161,6 @@ def settled(said: Result, before: frozenset[str], members: int, passed: float) -
     return healthy(said, members)
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+looked = parse_health
 EtcdComputers = EtcdNodes

@@ -78,7 +78,7 @@ def require_official(cluster: Cluster, built: Built, command: str) -> None:
         )
 
 
-def after(before: parts.Parts, built: Built) -> parts.Parts:
+def list_upgraded_parts(before: parts.Parts, built: Built) -> parts.Parts:
     """Return the parts of an upgraded cluster.
 
     kubeadm upgrades etcd and CoreDNS only if they are the official ones.

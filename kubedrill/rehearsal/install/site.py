@@ -196,7 +196,7 @@ def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenari
 
 def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) -> load.Archive:
     with console.step(f"read {image}"):
-        return open_files.enter_context(load.found(local_platform(console).docker, image))
+        return open_files.enter_context(load.open_archive(local_platform(console).docker, image))
 
 
 def _try_to_read(

@@ -146,7 +146,7 @@ class Rollbacks:
         """Return NODE:PATH of each volume that has files."""
         directories = []
         for node in (*self._lab.control_planes(), *self._lab.workers()):
-            for path in node_files.filled(node, storage.FOLDER):
+            for path in node_files.list_filled(node, storage.FOLDER):
                 directories.append(f"{node.name}:{path}")
         return directories
 

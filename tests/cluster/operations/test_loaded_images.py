@@ -238,7 +238,7 @@ def test_a_line_says_why_containerd_unpacks_an_image(
         random_layers.write(
             tmp_path / "a.tar", "kubedrill.local/way:1", [[entry("salt")], [entry(path)]]
         )
-        with load.found(place.docker, str(tmp_path / "a.tar")) as archive:
+        with load.open_archive(place.docker, str(tmp_path / "a.tar")) as archive:
             lines.append(load.distribute(archive, lab.nodes))
     assert [line.rpartition(": ")[2] for line in lines] == [
         "",

@@ -107,7 +107,7 @@ class TestNamed:
         left = fault_journals.announce_left("lab", print)
         there = cluster.attach(world.provider, "lab")
         with pytest.raises(TimedOut, match="still has faults of a drill"):
-            lifecycle.start_and_wait(there, Console(), within=0.05, left=left)
+            lifecycle.start_and_wait(there, Console(), within=0.05, leftover_error=left)
         assert fault_journals.suspect(left, 60)() is None, "the cluster may only be starting"
 
 

@@ -46,7 +46,7 @@ def test_slow_nodes_get_more_time_to_answer(world: World, monkeypatch: pytest.Mo
         return SimpleNamespace(readyz=readyz)
 
     monkeypatch.setattr(lifecycle, "Kube", api)
-    monkeypatch.setattr(lifecycle.outage, "why", lambda _: None)
+    monkeypatch.setattr(lifecycle.outage, "find_cause", lambda _: None)
     with pytest.raises(TimedOut, match=r"within 0\.2 s"):
         lifecycle.wait_until_whole(replace(world.cluster, slow=4), Console(), [], 0, within=0.05)
     assert set(asked) == {8}
@@ -65,7 +65,7 @@ class TestOrder:
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         """One that has started and does not serve yet costs those that ask it 7 s."""
-        monkeypatch.setattr(lifecycle, "_ETCD", 0.05)
+        monkeypatch.setattr(lifecycle, "_ETCD_SECONDS", 0.05)
         silent = {"lab-control-plane-2"}
 
         def answer(node: FakeNode, call: Call) -> Result | None:
@@ -372,7 +372,9 @@ class TestTasks:
 
         monkeypatch.setattr(registry, "mirror", meanwhile)
         monkeypatch.setattr(
-            load, "found", lambda *_: contextlib.nullcontext(load.Archive(Path("x"), ("a:1",)))
+            load,
+            "open_archive",
+            lambda *_: contextlib.nullcontext(load.Archive(Path("x"), ("a:1",))),
         )
         monkeypatch.setattr(load, "distribute", lambda *given: meanwhile(*given) and "")
         operations.run_registry(Console(), "lab", "docker.io", "")
@@ -404,7 +406,7 @@ class TestTasks:
             asked.append((image, new_name))
             return contextlib.nullcontext(load.Archive(Path("x"), (name,)))
 
-        monkeypatch.setattr(load, "found", found)
+        monkeypatch.setattr(load, "open_archive", found)
         monkeypatch.setattr(load, "distribute", lambda *_: None)
         operations.load(Console(), "lab", "an-image", registry=to_registry, new_name="other")
         assert asked == [("an-image", "other")]

@@ -168,7 +168,7 @@ def test_a_file_or_a_folder(
 def test_an_image_of_the_engine(
     tmp_path: Path, nodes: list[FakeNode], imports: Imports, typed: str, name: str, found: str
 ) -> None:
-    with load.found(cast(Docker, FakeEngine()), typed, name) as archive:
+    with load.open_archive(cast(Docker, FakeEngine()), typed, name) as archive:
         assert archive.names == (found,)
         load.distribute(archive, cast("list[Node]", nodes))
     assert imports.taken == on_both(found)
@@ -203,7 +203,7 @@ def test_an_image_keeps_the_digests_of_its_index_and_its_manifest(
 def test_a_digest_that_only_the_user_gives_is_unproven(
     imports: Imports, digest: str, is_proven: bool
 ) -> None:
-    with load.found(cast(Docker, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
+    with load.open_archive(cast(Docker, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
         assert archive.unproven_names() == ([] if is_proven else [f"docker.io/me/app@{digest}"])
 
 
@@ -211,7 +211,7 @@ def test_a_digest_that_only_the_user_gives_is_unproven(
 def test_a_wrong_digest_gets_a_hint(imports: Imports, name: str) -> None:
     with (
         pytest.raises(InvalidSpec, match="NAME@sha256"),
-        load.found(cast(Docker, FakeEngine()), "app:1", name),
+        load.open_archive(cast(Docker, FakeEngine()), "app:1", name),
     ):
         pass
 
@@ -238,7 +238,7 @@ def test_an_image_that_the_kubelet_never_sees(
     nodes: list[FakeNode], imports: Imports, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     imports.unseen = 1000
-    monkeypatch.setattr(load, "_SEEN", 0)
+    monkeypatch.setattr(load, "_KUBELET_SECONDS", 0)
     with pytest.raises(
         KubedrillError, match=r"the kubelet sees docker\.io/library/app:1: not within 0 s"
     ):

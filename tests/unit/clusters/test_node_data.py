@@ -166,7 +166,7 @@ class TestRemoveNode:
         store(world, [], FILE, node="lab-control-plane-2")
         world.provider.node("lab-control-plane-2").kill()
         world.majority = False
-        monkeypatch.setattr(outage, "answers", lambda _: False)
+        monkeypatch.setattr(outage, "is_api_ready", lambda _: False)
         with pytest.raises(DataInTheWay, match="/var/local-path/pv-1"):
             world.remove("control-plane-2")
         assert not world.majority

@@ -82,9 +82,9 @@ class TestInEachState:
     def test_only_entries_with_files_are_filled(self, disk: Path, state: str) -> None:
         node: Any = LocalNode(state)
         expected = [f"{disk}/volumes/{name}" for name in ("loose file", "orders", "twin")]
-        assert node_files.filled(node, f"{disk}/volumes") == expected
-        assert node_files.filled(node, f"{disk}/volumes/loose file") == []
-        assert node_files.filled(node, f"{disk}/nothing") == []
+        assert node_files.list_filled(node, f"{disk}/volumes") == expected
+        assert node_files.list_filled(node, f"{disk}/volumes/loose file") == []
+        assert node_files.list_filled(node, f"{disk}/nothing") == []
 
 
 def stopped_node(stream_tree: Any) -> Any:
@@ -116,7 +116,7 @@ def test_a_copy_that_breaks_off_is_not_taken_for_complete() -> None:
         yield file.tobuf()
 
     with pytest.raises(KubedrillError, match="cannot read /data on lab-worker-1") as caught:
-        node_files.filled(stopped_node(stream_tree), "/data")
+        node_files.list_filled(stopped_node(stream_tree), "/data")
     assert caught.value.evidence[0] == "unexpected end of data"
 
 
@@ -164,7 +164,7 @@ class TestLargeVolume:
     def peak_memory(self, node: Any, directory: str) -> int:
         tracemalloc.start()
         try:
-            assert node_files.filled(node, directory) == [f"{directory}/orders"]
+            assert node_files.list_filled(node, directory) == [f"{directory}/orders"]
             return tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
@@ -218,6 +218,6 @@ def test_many_small_files_do_not_fill_the_memory() -> None:
 
     tracemalloc.start()
     try:
-        assert node_files.filled(stopped_node(stream_tree), "/volumes") == ["/volumes/orders"]
+        assert node_files.list_filled(stopped_node(stream_tree), "/volumes") == ["/volumes/orders"]
     finally:
         tracemalloc.stop()

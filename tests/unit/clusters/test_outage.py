@@ -39,7 +39,7 @@ def test_stopped_members_are_named_with_the_command_that_starts_them(world: Worl
     silent(world)
     for number in (1, 3):
         world.provider.node(f"lab-control-plane-{number}").kill()
-    found = outage.why(world.cluster)
+    found = outage.find_cause(world.cluster)
     assert found is not None
     assert found.what == "etcd of lab has no quorum: 1 of 3 members runs, 2 needed"
     assert found.evidence == (
@@ -52,7 +52,7 @@ def test_stopped_members_are_named_with_the_command_that_starts_them(world: Worl
 
 def test_a_member_that_ends_again_and_again_says_why(world: World) -> None:
     silent(world, dead=("control-plane-1", "control-plane-2"))
-    found = outage.why(world.cluster)
+    found = outage.find_cause(world.cluster)
     assert found is not None
     assert found.what.startswith("etcd of lab has no quorum: 1 of 3 members runs")
     assert "failed to verify WAL" in found.evidence[0]
@@ -76,7 +76,7 @@ def test_a_member_may_still_start_if_its_kubelet_was_started_a_moment_ago(
         )
 
     world.provider.script = answer
-    assert (outage.why(world.cluster) is None) == waits
+    assert (outage.find_cause(world.cluster) is None) == waits
 
 
 @pytest.mark.parametrize("key", ["adding", "removing"])
@@ -84,26 +84,26 @@ def test_a_member_that_comes_or_goes_is_not_blamed(world: World, key: str) -> No
     """Only etcd knows whether it still counts."""
     silent(world, dead=("control-plane-2", "control-plane-3"))
     world.provider.change("lab", {**record.stored(world.provider, "lab"), key: "control-plane-3"})
-    assert outage.why(world.cluster) is None
+    assert outage.find_cause(world.cluster) is None
 
 
 def test_a_missing_member(world: World) -> None:
     silent(world, dead=("control-plane-1",))
     world.provider.node("lab-control-plane-2").remove()
-    found = outage.why(world.cluster)
+    found = outage.find_cause(world.cluster)
     assert found is not None
     assert found.todo[0].endswith("invoke up --name lab")
 
 
 def test_a_majority_and_valid_certificates_are_no_reason(world: World) -> None:
     silent(world, dead=("control-plane-3",))
-    assert outage.why(world.cluster) is None
+    assert outage.find_cause(world.cluster) is None
     outage.require_api(world.cluster)
 
 
 def test_expired_certificates(world: World) -> None:
     silent(world, expired="apiserver.crt")
-    found = outage.why(world.cluster)
+    found = outage.find_cause(world.cluster)
     assert found is not None
     assert found.what == f"certificates of lab have expired, the first one on {SINCE}"
     assert found.evidence == (f"lab-control-plane-1: pki/apiserver.crt (since {SINCE})",)

@@ -158,5 +158,7 @@ class TestUpgrade:
             ((), []),
         ):
             assert [
-                part.name for part in upgrade_parts.after(before, new) if part.version == "new"
+                part.name
+                for part in upgrade_parts.list_upgraded_parts(before, new)
+                if part.version == "new"
             ] == names

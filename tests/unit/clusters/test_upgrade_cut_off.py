@@ -99,8 +99,8 @@ class TestCutOff:
     def test_one_that_does_not_end_is_told_and_nothing_changed(
         self, make: type[World], monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(upgrade, "_KUBEADM", 0.02)
-        monkeypatch.setattr(upgrade, "_ENDS", 0.02)
+        monkeypatch.setattr(upgrade, "_KUBEADM_SECONDS", 0.02)
+        monkeypatch.setattr(upgrade, "_KILL_SECONDS", 0.02)
         world = made(make, 1, 1)
         world.run_cut_off()
         world.left = {"lab-worker-1": 10**6}

@@ -49,7 +49,7 @@ class TestOrder:
     def test_members_that_their_kubelet_leaves_as_they_are(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_LOOKS", 0.02)
+        monkeypatch.setattr(upgrade_etcd, "_KUBELET_SYNC_SECONDS", 0.02)
         world.etcd.stays = True
         world.run()
         assert set(world.etcd.kubelets.values()) == {AFTER}
@@ -57,7 +57,7 @@ class TestOrder:
     def test_one_that_does_not_come_back_ends_it(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_SERVES", 0.05)
+        monkeypatch.setattr(upgrade_etcd, "_SERVE_SECONDS", 0.05)
         world.etcd.lingers = 10**6
         with pytest.raises(KubedrillError, match="etcd on lab-etcd-1"):
             world.run()
@@ -92,7 +92,7 @@ class TestRefused:
     def test_without_all_members_nothing_is_changed(
         self, world: World, monkeypatch: pytest.MonkeyPatch, how: str
     ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_HEALTHY", 0.05)
+        monkeypatch.setattr(upgrade_etcd, "_HEALTHY_SECONDS", 0.05)
         if how == "down":
             world.etcd.down = {MEMBERS[1]}
         else:
@@ -112,7 +112,7 @@ class TestCutOff:
     def test_anywhere_it_is_taken_up_again(
         self, make: type[World], monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_LOOKS", 0.01)
+        monkeypatch.setattr(upgrade_etcd, "_KUBELET_SYNC_SECONDS", 0.01)
         whole = made(make, 1, 0, "external")
         whole.run()
         cut = 0
@@ -134,7 +134,7 @@ class TestCutOff:
         for name in MEMBERS[:2]:
             assert upgrade_etcd.DONE.format(version=AFTER) in world.provider.node(name).disk
         world.provider.events.clear()
-        computers = upgrade._Steps(world.there, Console(), "", "")._etcd
+        computers = upgrade._UpgradeSteps(world.there, Console(), "", "")._etcd
         computers.upgrade(AFTER, lambda _: None)
         assert world.order("restart kubelet") == []
 

@@ -134,7 +134,7 @@ def up(
     """Build, and bring a cluster up. Return what it was made of, and the advice for the error."""
     source = settings.pop("source", "auto")
     asked = spec_loader.load(None, settings)
-    own = unproven_builds.settings(asked)
+    own = unproven_builds.describe_settings(asked)
     built = machine.ensure(asked.wanted_kubernetes(), source, sites=True, settings=own)
     try:
         with unproven_builds.on_trial(built, asked, keep=keep):

@@ -39,14 +39,14 @@ def components(
     *,
     role: str = "control-plane",
     api: ApiFacts | None = None,
-    silent: str = "",
+    error: str = "",
 ) -> dict[str, Component]:
     """The components of a recorded node by their names, after a change of what it told."""
     sections = recorded(f"{role}.txt")
     change(sections)
     name = CONTROL_PLANE if role == "control-plane" else WORKER
     node = InspectedNode(
-        name, "control-plane" if role == "control-plane" else "worker", sections, silent
+        name, "control-plane" if role == "control-plane" else "worker", sections, error
     )
     facts = api or ApiFacts(recorded("api.txt"))
     return {
@@ -240,7 +240,7 @@ def test_a_static_pod_that_does_not_run_has_the_flags_of_its_manifest() -> None:
 
 
 def test_without_the_api_what_the_node_tells_remains() -> None:
-    found = components(api=ApiFacts(silent="no control plane is running"))
+    found = components(api=ApiFacts(error="no control plane is running"))
     assert {name for name, one in found.items() if one.started.kind == "static pod"} == set(STATIC)
     assert "no control plane is running" in found["kube-proxy"].started.told_by
     configz = found["kubelet"].source("configz")
@@ -252,7 +252,7 @@ def test_without_the_api_what_the_node_tells_remains() -> None:
 
 
 def test_a_node_that_is_off_is_told_as_such() -> None:
-    found = components(role="worker", silent="the node is stopped")
+    found = components(role="worker", error="the node is stopped")
     assert {name for name, one in found.items() if one.state == "unknown"} == {
         "kubelet",
         "containerd",

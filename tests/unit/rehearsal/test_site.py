@@ -55,7 +55,7 @@ def test_nodes_pull_what_docker_cannot_export_unless_the_user_named_it(
     engine = SimpleNamespace(has_image=lambda _: True)
     monkeypatch.setattr(site, "Pool", pool)
     monkeypatch.setattr(site, "local_platform", lambda _: SimpleNamespace(docker=engine))
-    monkeypatch.setattr(load, "found", found)
+    monkeypatch.setattr(load, "open_archive", found)
     monkeypatch.setattr(load, "distribute", lambda *_: None)
     file = tmp_path / "web.yaml"
     file.write_text(yaml.safe_dump_all([*application("web", 1), *application("db", 1)]))

@@ -373,7 +373,7 @@ class TestADrillWithoutAnUndo:
         self, machine: Machine, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         restores = []
-        monkeypatch.setattr(pool.checkpoints, "need", lambda *_: None)
+        monkeypatch.setattr(pool.checkpoints, "require_checkpoint", lambda *_: None)
         monkeypatch.setattr(pool.checkpoints, "restore", lambda *_: restores.append("restore"))
         machine.has("mine")
         clusters = Pool(name="mine", checkpoint="before")
