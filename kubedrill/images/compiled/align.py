@@ -1,11 +1,11 @@
 """Give the components the library versions of Kubernetes, so that Go compiles each library once.
 
 Run `python -m kubedrill.images.compiled.align [COMPONENT...]` after a go.mod of images/components
-changed: a test says when it is due. A component keeps its own version of what `own-versions` in its
-build.toml names.
+has changed; a test says when that is due. A component keeps its own version of the modules that
+`own-versions` in its build.toml names.
 
-Newer versions are excluded, not replaced: Go compiles a library again where its version came by a
-`replace`.
+Newer versions are excluded, not replaced, because Go compiles a library again if its version comes
+from a `replace`.
 """
 
 from __future__ import annotations
@@ -13,51 +13,68 @@ from __future__ import annotations
 import sys
 import tomllib
 from pathlib import Path
+from typing import Any
 
 from kubedrill.config import versions
 from kubedrill.host.go import go_toolchain
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
+# Template for `go list`: the path and the version of each module but the main one. Kubernetes
+# requires v0.0.0 of its own libraries, and names their real version in a `replace`.
+_MODULE_AND_VERSION = (
+    "{{with .Module}}{{if not .Main}}{{.Path}} "
+    "{{with .Replace}}{{.Version}}{{else}}{{.Version}}{{end}}"
+    "{{end}}{{end}}"
+)
+
 
 def main(*names: str) -> None:
     """Write the requirements of components; without names, of all."""
     directory = versions.components_dir()
     wanted = built_of(directory / f"kubernetes-{versions.newest_minor()}")
-    for found in sorted(directory.iterdir()):
-        if not found.name.startswith("kubernetes-") and (not names or found.name in names):
-            align(found, wanted)
+    for component in sorted(directory.iterdir()):
+        is_selected = not names or component.name in names
+        if is_selected and not component.name.startswith("kubernetes-"):
+            align(component, wanted)
 
 
 def built_of(folder: Path) -> dict[str, str]:
-    """The modules that a component is built of, with their versions."""
-    packages = tomllib.loads((folder / "build.toml").read_text()).get("packages", ["tool"])
-    # Kubernetes requires v0.0.0 of its own libraries, and says by a `replace` which version that
-    # is.
-    version = "{{with .Replace}}{{.Version}}{{else}}{{.Version}}{{end}}"
-    form = f"{{{{with .Module}}}}{{{{if not .Main}}}}{{{{.Path}}}} {version}{{{{end}}}}{{{{end}}}}"
-    lines = set(go(folder, "list", "-deps", "-f", form, *packages).splitlines())
-    # What is replaced by a directory has no version.
+    """Return the modules that a component is built of, with their versions."""
+    packages = _read_settings(folder).get("packages", ["tool"])
+    listing = go(folder, "list", "-deps", "-f", _MODULE_AND_VERSION, *packages)
+    lines = set(listing.splitlines())
+    # A module that is replaced by a directory has no version.
     return dict(line.split() for line in lines if len(line.split()) == 2)
 
 
 def align(folder: Path, wanted: dict[str, str]) -> None:
     """Require what Kubernetes requires, and exclude what is newer, until nothing differs."""
-    own = tuple(tomllib.loads((folder / "build.toml").read_text()).get("own-versions", []))
-    required = set[str]()
+    exempt_prefixes = tuple(_read_settings(folder).get("own-versions", []))
+    required_before = set[str]()
     while True:
-        have = built_of(folder)
-        shared = sorted(path for path in have.keys() & wanted.keys() if not path.startswith(own))
-        differ = [path for path in shared if have[path] != wanted[path]]
-        if not differ:
+        current = built_of(folder)
+        shared_modules = sorted(current.keys() & wanted.keys())
+        differing = [
+            module
+            for module in shared_modules
+            if not module.startswith(exempt_prefixes) and current[module] != wanted[module]
+        ]
+        if not differing:
             return
-        Console().line(f"{folder.name}: {', '.join(differ)}")
-        edits = [f"-require={path}@{wanted[path]}" for path in differ]
-        # What is there still although an older one was required: others ask for it.
-        edits += [f"-exclude={path}@{have[path]}" for path in differ if path in required]
-        required |= set(differ)
+        Console().line(f"{folder.name}: {', '.join(differing)}")
+        edits = [f"-require={module}@{wanted[module]}" for module in differing]
+        # If a version stays although an older one was required, another module demands it.
+        for module in differing:
+            if module in required_before:
+                edits.append(f"-exclude={module}@{current[module]}")
+        required_before |= set(differing)
         go(folder, "mod", "edit", *edits)
         go(folder, "mod", "tidy")
+
+
+def _read_settings(folder: Path) -> dict[str, Any]:
+    return tomllib.loads((folder / "build.toml").read_text())
 
 
 def go(folder: Path, *arguments: str) -> str:

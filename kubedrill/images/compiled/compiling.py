@@ -19,13 +19,13 @@ from kubedrill.terminal.console import Passing
 # Template for `go list`. It prints each package that is not compiled yet, and the number of its
 # dependencies.
 FORM = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"
-# Work that every package takes at least, in dependencies. Packages with many dependencies take
-# longer, because the compiler reads them all.
-_LEAST = 600
+# A package's work is this number plus the number of its dependencies, all of which the compiler
+# reads.
+_BASE_WORK = 600
 # Up to this number of cores, there are enough packages to compile at any time.
 _FEW_CORES = 4
 # Seconds until the estimate of the time left is good enough to show.
-_SETTLED = 60
+_SECONDS_BEFORE_ESTIMATE = 60
 # MiB for the steps of a build that run beside the compilers.
 _FOR_OTHER_STEPS = 512
 
@@ -53,19 +53,18 @@ def with_changes(
     if not changed:
         return folder
     component = shutil.copytree(folder, place / "component")
-    for module, without in changed.items():
-        told = shell.run(
-            [*go, "mod", "download", "-json", module], cwd=folder, env=environment
-        ).stdout
+    for module, left_out in changed.items():
+        download = shell.run([*go, "mod", "download", "-json", module], cwd=folder, env=environment)
         copy = place / module
         copy.parent.mkdir(parents=True, exist_ok=True)
         # Files and directories of the module cache are read-only.
-        shell.run(["cp", "-R", json.loads(told)["Dir"], str(copy)])
+        shell.run(["cp", "-R", json.loads(download.stdout)["Dir"], str(copy)])
         shell.run(["chmod", "-R", "u+w", str(copy)])
-        if without:
-            shell.run(["rm", "-r", *without], cwd=copy)
-        if (component / "changed" / module).is_dir():
-            shutil.copytree(component / "changed" / module, copy, dirs_exist_ok=True)
+        if left_out:
+            shell.run(["rm", "-r", *left_out], cwd=copy)
+        added_files = component / "changed" / module
+        if added_files.is_dir():
+            shutil.copytree(added_files, copy, dirs_exist_ok=True)
         shell.run([*go, "mod", "edit", f"-replace={module}={copy}"], cwd=component, env=environment)
     return component
 
@@ -73,20 +72,23 @@ def with_changes(
 def parts(listed: str) -> dict[str, int]:
     """Return the packages in the output of `go list` with FORM, each with its share of the work."""
     pairs = (line.split() for line in listed.splitlines() if line)
-    return {package: _LEAST + int(needs) for package, needs in pairs}
+    return {package: _BASE_WORK + int(dependency_count) for package, dependency_count in pairs}
 
 
 def progress(what: str, work: Mapping[str, int], begun: Collection[str], seconds: float) -> str:
     """Return a line that says how far a build is.
 
     Args:
+        what: the name of the component.
         work: the packages to compile, each with its share of the work.
+        begun: the packages that the compiler has reached.
+        seconds: the time since the build began.
     """
     done = [share for package, share in work.items() if package in begun]
     line = f"building {what}: {len(done):,} of {len(work):,} packages"
     if len(done) == len(work):
         return f"{line}, linking"
-    if seconds < _SETTLED or not done:
+    if seconds < _SECONDS_BEFORE_ESTIMATE or not done:
         return line
     minutes = seconds * (sum(work.values()) / sum(done) - 1) / 60
     return f"{line}, about {max(1, round(minutes))} min left"
@@ -105,7 +107,8 @@ def shown(
         yield
         return
     log.unlink(missing_ok=True)
-    ended, started = threading.Event(), time.monotonic()
+    ended = threading.Event()
+    started = time.monotonic()
 
     def read() -> tuple[bool, str]:
         is_last = ended.is_set()
@@ -115,20 +118,20 @@ def shown(
     def follow() -> None:
         until(
             read,
-            lambda found: found,
+            lambda result: result,
             within=math.inf,
             every=0.5,
             what="the end of a build",
             seen=lambda line: say(Passing(line)),
         )
 
-    watch = threading.Thread(target=follow)
-    watch.start()
+    follower = threading.Thread(target=follow)
+    follower.start()
     try:
         yield
     finally:
         ended.set()
-        watch.join()
+        follower.join()
         say(Passing(""))
 
 
@@ -140,8 +143,10 @@ def memory_for_speed() -> dict[str, str]:
     """
     if not facts.is_linux():
         return {}
-    each = (facts.memory().available - _FOR_OTHER_STEPS) // facts.cores()
-    return {"GOGC": "off", "GOMEMLIMIT": f"{each * 3 // 4}MiB"} if each >= 1024 else {}
+    mib_per_core = (facts.memory().available - _FOR_OTHER_STEPS) // facts.cores()
+    if mib_per_core < 1024:
+        return {}
+    return {"GOGC": "off", "GOMEMLIMIT": f"{mib_per_core * 3 // 4}MiB"}
 
 
 def one_thread_each() -> dict[str, str]:

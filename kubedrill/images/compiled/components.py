@@ -20,12 +20,17 @@ from kubedrill.terminal.console import Passing
 
 Say = Callable[[str], None]
 # Components that take most of a cluster's processor time. The others mostly wait.
-_BUSY = (PREFIX, "etcd", "containerd")
+_BUSY_COMPONENTS = (PREFIX, "etcd", "containerd")
 
 
 @dataclass(frozen=True)
 class GoComponent:
-    """Directory in images/components with a go.mod, its go.sum and build.toml."""
+    """Directory in images/components with a go.mod, its go.sum and build.toml.
+
+    Args:
+        rename: the old and the new name of each binary that is renamed after the build.
+        changed: the modules to change before the build, as for `compiling.with_changes`.
+    """
 
     name: str
     folder: Path
@@ -42,35 +47,30 @@ class GoComponent:
 
         It must run in the component's directory.
         """
-        linker = f"-s -w {self.ldflags}" + (" -extldflags -static" if self.cgo else "")
-        return [
-            *go,
-            "build",
-            "-v",
-            *self._compiled(),
-            "-ldflags",
-            linker.strip(),
-            "-o",
-            f"{target}/",
-            *self.packages,
-        ]
+        linker_flags = f"-s -w {self.ldflags}"
+        if self.cgo:
+            linker_flags += " -extldflags -static"
+        command = [*go, "build", "-v", *self._compiler_flags()]
+        command += ["-ldflags", linker_flags.strip()]
+        command += ["-o", f"{target}/"]
+        return [*command, *self.packages]
 
     def listing(self, go: list[str]) -> list[str]:
         """Return the command that lists the packages to compile.
 
         `compiling.parts` reads its output.
         """
-        return [*go, "list", "-deps", *self._compiled(), "-f", compiling.FORM, *self.packages]
+        return [*go, "list", "-deps", *self._compiler_flags(), "-f", compiling.FORM, *self.packages]
 
     def title(self) -> str:
         """Return the component's name for people."""
         return self.name.replace("kubernetes-", "Kubernetes ").replace("+", " ")
 
-    def _compiled(self) -> list[str]:
+    def _compiler_flags(self) -> list[str]:
         tags = ["-tags", ",".join(self.tags)] if self.tags else []
         # Do not create debugging tables: the linker would drop them.
         flags = "-gcflags=all=-dwarf=false"
-        if not self.name.startswith(_BUSY):
+        if not self.name.startswith(_BUSY_COMPONENTS):
             flags += " -l"  # without inlining, Go compiles a quarter faster
         return ["-trimpath", "-buildvcs=false", "-mod=readonly", flags, *tags]
 
@@ -82,23 +82,23 @@ def load(name: str) -> GoComponent:
         name: the directory's name. 'DIRECTORY+PART' names a program in the directory that few need,
             and that is built separately.
     """
-    of_directory, _, part = name.partition("+")
-    directory = versions.components_dir() / of_directory
-    if kubernetes := _kubernetes(name):
+    directory_name, _, part = name.partition("+")
+    directory = versions.components_dir() / directory_name
+    if kubernetes := _kubernetes_version(name):
         directory = kubernetes_modules.folder(kubernetes)
     settings = tomllib.loads((directory / "build.toml").read_text())
     version = ""
     if "version-of" in settings:
         version = versions.required_version(directory / "go.mod", settings["version-of"])
     major, _, rest = version.removeprefix("v").partition(".")
-    ldflags = settings.get("ldflags", "").format(
-        version=version, major=major, minor=rest.partition(".")[0]
-    )
+    minor = rest.partition(".")[0]
+    ldflags = settings.get("ldflags", "").format(version=version, major=major, minor=minor)
+    # 'tool' is Go's pattern for all tools that the go.mod lists.
+    packages = [settings["apart"][part]] if part else settings.get("packages", ["tool"])
     return GoComponent(
         name=name,
         folder=directory,
-        # 'tool' is Go's pattern for all tools that the go.mod lists.
-        packages=(settings["apart"][part],) if part else tuple(settings.get("packages", ["tool"])),
+        packages=tuple(packages),
         version=version,
         ldflags=" ".join(ldflags.split()),
         tags=tuple(settings.get("tags", [])),
@@ -108,11 +108,8 @@ def load(name: str) -> GoComponent:
     )
 
 
-def _kubernetes(name: str) -> str:
-    """Return the Kubernetes version in a component's name: 'kubernetes-1.37+agnhost' gives '1.37'.
-
-    Others have none.
-    """
+def _kubernetes_version(name: str) -> str:
+    """Return '1.37' for a name like 'kubernetes-1.37+agnhost', and '' for other components."""
     directory = name.partition("+")[0]
     return directory.removeprefix(PREFIX) if directory.startswith(PREFIX) else ""
 
@@ -123,14 +120,15 @@ def key(component: GoComponent, go_version: str) -> str:
 
 
 def go_version() -> str:
-    """Return the `go version` of the toolchain that builds for nodes,
-    such as 'go version go1.26.8 linux/amd64'.
+    """Return the `go version` of the toolchain, with the platform of the nodes at its end.
+
+    For example: 'go version go1.26.8 linux/amd64'.
     """
     return f"{go_version_here().rpartition(' ')[0]} linux/{processor.of_nodes()}"
 
 
 def go_version_here() -> str:
-    """Return the same for programs that run on this host."""
+    """Return the `go version` of the toolchain, with the platform of this host at its end."""
     return go_toolchain.compiler()
 
 
@@ -154,15 +152,17 @@ def build(name: str, compiler: str, say: Say) -> Path:
         compiler: the result of `go_version`, whose end names the platform that the programs are
             for.
     """
-    if kubernetes := _kubernetes(name):
+    if kubernetes := _kubernetes_version(name):
         kubernetes_modules.ensure(kubernetes)
     component = load(name)
     target = cached(name, compiler)
     title = component.title()
     report = cache.timed(say, f"building {title} {component.version}".rstrip(), f"built {title}")
-    return cache.ensure(
-        target, lambda directory: _compile(component, compiler, directory, say), report
-    )
+
+    def compile_into(directory: Path) -> None:
+        _compile(component, compiler, directory, say)
+
+    return cache.ensure(target, compile_into, report)
 
 
 def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> None:
@@ -170,16 +170,7 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
     argv, env = go_toolchain.go_command(say)
     log = paths.state() / f"build-{component.name}.log"
     command = component.command(argv, target)
-    environment = {
-        **env,
-        "CGO_ENABLED": "1" if component.cgo else "0",
-        "GOFLAGS": "",
-        "GOWORK": "off",
-    }
-    system, _, architecture = compiler.rpartition(" ")[2].partition("/")
-    if architecture:
-        environment |= {"GOOS": system, "GOARCH": architecture}
-    environment |= compiling.memory_for_speed()
+    environment = {**env, **_build_variables(component, compiler)}
     say(Passing(f"fetching the modules of {component.title()}"))
     try:
         with tempfile.TemporaryDirectory(dir=target.parent) as copies:
@@ -187,11 +178,13 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
                 component.folder, component.changed, Path(copies), argv, environment
             )
             # If this command fails, the build fails too, and its error gives the reason.
-            listed = shell.run(component.listing(argv), cwd=directory, env=environment, check=False)
-            with compiling.shown(component.title(), compiling.parts(listed.stdout), log, say):
-                shell.run(
-                    command, cwd=directory, env=environment | compiling.one_thread_each(), log=log
-                )
+            listing = shell.run(
+                component.listing(argv), cwd=directory, env=environment, check=False
+            )
+            work = compiling.parts(listing.stdout)
+            with compiling.shown(component.title(), work, log, say):
+                with_threads = environment | compiling.one_thread_each()
+                shell.run(command, cwd=directory, env=with_threads, log=log)
     except CommandFailed as error:
         raise BuildFailed(
             f"{component.title()} {component.version} could not be built".replace("  ", " "),
@@ -206,6 +199,15 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
         ) from error
     for old, new in component.rename:
         (target / old).rename(target / new)
+
+
+def _build_variables(component: GoComponent, compiler: str) -> dict[str, str]:
+    variables = {"CGO_ENABLED": "1" if component.cgo else "0", "GOFLAGS": "", "GOWORK": "off"}
+    platform = compiler.rpartition(" ")[2]
+    system, _, architecture = platform.partition("/")
+    if architecture:
+        variables |= {"GOOS": system, "GOARCH": architecture}
+    return variables | compiling.memory_for_speed()
 
 
 # Name of earlier releases.

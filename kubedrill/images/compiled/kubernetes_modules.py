@@ -1,6 +1,4 @@
-"""Write the go.mod of Kubernetes versions that images/components lacks,
-so that they can be compiled, too.
-"""
+"""Write the go.mod of Kubernetes versions that images/components lacks, to compile them too."""
 
 from __future__ import annotations
 
@@ -19,6 +17,10 @@ from kubedrill.system import paths, shell
 MODULE = "k8s.io/kubernetes"
 # Older versions of kubeadm give etcd flags that the etcd of images/components no longer has.
 OLDEST = "1.34"
+# Parts of a go.mod.
+_STAGING_LIBRARY = re.compile(r"^\s*(?:replace )?(k8s\.io/\S+) => \./staging/", re.MULTILINE)
+_GO_LINE = re.compile(r"^go \S+$", re.MULTILINE)
+_TOOL_BLOCK = re.compile(r"^tool \(.*?^\)$", re.MULTILINE | re.DOTALL)
 
 
 def releases() -> tuple[str, ...]:
@@ -29,19 +31,18 @@ def releases() -> tuple[str, ...]:
     if not go_toolchain.is_at_hand():
         return ()
     argv, env = go_toolchain.go_command()
-    listed = shell.run(
+    result = shell.run(
         [*argv, "list", "-m", "-versions", MODULE],
         env={**env, "GOFLAGS": ""},
         check=False,
         cwd=paths.cache(),
     )
-    found = [word.removeprefix("v") for word in listed.stdout.split()[1:]]
-    able = [
-        version
-        for version in found
-        if versions.is_supported(version) and versions.number(version) >= versions.number(OLDEST)
-    ]
-    return tuple(sorted(able, key=versions.number))
+    compilable = []
+    for tag in result.stdout.split()[1:]:  # the first word is the module's name
+        version = tag.removeprefix("v")
+        if versions.is_supported(version) and versions.number(version) >= versions.number(OLDEST):
+            compilable.append(version)
+    return tuple(sorted(compilable, key=versions.number))
 
 
 def folder(kubernetes: str) -> Path:
@@ -75,38 +76,42 @@ def key(kubernetes: str) -> str:
     if kubernetes in versions.kubernetes_minors():
         return digest.of_tree(folder(kubernetes))
     template = _template()
-    return digest.content_address(
-        kubernetes, (template / "build.toml").read_bytes(), digest.of_tree(template / "cmd")
-    )
+    settings = (template / "build.toml").read_bytes()
+    return digest.content_address(kubernetes, settings, digest.of_tree(template / "cmd"))
 
 
 def _write(target: Path, version: str) -> None:
-    """Write a directory like those in images/components.
-
-    Kubernetes' own go.mod replaces its libraries by directories that its module lacks. They are
-    modules of their own, too.
-    """
+    """Write a directory like those in images/components."""
     argv, env = go_toolchain.go_command()
     settings = {**env, "CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off"}
     template = _template()
     target.mkdir()
     shutil.copy(template / "build.toml", target)
     shutil.copytree(template / "cmd", target / "cmd")
-    told = shell.run(
-        [*argv, "mod", "download", "-json", f"{MODULE}@{version}"], cwd=target, env=settings
-    ).stdout
-    theirs = Path(json.loads(told)["GoMod"]).read_text()
-    libraries = re.findall(
-        r"^\s*(?:replace )?(k8s\.io/\S+) => \./staging/", theirs, flags=re.MULTILINE
-    )
-    (go,) = re.findall(r"^go \S+$", theirs, flags=re.MULTILINE)
-    (tools,) = re.findall(
-        r"^tool \(.*?^\)$", (template / "go.mod").read_text(), flags=re.MULTILINE | re.DOTALL
-    )
-    staging = re.sub(r"^v1\.", "v0.", version)
-    replaced = "".join(f"replace {library} => {library} {staging}\n" for library in libraries)
-    (target / "go.mod").write_text(
-        f"module kubedrill/components/kubernetes\n\n{go}\n\n{tools}\n\nrequire {MODULE} {version}\n"
-        f"\n{replaced}"
-    )
+    download_command = [*argv, "mod", "download", "-json", f"{MODULE}@{version}"]
+    download = shell.run(download_command, cwd=target, env=settings)
+    upstream_go_mod = Path(json.loads(download.stdout)["GoMod"]).read_text()
+    template_go_mod = (template / "go.mod").read_text()
+    (target / "go.mod").write_text(_compose_go_mod(version, upstream_go_mod, template_go_mod))
     shell.run([*argv, "mod", "tidy"], cwd=target, env=settings)
+
+
+def _compose_go_mod(version: str, upstream_go_mod: str, template_go_mod: str) -> str:
+    """Return a go.mod that requires a Kubernetes version, and lists the template's tools.
+
+    Kubernetes' own go.mod replaces its libraries by directories that its module lacks. But the
+    libraries are also published as modules, with the version v0.X.Y for Kubernetes v1.X.Y.
+    """
+    libraries = _STAGING_LIBRARY.findall(upstream_go_mod)
+    (go_line,) = _GO_LINE.findall(upstream_go_mod)
+    (tool_block,) = _TOOL_BLOCK.findall(template_go_mod)
+    library_version = re.sub(r"^v1\.", "v0.", version)
+    replacements = [f"replace {library} => {library} {library_version}\n" for library in libraries]
+    sections = [
+        "module kubedrill/components/kubernetes",
+        go_line,
+        tool_block,
+        f"require {MODULE} {version}",
+        "".join(replacements),
+    ]
+    return "\n\n".join(sections)
