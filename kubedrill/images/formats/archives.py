@@ -1,5 +1,4 @@
-"""Read images as docker, podman, buildah, skopeo and ko write them,
-and write them as nodes and registries take them.
+"""Convert the image archives of docker, podman, buildah, skopeo and ko for nodes and registries.
 
 There are two formats, and some archives are in both. `docker save` names files in manifest.json.
 OCI names blobs in index.json (https://github.com/opencontainers/image-spec, image-layout.md), and
@@ -33,7 +32,7 @@ from kubedrill.images.formats.push import Reference
 from kubedrill.images.saved import saved_build
 
 SAVE = "create one with: docker save IMAGE:TAG --output FILE.tar"
-_BROKEN = (
+_READ_ERRORS = (
     tarfile.TarError,
     OSError,
     EOFError,
@@ -73,8 +72,7 @@ class _Image:
 def convert_with_digests(
     source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False
 ) -> dict[str, tuple[str, ...]]:
-    """Write the images of an archive or OCI layout to an OCI archive in which all have
-    their full names.
+    """Copy the images of an archive or OCI layout into an OCI archive, under their full names.
 
     Args:
         source: an archive of `docker save` or OCI, perhaps compressed, or the directory of an OCI
@@ -87,33 +85,34 @@ def convert_with_digests(
     Returns:
         The full names, each with the digests by which a pod may name that image.
     """
-    wanted = _full_name(name) if name else ""
+    new_name = _full_name(name) if name else ""
     try:
-        with _opened(source, target.parent) as read:
-            images = _images(source, read, platform, trusted=trusted)
-            named = _named(source, images, wanted)
+        with _open_archive(source, target.parent) as open_file:
+            images = _read_images(source, open_file, platform, trusted=trusted)
+            named_images = _by_full_name(source, images, new_name)
+            descriptors = [
+                (image_name, oci.descriptor(image.kind, image.manifest))
+                for image_name, image in named_images.items()
+            ]
             with tarfile.TarFile(target, "w", copybufsize=1 << 20) as tar:
-                oci.begin(
-                    tar,
-                    [
-                        (full, oci.descriptor(image.kind, image.manifest))
-                        for full, image in named.items()
-                    ],
-                )
-                _copy(tar, read, images)
-    except _BROKEN as error:
+                oci.begin(tar, descriptors)
+                _copy_blobs(tar, open_file, images)
+    except _READ_ERRORS as error:
         if isinstance(error, OSError) and error.errno == errno.ENOSPC:
             raise KubedrillError(
                 f"there is no space for a copy of {source}",
                 evidence=[f"directory: {target.parent}"],
                 todo=["free some, or set XDG_CACHE_HOME to a directory on another disk"],
             ) from error
-        raise _no_archive(source, str(error) or type(error).__name__) from error
-    return {full: (*image.digests, oci.digest(image.manifest)) for full, image in named.items()}
+        raise _not_an_archive_error(source, str(error) or type(error).__name__) from error
+    return {
+        image_name: (*image.digests, oci.digest(image.manifest))
+        for image_name, image in named_images.items()
+    }
 
 
 @contextlib.contextmanager
-def _opened(source: Path, directory: Path) -> Iterator[_Open]:
+def _open_archive(source: Path, directory: Path) -> Iterator[_Open]:
     """Open a tar or a directory.
 
     A compressed tar is unpacked first, since its files are not read in their order.
@@ -123,45 +122,47 @@ def _opened(source: Path, directory: Path) -> Iterator[_Open]:
         return
     with contextlib.ExitStack() as stack:
         tar = stack.enter_context(tarfile.open(source))
+        # tarfile reads a compressed tar through a decompressor, not through a BufferedReader.
         if tar.fileobj and not isinstance(tar.fileobj, io.BufferedReader):
-            plain = stack.enter_context(tempfile.TemporaryFile(dir=directory))
+            uncompressed = stack.enter_context(tempfile.TemporaryFile(dir=directory))
             tar.fileobj.seek(0)
-            plain.writelines(iter(partial(tar.fileobj.read, 1 << 20), b""))
-            plain.seek(0)
-            tar = stack.enter_context(tarfile.open(fileobj=plain))
+            uncompressed.writelines(iter(partial(tar.fileobj.read, 1 << 20), b""))
+            uncompressed.seek(0)
+            tar = stack.enter_context(tarfile.open(fileobj=uncompressed))
         members = {posixpath.normpath(member.name): member for member in tar}
 
-        def read(name: str) -> IO[bytes]:
+        def open_file(name: str) -> IO[bytes]:
             member = members.get(posixpath.normpath(name))
             file = tar.extractfile(member) if member else None
             if file is None:
                 raise LookupError(f"{name} is missing in the archive")
             return file
 
-        yield read
+        yield open_file
 
 
-def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[_Image]:
+def _read_images(source: Path, open_file: _Open, platform: str, *, trusted: bool) -> list[_Image]:
     """Return the images for a platform."""
-    docker = None if source.is_dir() else _json(read, "manifest.json")
-    index = _json(read, "index.json")
-    if docker is None and index is None:
-        raise _no_archive(source, "it contains neither index.json (OCI) nor manifest.json (Docker)")
-    found = [_of_docker(read, entry, trusted=trusted) for entry in docker or ()]
-    # Docker 25.0 writes both files, but to the OCI part neither all layers nor images without a
-    # name.
-    if not any(image.platform == platform for image in found):
-        found += [
-            image
-            for entry in (index or {}).get("manifests") or ()
-            for image in _of_oci(read, entry, platform)
-        ]
-        _verify(read, [image for image in found if image.platform == platform])
+    docker_manifest = None if source.is_dir() else _read_json(open_file, "manifest.json")
+    index = _read_json(open_file, "index.json")
+    if docker_manifest is None and index is None:
+        raise _not_an_archive_error(
+            source, "it contains neither index.json (OCI) nor manifest.json (Docker)"
+        )
+    all_images = [
+        _read_docker_image(open_file, entry, trusted=trusted) for entry in docker_manifest or ()
+    ]
+    # manifest.json comes first. Docker 25.0 writes both files, but its OCI part lacks some layers,
+    # and images without a name.
+    if any(image.platform == platform for image in all_images):
+        all_images = [_with_digests(image, open_file, index, platform) for image in all_images]
     else:
-        found = [_with_digests(image, read, index, platform) for image in found]
-    images = [image for image in found if image.platform == platform]
+        for entry in (index or {}).get("manifests") or ():
+            all_images += _read_oci_images(open_file, entry, platform)
+        _verify_blobs(open_file, [image for image in all_images if image.platform == platform])
+    images = [image for image in all_images if image.platform == platform]
     if not images:
-        platforms = ", ".join(sorted({image.platform for image in found})) or "none"
+        platforms = ", ".join(sorted({image.platform for image in all_images})) or "none"
         raise InvalidSpec(
             f"{source} has no image for {platform}",
             evidence=[f"platforms: {platforms}"],
@@ -170,59 +171,58 @@ def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[
     return images
 
 
-def _with_digests(image: _Image, read: _Open, index: Any, platform: str) -> _Image:
-    """Return an image of manifest.json with the digests that index.json has for its
-    configuration.
-    """
-    config = next(iter(image.files))
-    with contextlib.suppress(*_BROKEN):  # the image is whole without that part
+def _with_digests(image: _Image, open_file: _Open, index: Any, platform: str) -> _Image:
+    """Add to an image of manifest.json the digests that index.json has for the same image."""
+    config_digest = next(iter(image.files))
+    with contextlib.suppress(*_READ_ERRORS):  # the image is whole without that part
         for entry in (index or {}).get("manifests") or ():
-            for other in _of_oci(read, entry, platform):
-                if config in other.files:
-                    return replace(image, digests=other.digests)
+            for oci_image in _read_oci_images(open_file, entry, platform):
+                if config_digest in oci_image.files:
+                    return replace(image, digests=oci_image.digests)
     return image
 
 
-def _verify(read: _Open, images: Sequence[_Image]) -> None:
+def _verify_blobs(open_file: _Open, images: Sequence[_Image]) -> None:
     """Raise ValueError if a blob differs from its digest.
 
     Nodes unpack layers without that check.
     """
-    for digest, name in {
-        digest: name for image in images for digest, name in image.files.items()
-    }.items():
-        algorithm, _, wanted = digest.partition(":")
-        with read(name) as blob:
-            if hashlib.file_digest(blob, algorithm).hexdigest() != wanted:  # type: ignore[call-overload]
-                raise ValueError(f"{name} is damaged: its content has another digest")
+    for digest, name in _merge_files(images).items():
+        algorithm, _, expected = digest.partition(":")
+        with open_file(name) as blob:
+            actual = hashlib.file_digest(blob, algorithm).hexdigest()  # type: ignore[call-overload]
+        if actual != expected:
+            raise ValueError(f"{name} is damaged: its content has another digest")
 
 
-def _of_docker(read: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
+def _merge_files(images: Sequence[_Image]) -> dict[str, str]:
+    """Return {digest: name in the archive} of all images. A shared blob occurs once."""
+    files: dict[str, str] = {}
+    for image in images:
+        files.update(image.files)
+    return files
+
+
+def _read_docker_image(open_file: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
     """Return an image that manifest.json lists.
 
     Its layers may be compressed, whatever they are called.
     """
-    config = read(entry["Config"]).read()
-    files, layers = {oci.digest(config): entry["Config"]}, []
+    config = open_file(entry["Config"]).read()
+    files = {oci.digest(config): entry["Config"]}
+    layers = []
     for number, name in enumerate(entry["Layers"]):
-        with read(name) as layer:
-            magic = layer.read(4)
-            layer.seek(0)
-            kind = next(
-                (kind for begin, kind in _COMPRESSIONS.items() if magic.startswith(begin)), ""
-            )
-            if trusted and not kind:  # the configuration has the digests of the uncompressed layers
+        with open_file(name) as layer:
+            compression = _detect_compression(layer)
+            if trusted and not compression:
+                # The configuration has the digests of the uncompressed layers.
                 digest = json.loads(config)["rootfs"]["diff_ids"][number]
             else:
-                digest = f"sha256:{hashlib.file_digest(layer, 'sha256').hexdigest()}"  # type: ignore[call-overload]
-            layers.append(
-                {
-                    "mediaType": oci.LAYER + kind,
-                    "digest": digest,
-                    "size": layer.seek(0, io.SEEK_END),
-                }
-            )
-            files[digest] = name
+                sha256 = hashlib.file_digest(layer, "sha256")  # type: ignore[call-overload]
+                digest = f"sha256:{sha256.hexdigest()}"
+            size = layer.seek(0, io.SEEK_END)
+        layers.append({"mediaType": oci.LAYER + compression, "digest": digest, "size": size})
+        files[digest] = name
     manifest = {
         "schemaVersion": 2,
         "mediaType": oci.MANIFEST,
@@ -230,67 +230,88 @@ def _of_docker(read: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Imag
         "layers": layers,
     }
     return _Image(
-        tuple(entry.get("RepoTags") or ()),
-        _platform(json.loads(config)),
-        oci.MANIFEST,
-        json.dumps(manifest).encode(),
-        files,
+        names=tuple(entry.get("RepoTags") or ()),
+        platform=_platform_of(json.loads(config)),
+        kind=oci.MANIFEST,
+        manifest=json.dumps(manifest).encode(),
+        files=files,
     )
 
 
-def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image]:
-    """Return the images behind an entry of an index: only the first one for the platform,
-    if there is any.
+def _detect_compression(layer: IO[bytes]) -> str:
+    """Return the suffix of a layer's media type: '+gzip', '+zstd' or ''. Rewind the layer."""
+    first_bytes = layer.read(4)
+    layer.seek(0)
+    for magic, suffix in _COMPRESSIONS.items():
+        if first_bytes.startswith(magic):
+            return suffix
+    return ""
+
+
+def _read_oci_images(open_file: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image]:
+    """Return the images behind an entry of an index.
+
+    If the entry is an index itself and has images for the platform, only the first is returned.
     """
-    notes = entry.get("annotations") or {}
-    tag = notes.get(oci.REF_NAME) or ""
-    # The specification allows a tag alone, such as `latest`.
-    name = notes.get(oci.NAME) or (tag if re.search("[:/]", tag) else "")
-    names = (name,) if name else ()
+    names = _read_oci_names(entry)
     try:
-        blob = read(_path(entry["digest"])).read()
+        blob = open_file(_checked_blob_path(entry["digest"])).read()
         manifest = json.loads(blob)
         if "manifests" in manifest:
-            inner = [
-                image for item in manifest["manifests"] for image in _of_oci(read, item, platform)
-            ]
-            fitting = [image for image in inner if image.platform == platform]
-            if not fitting:
-                return inner
-            digests = (oci.digest(blob), *fitting[0].digests)
-            return [replace(fitting[0], names=names or fitting[0].names, digests=digests)]
-        config = json.loads(read(_path(manifest["config"]["digest"])).read())
+            inner_images = []
+            for inner_entry in manifest["manifests"]:
+                inner_images += _read_oci_images(open_file, inner_entry, platform)
+            for image in inner_images:
+                if image.platform == platform:
+                    digests = (oci.digest(blob), *image.digests)
+                    return [replace(image, names=names or image.names, digests=digests)]
+            return inner_images
+        config_path = _checked_blob_path(manifest["config"]["digest"])
+        config = json.loads(open_file(config_path).read())
     except (LookupError, OSError):
         # A Docker daemon that stores images in containerd saves the index of all platforms, but the
-        # blobs of only one.
-        return [
-            _Image((), f"{_platform(entry.get('platform') or {})} without its files", "", b"", {})
-        ]
+        # blobs of only one. This stub lets an error message name the others.
+        description = f"{_platform_of(entry.get('platform') or {})} without its files"
+        return [_Image(names=(), platform=description, kind="", manifest=b"", files={})]
     parts = [manifest["config"], *manifest.get("layers", ())]
-    files = {part["digest"]: _path(part["digest"]) for part in parts}
+    files = {part["digest"]: _checked_blob_path(part["digest"]) for part in parts}
     kind = entry.get("mediaType") or oci.MANIFEST
-    return [_Image(names, _platform(config), kind, blob, files, (oci.digest(blob),))]
+    return [_Image(names, _platform_of(config), kind, blob, files, digests=(oci.digest(blob),))]
 
 
-def _named(source: Path, images: Sequence[_Image], wanted: str) -> dict[str, _Image]:
+def _read_oci_names(entry: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the name in the annotations of an index's entry, if there is one."""
+    annotations = entry.get("annotations") or {}
+    if name := annotations.get(oci.NAME):
+        return (name,)
+    reference = annotations.get(oci.REF_NAME) or ""
+    # The specification allows a tag alone, such as `latest`, which is no name.
+    return (reference,) if re.search("[:/]", reference) else ()
+
+
+def _by_full_name(source: Path, images: Sequence[_Image], new_name: str) -> dict[str, _Image]:
     """Return the images by their full names."""
-    different = len({image.manifest for image in images})
-    if wanted:
-        if different == 1:
-            return {wanted: images[0]}
+    image_count = len({image.manifest for image in images})
+    if new_name:
+        if image_count == 1:
+            return {new_name: images[0]}
         raise InvalidSpec(
-            f"{source} contains {different} images, and --as names one",
+            f"{source} contains {image_count} images, and --as names one",
             todo=["save each image to a file of its own"],
         )
-    named = {full: image for image in images for name in image.names if (full := full_name(name))}
+    named = {}
+    for image in images:
+        for name in image.names:
+            if qualified_name := full_name(name):
+                named[qualified_name] = image
     unnamed = {image.manifest for image in images} - {image.manifest for image in named.values()}
-    if unnamed and different == 1:
+    if unnamed and image_count == 1:
         raise InvalidSpec(
             f"the image in {source} has no name", todo=[f"name it: invoke load {source} --as NAME"]
         )
     if unnamed:
         raise InvalidSpec(
-            f"{len(unnamed)} of {different} images in {source} have no name",
+            f"{len(unnamed)} of {image_count} images in {source} have no name",
             evidence=[f"names: {', '.join(named) or 'none'}"],
             todo=["save each image to a file of its own"],
         )
@@ -298,9 +319,7 @@ def _named(source: Path, images: Sequence[_Image], wanted: str) -> dict[str, _Im
 
 
 def full_name(name: str) -> str:
-    """Return the full name of an image, as pods find it. '' if the text is no name,
-    such as an ID.
-    """
+    """Return an image's full name, as pods find it; '' if the text is no name, such as an ID."""
     try:
         return _full_name(name)
     except InvalidSpec:
@@ -314,7 +333,7 @@ def pinned_name(name: str, digest: str) -> str:
 
 
 def _full_name(name: str) -> str:
-    """A digest replaces the tag, as it does for the container runtime."""
+    """Return an image's full name. A digest replaces the tag, as in the container runtime."""
     tagged, is_pinned, digest = name.partition("@")
     if oci.is_sha256(name) or (is_pinned and not oci.is_sha256(digest)):
         todo = ["write NAME:TAG, or NAME@sha256: and 64 lower-case hex digits"]
@@ -322,40 +341,38 @@ def _full_name(name: str) -> str:
     return pinned_name(tagged, digest) if is_pinned else str(Reference.of(name))
 
 
-def _copy(tar: tarfile.TarFile, read: _Open, images: Sequence[_Image]) -> None:
+def _copy_blobs(tar: tarfile.TarFile, open_file: _Open, images: Sequence[_Image]) -> None:
     """Write the blobs of images, each once."""
     for manifest in {image.manifest for image in images}:
         oci.add(tar, oci.blob_path(oci.digest(manifest)), manifest)
-    for digest, name in {
-        digest: name for image in images for digest, name in image.files.items()
-    }.items():
-        with read(name) as blob:
+    for digest, name in _merge_files(images).items():
+        with open_file(name) as blob:
             entry = tarfile.TarInfo(oci.blob_path(digest))
             entry.size = blob.seek(0, io.SEEK_END)
             blob.seek(0)
             tar.addfile(entry, blob)
 
 
-def _path(digest: str) -> str:
+def _checked_blob_path(digest: str) -> str:
     if not _DIGEST.fullmatch(digest):
         raise ValueError(f"'{digest}' is not a digest")
     return oci.blob_path(digest)
 
 
-def _platform(config: Mapping[str, Any]) -> str:
+def _platform_of(config: Mapping[str, Any]) -> str:
     return f"{config.get('os') or 'unknown'}/{config.get('architecture') or 'unknown'}"
 
 
-def _json(read: _Open, name: str) -> Any:
+def _read_json(open_file: _Open, name: str) -> Any:
     """Return the content of a JSON file. None if the file is missing."""
     try:
-        file = read(name)
+        file = open_file(name)
     except (LookupError, OSError):
         return None
     return json.load(file)
 
 
-def _no_archive(source: Path, why: str) -> InvalidSpec:
+def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
     with contextlib.suppress(OSError), source.open("rb") as file:
         start = file.read(100)
         # A tar begins with the name of its first entry.

@@ -1,5 +1,6 @@
-"""Write container images as OCI archives (https://github.com/opencontainers/image-spec,
-image-layout.md).
+"""Write container images as OCI archives.
+
+See image-layout.md in https://github.com/opencontainers/image-spec.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ LAYER = "application/vnd.oci.image.layer.v1.tar"
 # only a tag.
 NAME = "io.containerd.image.name"
 REF_NAME = "org.opencontainers.image.ref.name"
-# Content in pieces. Binaries are mapped: to copy all of a store into memory takes seconds.
+# Content in pieces. Binaries are memory-mapped, because copying a whole store takes seconds.
 _Pieces = list[bytes | mmap.mmap]
 
 
@@ -46,7 +47,7 @@ class Image:
 
 def archive(image: Image, machine: str, target: Path) -> None:
     """Write an image as an OCI archive."""
-    layers = [_layer(image.files)]
+    layers = [_pack_layer(image.files)]
     if image.base is not None:
         layers.insert(0, [image.base])
     digests = [_digest_of(layer) for layer in layers]
@@ -63,20 +64,20 @@ def archive(image: Image, machine: str, target: Path) -> None:
         "mediaType": MANIFEST,
         "config": descriptor(CONFIG, config_blob),
         "layers": [
-            {"mediaType": LAYER, "digest": address, "size": _size(layer)}
-            for address, layer in zip(digests, layers, strict=True)
+            {"mediaType": LAYER, "digest": layer_digest, "size": _size(layer)}
+            for layer_digest, layer in zip(digests, layers, strict=True)
         ],
     }
     manifest_blob = json.dumps(manifest, sort_keys=True).encode()
     with target.open("wb") as file:
-        # This tar is never closed, which would write its end.
+        # The tar is not closed, because that would write its end before the layers.
         tar = tarfile.TarFile(fileobj=file, mode="w")
         begin(tar, [(image.name, descriptor(MANIFEST, manifest_blob))])
         for blob in (config_blob, manifest_blob):
             add(tar, blob_path(digest(blob)), blob)
-        for address, layer in zip(digests, layers, strict=True):
-            file.writelines(_member(blob_path(address), layer, 0o644))
-        file.write(_end(file.tell()))
+        for layer_digest, layer in zip(digests, layers, strict=True):
+            file.writelines(_pack_member(blob_path(layer_digest), layer, 0o644))
+        file.write(_end_of_tar(file.tell()))
 
 
 def begin(tar: tarfile.TarFile, images: Sequence[tuple[str, Mapping[str, object]]]) -> None:
@@ -107,7 +108,8 @@ def add(tar: tarfile.TarFile, name: str, data: bytes, mode: int = 0o644) -> None
     The same files give the same tar: times are left out, and root is the owner.
     """
     entry = tarfile.TarInfo(name)
-    entry.size, entry.mode = len(data), mode
+    entry.size = len(data)
+    entry.mode = mode
     tar.addfile(entry, io.BytesIO(data))
 
 
@@ -131,7 +133,8 @@ def descriptor(media_type: str, blob: bytes) -> dict[str, object]:
     return {"mediaType": media_type, "digest": digest(blob), "size": len(blob)}
 
 
-def _layer(files: Mapping[str, Path]) -> _Pieces:
+def _pack_layer(files: Mapping[str, Path]) -> _Pieces:
+    """Return a tar of executable files, each after its directories."""
     pieces: _Pieces = []
     directories: set[str] = set()
     for path, source in sorted(files.items()):
@@ -141,30 +144,34 @@ def _layer(files: Mapping[str, Path]) -> _Pieces:
             if directory not in directories:
                 directories.add(directory)
                 entry = tarfile.TarInfo(directory)
-                entry.type, entry.mode = tarfile.DIRTYPE, 0o755
+                entry.type = tarfile.DIRTYPE
+                entry.mode = 0o755
                 pieces.append(entry.tobuf())
-        pieces += _member("/".join(parts), [_mapped(source)], 0o755)
-    return [*pieces, _end(_size(pieces))]
+        pieces += _pack_member("/".join(parts), [_map_file(source)], 0o755)
+    return [*pieces, _end_of_tar(_size(pieces))]
 
 
-def _mapped(file: Path) -> bytes | mmap.mmap:
+def _map_file(file: Path) -> bytes | mmap.mmap:
     if not file.stat().st_size:  # an empty file cannot be mapped
         return b""
     with file.open("rb") as opened:
         return mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
 
 
-def _member(name: str, content: _Pieces, mode: int) -> _Pieces:
+def _pack_member(name: str, content: _Pieces, mode: int) -> _Pieces:
     """Return a file of a tar, as `add` would write it."""
     entry = tarfile.TarInfo(name)
-    entry.size, entry.mode = _size(content), mode
-    return [entry.tobuf(), *content, bytes(-entry.size % tarfile.BLOCKSIZE)]
+    entry.size = _size(content)
+    entry.mode = mode
+    padding = bytes(-entry.size % tarfile.BLOCKSIZE)
+    return [entry.tobuf(), *content, padding]
 
 
-def _end(size: int) -> bytes:
+def _end_of_tar(size: int) -> bytes:
     """Return the end of a tar of this size: two empty blocks, and the rest of a record."""
-    marker = 2 * tarfile.BLOCKSIZE
-    return bytes(marker + -(size + marker) % tarfile.RECORDSIZE)
+    marker_size = 2 * tarfile.BLOCKSIZE
+    padding_size = -(size + marker_size) % tarfile.RECORDSIZE
+    return bytes(marker_size + padding_size)
 
 
 def _size(pieces: _Pieces) -> int:

@@ -15,9 +15,12 @@ import zlib
 from collections.abc import Iterable
 from typing import IO, cast
 
-_WHITEOUT, _OPAQUE = ".wh.", ".wh..wh..opq"
+# In a layer, a file .wh.NAME deletes NAME of the layers below.
+_WHITEOUT = ".wh."
+# This file hides all that the layers below have in its directory.
+_OPAQUE = ".wh..wh..opq"
 _XATTR = "SCHILY.xattr."
-_KINDS = (
+_USUAL_TYPES = (
     tarfile.REGTYPE,
     tarfile.AREGTYPE,
     tarfile.DIRTYPE,
@@ -39,19 +42,20 @@ def is_plain(blob: IO[bytes], diff_id: str, *, is_gzip: bool, is_lowest: bool) -
         if not is_gzip:
             with tarfile.open(fileobj=blob, mode="r:") as tar:
                 return _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
-        content = _Hashed(gzip.GzipFile(fileobj=blob))
+        content = _HashingReader(gzip.GzipFile(fileobj=blob))
         with tarfile.open(fileobj=cast("IO[bytes]", content), mode="r|") as tar:
-            is_sound = _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
-        return is_sound and content.digest() == diff_id
+            are_entries_plain = _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
+        return are_entries_plain and content.digest() == diff_id
     except (tarfile.TarError, OSError, EOFError, zlib.error):
         return False
 
 
-class _Hashed:
+class _HashingReader:
     """Stream that hashes all that is read from it."""
 
     def __init__(self, stream: io.BufferedIOBase) -> None:
-        self._stream, self._hash = stream, hashlib.sha256()
+        self._stream = stream
+        self._hash = hashlib.sha256()
 
     def read(self, size: int) -> bytes:
         """Return the next bytes."""
@@ -61,7 +65,7 @@ class _Hashed:
 
     def digest(self) -> str:
         """Read the rest, and return the digest of the whole."""
-        for _ in iter(lambda: self.read(1 << 20), b""):
+        while self.read(1 << 20):
             pass
         return f"sha256:{self._hash.hexdigest()}"
 
@@ -70,7 +74,7 @@ def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
     """Return whether each path occurs once, and after the directory that holds it."""
     seen: dict[str, tarfile.TarInfo] = {}
     for entry in entries:
-        path = _path(entry.name)
+        path = _normalize(entry.name)
         if not _is_usual(entry):
             return False
         if not path:  # containerd ignores an entry for the root
@@ -86,18 +90,23 @@ def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
             if is_lowest or not entry.isreg() or (is_odd and name != _OPAQUE):
                 return False
             path = posixpath.join(parent, deleted)
-        if path in seen or (entry.islnk() and not _is_like(entry, seen.get(_path(entry.linkname)))):
+        if path in seen:
             return False
+        if entry.islnk():
+            target = seen.get(_normalize(entry.linkname))
+            if not _link_matches_target(entry, target):
+                return False
         seen[path] = entry
     return True
 
 
-def _path(name: str) -> str:
+def _normalize(name: str) -> str:
     return posixpath.normpath(f"/{name.lstrip('/')}")[1:]
 
 
 def _is_usual(entry: tarfile.TarInfo) -> bool:
-    if entry.type not in _KINDS or entry.issparse() or ".." in entry.name.split("/"):
+    """Return whether an entry's type, name, size and extended attributes are all ordinary."""
+    if entry.type not in _USUAL_TYPES or entry.issparse() or ".." in entry.name.split("/"):
         return False
     if entry.name.endswith(("/", "/.")) and not entry.isdir():
         return False
@@ -113,18 +122,18 @@ def _is_usual(entry: tarfile.TarInfo) -> bool:
     return True
 
 
-def _is_like(link: tarfile.TarInfo, target: tarfile.TarInfo | None) -> bool:
-    """containerd gives a file the owner, mode and attributes of its last hard link.
+def _link_matches_target(link: tarfile.TarInfo, target: tarfile.TarInfo | None) -> bool:
+    """Return whether a hard link has the same metadata as the regular file that it points to.
 
-    tar does not.
+    containerd gives a file the owner, mode and attributes of its last hard link. tar does not.
     """
     if target is None or not target.isreg() or ".." in link.linkname.split("/"):
         return False
-    first, second = (
-        (entry.uid, entry.gid, entry.mode, entry.mtime, _attributes(entry))
-        for entry in (link, target)
-    )
-    return first == second
+    return _metadata(link) == _metadata(target)
+
+
+def _metadata(entry: tarfile.TarInfo) -> tuple[object, ...]:
+    return entry.uid, entry.gid, entry.mode, entry.mtime, _attributes(entry)
 
 
 def _attributes(entry: tarfile.TarInfo) -> dict[str, str]:

@@ -14,13 +14,14 @@ from typing import Any
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import cache
+from kubedrill.images.formats import oci
 from kubedrill.images.saved import loaded, new_file
 from kubedrill.providers import files
 from kubedrill.system import dry_run, paths, shell
 
 # Component in images/components with the programs `registry` and `crane`.
 COMPONENT = "registry"
-# This one runs on this host, and the other one in nodes.
+# crane runs on this host, and `registry` runs in nodes.
 CRANE = "crane"
 _TIMEOUT = 300
 # Grammar of image names (https://pkg.go.dev/github.com/distribution/reference): the path, the
@@ -61,9 +62,7 @@ class Reference:
 
 
 def is_registry(name: str) -> bool:
-    """Return whether a text can be the registry in an image's name,
-    such as 'docker.io' or 'localhost:5000'.
-    """
+    """Return whether a text can name a registry, such as 'docker.io' or 'localhost:5000'."""
     return _HOST.fullmatch(name) is not None
 
 
@@ -71,15 +70,7 @@ def name_of(archive: Path) -> Reference:
     """Return the name of the image in an archive."""
     try:
         with tarfile.open(archive) as tar:
-            listed = _read(tar, "manifest.json")
-            names = [tag for image in listed or () for tag in image["RepoTags"] or ()]
-            if listed is None:
-                index = _read(tar, "index.json") or {"manifests": []}
-                notes = [manifest.get("annotations") or {} for manifest in index["manifests"]]
-                kinds = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
-                names = [
-                    next((note[kind] for kind in kinds if note.get(kind)), "") for note in notes
-                ]
+            names = _list_image_names(tar)
     except (
         tarfile.TarError,
         OSError,
@@ -118,10 +109,9 @@ def push(
     with _as_crane_reads(archive) as source:
         scheme, _, host = url.partition("://")
         insecure = ["--insecure"] if scheme == "http" else []
+        destination = f"{host}/{path}:{tag}"
         # Without a limit: the image of nodes that are pods may take an hour on a slow line.
-        _crane(
-            say, "push", str(source), f"{host}/{path}:{tag}", *insecure, proxy=proxy, timeout=None
-        )
+        _run_crane(say, "push", str(source), destination, *insecure, proxy=proxy, timeout=None)
 
 
 def deliver(
@@ -129,7 +119,7 @@ def deliver(
 ) -> Reference | None:
     """Write an image to an archive, or push it to a registry and return its name there.
 
-    Replace what exists.
+    An existing file or tag is replaced.
 
     Args:
         target: a file that ends with .tar, or the name that the image gets in a registry.
@@ -155,9 +145,8 @@ def deliver(
 
 def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
     """Return the paths of all images in a registry. `proxy` as for `push`."""
-    return sorted(
-        _crane(say, "catalog", url.removeprefix("http://"), "--insecure", proxy=proxy).split()
-    )
+    output = _run_crane(say, "catalog", url.removeprefix("http://"), "--insecure", proxy=proxy)
+    return sorted(output.split())
 
 
 def program(name: str, say: Callable[[str], None]) -> Path:
@@ -165,7 +154,7 @@ def program(name: str, say: Callable[[str], None]) -> Path:
     return loaded.program(COMPONENT, say, here=name == CRANE) / name
 
 
-def _crane(
+def _run_crane(
     say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT
 ) -> str:
     environment = {"HTTP_PROXY": proxy, "NO_PROXY": "", "no_proxy": ""} if proxy else None
@@ -174,9 +163,7 @@ def _crane(
 
 @contextlib.contextmanager
 def _as_crane_reads(archive: Path) -> Iterator[Path]:
-    """Yield the image in the form that crane reads: the archive of `docker save`,
-    or the unpacked OCI archive.
-    """
+    """Yield a path that crane can read: an archive of `docker save`, or an unpacked OCI archive."""
     with tarfile.open(archive) as tar:
         if "manifest.json" in {name.removeprefix("./") for name in tar.getnames()}:
             yield archive
@@ -186,7 +173,22 @@ def _as_crane_reads(archive: Path) -> Iterator[Path]:
             yield Path(directory)
 
 
-def _read(tar: tarfile.TarFile, name: str) -> Any:
+def _list_image_names(tar: tarfile.TarFile) -> list[str]:
+    """Return the names in Docker's manifest.json, or else those in OCI's index.json."""
+    names: list[str] = []
+    docker_manifest = _read_json(tar, "manifest.json")
+    if docker_manifest is not None:
+        for image in docker_manifest or ():
+            names += image["RepoTags"] or ()
+        return names
+    index = _read_json(tar, "index.json") or {"manifests": []}
+    for manifest in index["manifests"]:
+        annotations = manifest.get("annotations") or {}
+        names.append(annotations.get(oci.NAME) or annotations.get(oci.REF_NAME) or "")
+    return names
+
+
+def _read_json(tar: tarfile.TarFile, name: str) -> Any:
     """Return the content of a JSON file in an archive. None if the file is missing."""
     for member in tar:
         if member.name.removeprefix("./") == name and (stream := tar.extractfile(member)):
