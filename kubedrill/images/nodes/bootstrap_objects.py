@@ -36,14 +36,20 @@ def print_objects(programs: Path) -> str:
 
 
 def requests(lines: str) -> str:
-    """Return a configuration for curl that creates objects."""
-    found = [json.loads(line) for line in lines.splitlines()]
-    # Encode as JSON twice, because curl reads a quoted string. curl's escapes are the same as those
-    # that occur in JSON without line breaks.
-    data = [json.dumps(json.dumps(item["object"], separators=(",", ":"))) for item in found]
-    return "next\n".join(
-        REQUEST.format(path=item["path"], data=text) for item, text in zip(found, data, strict=True)
-    )
+    """Return a configuration for curl that creates objects.
+
+    Args:
+        lines: the output of PROGRAM. Each line is JSON, with an object and its path in the API.
+    """
+    entries = []
+    for line in lines.splitlines():
+        item = json.loads(line)
+        body = json.dumps(item["object"], separators=(",", ":"))
+        # Encode again, because curl reads a quoted string. curl's escapes are the same as those
+        # that occur in JSON without line breaks.
+        quoted_body = json.dumps(body)
+        entries.append(REQUEST.format(path=item["path"], data=quoted_body))
+    return "next\n".join(entries)
 
 
 # Name of earlier releases.

@@ -71,9 +71,9 @@ def require_drivers(
     """
     directory = root / "lib/modules" / kernel.version
     built_in = _module_names(_lines(directory / "modules.builtin"))
-    packed = [file.removeprefix("./") for file in list_initramfs(kernel.initramfs)]
-    missing = _missing(early, built_in | _module_names(packed))
-    if "init" not in packed:
+    initramfs_files = [file.removeprefix("./") for file in list_initramfs(kernel.initramfs)]
+    missing = _missing(early, built_in | _module_names(initramfs_files))
+    if "init" not in initramfs_files:
         missing.append("/init")
     if missing:
         raise BuildFailed(

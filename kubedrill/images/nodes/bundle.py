@@ -35,13 +35,12 @@ class Bundle:
         return (*self.images, *self.pulled)
 
     def install(self, node: Node, *programs: str) -> None:
-        """Replace programs in a node as a package manager does:
-        each file is the old or the new one at any moment.
-        """
+        """Replace binaries in a node. As with a package manager, each file changes in one step."""
         for program in programs:
-            new = f"/usr/bin/.{program}-{self.version}"
-            node.send(self.programs[program], new)
-            node.run(["sh", "-c", f"chmod 755 {new} && mv -f {new} /usr/bin/{program}"], timeout=60)
+            temporary_path = f"/usr/bin/.{program}-{self.version}"
+            node.send(self.programs[program], temporary_path)
+            script = f"chmod 755 {temporary_path} && mv -f {temporary_path} /usr/bin/{program}"
+            node.run(["sh", "-c", script], timeout=60)
 
     def archive(self, name: str, folder: Path) -> Path:
         """Return an image from `images` as an OCI archive in a directory.

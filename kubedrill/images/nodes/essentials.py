@@ -8,13 +8,14 @@ from kubedrill.config import parts
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 
-VOLUMES, POLICIES = "local-path-provisioner", "network-policies"
+VOLUMES = "local-path-provisioner"
+POLICIES = "network-policies"
 PARTS = (VOLUMES, POLICIES)
-# Upstream's provisioner, and the image in which it runs its scripts: deploy/local-path-storage.yaml
-# of its project.
-# Not the usual busybox: an image that shares its layer with one in the store cannot run with
-# `hostUsers: false`.
-_OFFICIAL, HELPER = f"docker.io/rancher/{VOLUMES}", "docker.io/library/busybox:1.37.0-musl"
+# Upstream's image of the provisioner: see deploy/local-path-storage.yaml in its project.
+_OFFICIAL = f"docker.io/rancher/{VOLUMES}"
+# The image in which upstream's provisioner runs its scripts. It is not the usual busybox, because
+# an image that shares its layer with one in the store cannot run with `hostUsers: false`.
+HELPER = "docker.io/library/busybox:1.37.0-musl"
 
 
 def volumes_image() -> str:
@@ -23,15 +24,11 @@ def volumes_image() -> str:
 
 
 def volumes_images(listed: parts.Parts) -> tuple[str, ...]:
-    """Return the images for volumes in nodes of these parts: the compiled one,
-    or upstream's and its helper.
-    """
+    """Return the images for volumes: the compiled provisioner, or upstream's and its helper."""
     part = parts.find(listed, VOLUMES)
-    return (
-        (f"{_OFFICIAL}:v{part.version}", HELPER)
-        if part and part.origin == parts.OFFICIAL
-        else (volumes_image(),)
-    )
+    if part and part.origin == parts.OFFICIAL:
+        return f"{_OFFICIAL}:v{part.version}", HELPER
+    return (volumes_image(),)
 
 
 def policies_image() -> str:
@@ -52,12 +49,11 @@ def images(volumes: Path, policies: Path, firewall: bytes) -> list[oci.Image]:
 
 def of_volumes(volumes: Path) -> oci.Image:
     """Return the image of the compiled local-path-provisioner."""
-    creators = {f"/{name}": volumes / name for name in (VOLUMES, "volume")}
-    return oci.Image(volumes_image(), creators, [f"/{VOLUMES}"])
+    files = {f"/{name}": volumes / name for name in (VOLUMES, "volume")}
+    return oci.Image(volumes_image(), files, [f"/{VOLUMES}"])
 
 
 def of_policies(policies: Path, firewall: bytes) -> oci.Image:
     """Return the image that enforces network policies."""
-    return oci.Image(
-        policies_image(), {f"/{POLICIES}": policies / POLICIES}, [f"/{POLICIES}"], firewall
-    )
+    files = {f"/{POLICIES}": policies / POLICIES}
+    return oci.Image(policies_image(), files, [f"/{POLICIES}"], firewall)

@@ -1,6 +1,4 @@
-"""MetalLB for clusters that ask for it: an image with its programs,
-and the manifest that its project publishes.
-"""
+"""Provide MetalLB: an image with its binaries, and the manifest that its project publishes."""
 
 from __future__ import annotations
 
@@ -35,11 +33,12 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
         The archive, for `load.archive`.
     """
     directory = loaded.program(COMPONENT, say)
-    image = oci.Image(
-        image_name(), {f"/{name}": directory / name for name in ("controller", "speaker")}
-    )
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=f".{COMPONENT}-") as place:
-        archive = Path(place) / "image.tar"
+    files = {f"/{name}": directory / name for name in ("controller", "speaker")}
+    image = oci.Image(image_name(), files)
+    with tempfile.TemporaryDirectory(
+        dir=paths.cache(), prefix=f".{COMPONENT}-"
+    ) as temporary_directory:
+        archive = Path(temporary_directory) / "image.tar"
         oci.archive(image, processor.of_nodes(), archive)
         yield archive
 
@@ -49,11 +48,11 @@ def published_manifest() -> str:
 
     It is in the module that the image is built from.
     """
-    if brought := loaded.programs_of(COMPONENT):
-        return (brought / MANIFEST).read_text()
+    if loaded_directory := loaded.programs_of(COMPONENT):
+        return (loaded_directory / MANIFEST).read_text()
     argv, env = go_toolchain.go_command()
     directory = components.load(COMPONENT).folder
-    told = shell.run(
-        [*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=directory, env=env
-    ).stdout
-    return (Path(json.loads(told)["Dir"]) / "config/manifests/metallb-native.yaml").read_text()
+    command = [*argv, "mod", "download", "-json", "go.universe.tf/metallb"]
+    download = shell.run(command, cwd=directory, env=env)
+    module_directory = Path(json.loads(download.stdout)["Dir"])
+    return (module_directory / "config/manifests/metallb-native.yaml").read_text()

@@ -26,7 +26,7 @@ PROGRAMS = (*RUNTIME, ENTRANCE)
 # Parts with binaries for /usr/local.
 BINARIES = (*PROGRAMS, parts.RUNC)
 # Files that do not go to /usr/local/bin.
-_PLACES = {"runc": "files/usr/local/sbin", "libseccomp.so.2": "files/usr/local/lib"}
+_OTHER_DIRECTORIES = {"runc": "files/usr/local/sbin", "libseccomp.so.2": "files/usr/local/lib"}
 
 
 def rootfs_image(suite: rootfs.Suite) -> str:
@@ -55,20 +55,17 @@ def name_of(suite: rootfs.Suite, listed: Sequence[parts.NodePart]) -> str:
 
     One image serves all Kubernetes versions.
     """
-    return name_with(
-        suite, [parts.to_json(part for part in listed if part.name in (*BINARIES, CNI))]
-    )
+    image_parts = [part for part in listed if part.name in (*BINARIES, CNI)]
+    return name_with(suite, [parts.to_json(image_parts)])
 
 
 def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
-    """Return the name of the node image with programs of any source,
-    given their content addresses.
-    """
+    """Return the name of the node image whose binaries have these content addresses."""
     images = paths.repository() / "images"
-    dockerfile, files = (images / "Dockerfile").read_text(), digest.of_tree(images / "files")
-    return (
-        f"kubedrill/node:{digest.content_address(rootfs.key(suite), *programs, dockerfile, files)}"
-    )
+    dockerfile = (images / "Dockerfile").read_text()
+    files = digest.of_tree(images / "files")
+    address = digest.content_address(rootfs.key(suite), *programs, dockerfile, files)
+    return f"kubedrill/node:{address}"
 
 
 @old_parameters(engine="docker")
@@ -88,10 +85,10 @@ def assemble(
         plugins: the directory with the plugins for /opt/cni/bin.
     """
     say("building the node image")
-    docker.build_image(_context(programs, plugins), tag, {"ROOTFS": base})
+    docker.build_image(_pack_build_context(programs, plugins), tag, {"ROOTFS": base})
 
 
-def _context(programs: Sequence[Path], plugins: Path) -> bytes:
+def _pack_build_context(programs: Sequence[Path], plugins: Path) -> bytes:
     images = paths.repository() / "images"
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as tar:
@@ -100,7 +97,8 @@ def _context(programs: Sequence[Path], plugins: Path) -> bytes:
         for directory in programs:
             tar.add(directory, "bin", recursive=False, filter=_owned_by_root)
             for file in sorted(directory.iterdir()):
-                tar.add(file, f"{_PLACES.get(file.name, 'bin')}/{file.name}", filter=_owned_by_root)
+                target_directory = _OTHER_DIRECTORIES.get(file.name, "bin")
+                tar.add(file, f"{target_directory}/{file.name}", filter=_owned_by_root)
         tar.add(plugins, "cni", filter=_owned_by_root)
     return buffer.getvalue()
 

@@ -34,8 +34,8 @@ found=$(find "$1" -type c | head -n 3)
 
 def name(node_image: str, store: str, compiler: str) -> str:
     """Return the name of the image for these inputs."""
-    entrance = components.key(components.load(ENTRANCE), compiler)
-    return f"{IMAGE}:{digest.content_address(node_image, store, entrance, _COPY)}"
+    proxy_address = components.key(components.load(ENTRANCE), compiler)
+    return f"{IMAGE}:{digest.content_address(node_image, store, proxy_address, _COPY)}"
 
 
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
@@ -53,14 +53,15 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
     tag = name(built.node_image, built.store.volume, compiler)
     if docker.has_image(tag):
         return tag
-    program = components.build(ENTRANCE, compiler, say) / ENTRANCE
+    proxy = components.build(ENTRANCE, compiler, say) / ENTRANCE
     say("building the image of nodes that are pods")
+    proxy_tar = tar_of({f"usr/local/bin/{ENTRANCE}": (proxy.read_bytes(), 0o755)})
     result, _ = docker.run_once(
         built.node_image,
         ["sh", "-c", _COPY, "sh", f"{STORES}/{built.store.kubernetes}"],
         host={"binds": [f"{built.store.volume}:/store:ro"]},
         labels={BUILDER: "pod"},
-        archives=[("/", tar_of({f"usr/local/bin/{ENTRANCE}": (program.read_bytes(), 0o755)}))],
+        archives=[("/", proxy_tar)],
         keep=tag,
     )
     if result.status != 0:

@@ -1,6 +1,4 @@
-"""Build the root file system of a node, with systemd: from a distribution's image,
-or by mmdebstrap.
-"""
+"""Build a node's root file system with systemd, from a distribution's image or by mmdebstrap."""
 
 from __future__ import annotations
 
@@ -67,7 +65,8 @@ def recipe() -> Path:
 
 def packages(text: str) -> list[str]:
     """Return the packages in a list. '#' starts a comment."""
-    return [line for raw in text.splitlines() if (line := raw.partition("#")[0].strip())]
+    lines = [line.partition("#")[0].strip() for line in text.splitlines()]
+    return [line for line in lines if line]
 
 
 def _no_extra(_: Suite) -> Sequence[str]:
@@ -91,28 +90,32 @@ def choose(
     """
     if extra is not _no_extra:
         return of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
+    if built_suites := built(etc):
+        return built_suites[0]
+
     bases = base_images.BASES
-    if earlier := built(etc):
-        return earlier[0]
+    default_base = bases[0]
     base = base_images.usable()
     if base and (
         base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)
     ):
-        return of_image(base, "the default" if base == bases[0] else _obstacle(bases[0]))
+        why = "the default" if base == default_base else _why_unusable(default_base)
+        return of_image(base, why)
     if workshop.has_mmdebstrap():
-        found = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
-        return replace(found, why=f"no base image is usable; {found.why}")
+        suite = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
+        return replace(suite, why=f"no base image is usable; {suite.why}")
     # Docker may have a login or a proxy that the checks lack. If not, the build says what is
     # missing.
     base = next((base for base in bases if base_images.is_available(base.image)), bases[-1])
-    return of_image(base, f"{_obstacle(bases[0])}, and mmdebstrap is missing")
+    return of_image(base, f"{_why_unusable(default_base)}, and mmdebstrap is missing")
 
 
 def built(etc: Path = Path("/etc")) -> list[Suite]:
     """Return each rootfs that is built already, the best first."""
     suites = [of_image(base, "built already") for base in base_images.BASES]
-    for release in (_own_release(etc), ("ubuntu", UBUNTU_SUITE), ("debian", DEBIAN_SUITE)):
-        suite = Suite(*release, "", "built already")
+    releases = (_host_release(etc), ("ubuntu", UBUNTU_SUITE), ("debian", DEBIAN_SUITE))
+    for distribution, codename in releases:
+        suite = Suite(distribution, codename, sources="", why="built already")
         if suite not in suites:
             suites.append(suite)
     return [suite for suite in suites if _is_built(suite)]
@@ -123,7 +126,7 @@ def of_image(base: base_images.Base, why: str) -> Suite:
     return Suite(base.distribution, base.codename, "", why, base.image)
 
 
-def _obstacle(base: base_images.Base) -> str:
+def _why_unusable(base: base_images.Base) -> str:
     if base_images.is_available(base.image):
         return f"{base.distribution.title()}'s archive does not respond"
     return f"{base.image} is not available"
@@ -131,12 +134,14 @@ def _obstacle(base: base_images.Base) -> str:
 
 def _is_built(suite: Suite, extra: Sequence[str] = ()) -> bool:
     """Return whether this user's cache has the rootfs, or Docker has it from any user."""
-    tar = _file(suite, extra)
+    tar = _cache_file(suite, extra)
     return tar.exists() or bool(base_images.inspect(f"kubedrill/rootfs:{tar.stem}"))
 
 
-def _own_release(etc: Path) -> tuple[str, str]:
-    release = _os_release((etc / "os-release").read_text()) if (etc / "os-release").exists() else {}
+def _host_release(etc: Path) -> tuple[str, str]:
+    """Return this host's distribution and its codename; '' for each that is unknown."""
+    file = etc / "os-release"
+    release = _parse_os_release(file.read_text()) if file.exists() else {}
     return release.get("ID", ""), release.get("VERSION_CODENAME", "")
 
 
@@ -146,54 +151,54 @@ def of_mmdebstrap(
     ubuntu_answers: Callable[[], bool] | None = None,
     extra: Callable[[Suite], Sequence[str]] = _no_extra,
 ) -> Suite:
-    """Choose the distribution for mmdebstrap: Ubuntu if its archive responds and can be verified,
-    else this host's.
+    """Choose the distribution for mmdebstrap.
 
+    The choice is Ubuntu if its archive responds and can be verified, else this host's distribution.
     If this host has neither Debian nor Ubuntu, or another processor than the nodes, Debian's own
     archive is used. A rootfs that was built already stays the choice.
     """
-    own, codename = _own_release(etc)
+    host_distribution, host_codename = _host_release(etc)
     # This host's own sources have no packages for other processors.
-    if own == "ubuntu" and codename and processor.is_the_same():
-        return Suite(
-            "ubuntu", codename, own_sources(etc, codename), "this machine's own apt sources"
-        )
+    if host_distribution == "ubuntu" and host_codename and processor.is_the_same():
+        sources = own_sources(etc, host_codename)
+        return Suite("ubuntu", host_codename, sources, "this machine's own apt sources")
+
+    def is_built(distribution: str, codename: str) -> bool:
+        if not codename or distribution not in ("debian", "ubuntu"):
+            return False
+        suite = Suite(distribution, codename, sources="", why="")
+        return _is_built(suite, extra(suite))
+
     keyring = next((path for path in UBUNTU_KEYRINGS if Path(path).exists()), None)
-    answers = ubuntu_answers or _ubuntu_answers
+    does_ubuntu_respond = ubuntu_answers or _ubuntu_answers
+    if keyring and is_built("ubuntu", UBUNTU_SUITE):
+        return _from_ubuntu_archive(keyring)
+    if keyring and not is_built(host_distribution, host_codename) and does_ubuntu_respond():
+        return _from_ubuntu_archive(keyring)
 
-    def has(distribution: str, codename: str) -> bool:
-        suite = Suite(distribution, codename, "", "")
-        return (
-            bool(codename)
-            and distribution in ("debian", "ubuntu")
-            and _is_built(suite, extra(suite))
-        )
-
-    if keyring and (has("ubuntu", UBUNTU_SUITE) or (not has(own, codename) and answers())):
-        host = _ubuntu_host()
-        directory = "ubuntu-ports" if host == _UBUNTU_PORTS else "ubuntu"
-        source = f"deb [signed-by={keyring}] http://{host}/{directory} {{}} main universe"
-        lines = [
-            source.format(suite)
-            for suite in (UBUNTU_SUITE, f"{UBUNTU_SUITE}-updates", f"{UBUNTU_SUITE}-security")
-        ]
-        return Suite("ubuntu", UBUNTU_SUITE, "\n".join(lines) + "\n", "Ubuntu's archive responds")
-    if own == "debian" and codename and processor.is_the_same():
-        why = (
-            "Ubuntu's archive does not respond"
-            if keyring
-            else "there is no keyring to verify Ubuntu's archive"
-        )
-        return Suite(
-            "debian", codename, own_sources(etc, codename), f"this machine's own apt sources; {why}"
-        )
+    if host_distribution == "debian" and host_codename and processor.is_the_same():
+        if keyring:
+            why = "Ubuntu's archive does not respond"
+        else:
+            why = "there is no keyring to verify Ubuntu's archive"
+        sources = own_sources(etc, host_codename)
+        return Suite("debian", host_codename, sources, f"this machine's own apt sources; {why}")
     return Suite("debian", DEBIAN_SUITE, "", "Debian's archive")
 
 
-def _file(suite: Suite, extra: Sequence[str] = ()) -> Path:
-    return (
-        paths.cache() / "rootfs" / f"{suite.distribution}-{suite.codename}-{key(suite, extra)}.tar"
-    )
+def _from_ubuntu_archive(keyring: str) -> Suite:
+    host = _ubuntu_host()
+    directory = "ubuntu-ports" if host == _UBUNTU_PORTS else "ubuntu"
+    lines = [
+        f"deb [signed-by={keyring}] http://{host}/{directory} {suite} main universe"
+        for suite in (UBUNTU_SUITE, f"{UBUNTU_SUITE}-updates", f"{UBUNTU_SUITE}-security")
+    ]
+    return Suite("ubuntu", UBUNTU_SUITE, "\n".join(lines) + "\n", "Ubuntu's archive responds")
+
+
+def _cache_file(suite: Suite, extra: Sequence[str] = ()) -> Path:
+    name = f"{suite.distribution}-{suite.codename}-{key(suite, extra)}.tar"
+    return paths.cache() / "rootfs" / name
 
 
 def own_sources(etc: Path, codename: str) -> str:
@@ -206,50 +211,69 @@ def own_sources(etc: Path, codename: str) -> str:
     suites = {codename, f"{codename}-updates", f"{codename}-security"}
     stanzas: list[str] = []
     for file in sorted(directory.glob("*.sources")):
-        # A comment can be inside a stanza. Only an empty line ends a stanza.
-        text = "\n".join(line for line in file.read_text().splitlines() if not line.startswith("#"))
-        for stanza in re.split(r"\n\s*\n", text):
-            found = re.search(r"^Suites:\s*(.*)$", stanza, flags=re.MULTILINE)
-            components = re.search(r"^Components:\s*(.*)$", stanza, flags=re.MULTILINE)
-            ours = components is not None and _COMPONENTS & set(components.group(1).split())
-            if found and ours and set(found.group(1).split()) & suites:
-                stanzas.append(stanza.strip())
+        stanzas += _find_stanzas(file.read_text(), suites)
     if stanzas:
-        return "\n\n".join(_official(stanzas)) + "\n"
-    lines = []
+        return "\n\n".join(_prefer_official(stanzas)) + "\n"
+
+    lines: list[str] = []
     for file in [etc / "apt" / "sources.list", *sorted(directory.glob("*.list"))]:
-        for line in file.read_text().splitlines() if file.exists() else []:
-            words = re.sub(r"\[.*?\]", "", line).split()
-            if (
-                len(words) > 2
-                and words[0] == "deb"
-                and words[2] in suites
-                and _COMPONENTS & set(words[3:])
-            ):
-                lines.append(line)
+        if file.exists():
+            lines += _find_source_lines(file.read_text(), suites)
     if not lines:
         raise MissingPrerequisite(
             f"this machine has no apt sources for {codename}",
             evidence=[f"looked in {etc}/apt/sources.list and {directory}"],
             todo=["configure the distribution's archive for apt"],
         )
-    return "\n".join(_official(lines)) + "\n"
+    return "\n".join(_prefer_official(lines)) + "\n"
 
 
-def _official(sources: Sequence[str]) -> Sequence[str]:
+def _find_stanzas(text: str, suites: set[str]) -> list[str]:
+    """Return the stanzas of a deb822 file that have one of the suites and a needed component."""
+    # A comment can be inside a stanza. Only an empty line ends a stanza.
+    text = "\n".join(line for line in text.splitlines() if not line.startswith("#"))
+    stanzas = []
+    for stanza in re.split(r"\n\s*\n", text):
+        has_suite = suites & _read_field(stanza, "Suites")
+        has_component = _COMPONENTS & _read_field(stanza, "Components")
+        if has_suite and has_component:
+            stanzas.append(stanza.strip())
+    return stanzas
+
+
+def _read_field(stanza: str, field: str) -> set[str]:
+    match = re.search(rf"^{field}:\s*(.*)$", stanza, flags=re.MULTILINE)
+    return set(match[1].split()) if match else set()
+
+
+def _find_source_lines(text: str, suites: set[str]) -> list[str]:
+    """Return the lines of a sources.list that have one of the suites and a needed component."""
+    lines = []
+    for line in text.splitlines():
+        # A line is: deb [OPTIONS] URL SUITE COMPONENT...
+        words = re.sub(r"\[.*?\]", "", line).split()
+        if len(words) < 3:
+            continue
+        kind, _, suite, *components = words
+        if kind == "deb" and suite in suites and _COMPONENTS & set(components):
+            lines.append(line)
+    return lines
+
+
+def _prefer_official(sources: Sequence[str]) -> Sequence[str]:
     """Return the sources that are signed with the distribution's own key, or all if none is.
 
     PPAs and vendors' archives name the distribution's suites and a component 'main', too, but have
     other keys.
     """
 
-    def official(source: str) -> bool:
-        signed = re.search(r"signed-by[:=]\s*([^\s\]]*)", source, flags=re.IGNORECASE)
-        return (
-            signed is None or re.search(r"/(debian|ubuntu)-archive-", signed.group(1)) is not None
-        )
+    def is_official(source: str) -> bool:
+        signed_by = re.search(r"signed-by[:=]\s*([^\s\]]*)", source, flags=re.IGNORECASE)
+        if signed_by is None:
+            return True
+        return re.search(r"/(debian|ubuntu)-archive-", signed_by[1]) is not None
 
-    return [source for source in sources if official(source)] or sources
+    return [source for source in sources if is_official(source)] or sources
 
 
 def key(suite: Suite, extra: Sequence[str] = ()) -> str:
@@ -286,44 +310,32 @@ def build(
         hooks: further arguments for mmdebstrap.
     """
     wanted = [*packages(recipe().read_text()), *extra]
-    origin = (
-        f"the image {suite.image}"
-        if suite.image
-        else f"{suite.distribution} {suite.codename} by mmdebstrap"
-    )
-    report = cache.timed(
-        say, f"building the rootfs from {origin} ({suite.why})", "built the rootfs"
-    )
+    if suite.image:
+        origin = f"the image {suite.image}"
+    else:
+        origin = f"{suite.distribution} {suite.codename} by mmdebstrap"
+    announcement = f"building the rootfs from {origin} ({suite.why})"
+    report = cache.timed(say, announcement, "built the rootfs")
 
     def make(target: Path) -> None:
         if suite.image:
-            _install(suite, target, wanted, say)
+            _install_in_image(suite, target, wanted, say)
         else:
             bootstrap(suite, target, wanted, hooks, say)
 
-    return cache.ensure(_file(suite, extra), make, report)
+    return cache.ensure(_cache_file(suite, extra), make, report)
 
 
-def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[str], None]) -> None:
+def _install_in_image(
+    suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[str], None]
+) -> None:
     """Write a tar with the files of the distribution's image and the wanted packages."""
     try:
         image = workshop.image(Docker(), say, suite.image)
     except BuildFailed as error:
         raise BaseFailed(error.what, evidence=error.evidence, todo=error.todo) from error
-    details = base_images.inspect(image)
-    # An image that was loaded from a file has only an ID.
-    pinned = (
-        image
-        if "@" in image
-        else next(iter(details.get("RepoDigests") or ()), details.get("Id", ""))
-    )
-    command = [
-        "sh",
-        "/build/base.sh",
-        suite.codename,
-        f"{suite.image}@{pinned.rpartition('@')[2]}",
-        *wanted,
-    ]
+    pinned_image = f"{suite.image}@{_find_digest(image)}"
+    command = ["sh", "/build/base.sh", suite.codename, pinned_image, *wanted]
     files = {"/build/base.sh": _script().read_bytes()}
     try:
         workshop.run(command, files, say, fetch="/build/rootfs.tar", into=target, base=image)
@@ -340,6 +352,18 @@ def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[s
                 "then build again: invoke build",
             ],
         ) from error
+
+
+def _find_digest(image: str) -> str:
+    """Return the digest of an image in Docker, or its ID if it was loaded from a file."""
+    details = base_images.inspect(image)
+    if "@" in image:
+        reference = image
+    elif details.get("RepoDigests"):
+        reference = details["RepoDigests"][0]
+    else:
+        reference = details.get("Id", "")
+    return reference.rpartition("@")[2]
 
 
 def bootstrap(
@@ -369,8 +393,9 @@ def bootstrap(
         *MERGED.get(suite.codename, []),
         suite.codename,
         str(target),
-        *([str(sources)] if suite.sources else []),
     ]
+    if suite.sources:
+        command.append(str(sources))
     try:
         sources.write_text(suite.sources)
         shell.run(command, log=log)
@@ -385,7 +410,7 @@ def bootstrap(
         ) from error
 
 
-def _os_release(text: str) -> Mapping[str, str]:
+def _parse_os_release(text: str) -> Mapping[str, str]:
     pairs = (line.partition("=") for line in text.splitlines() if "=" in line)
     return {name: value.strip().strip('"') for name, _, value in pairs}
 

@@ -1,6 +1,4 @@
-"""Build the image store: one volume for each Kubernetes version,
-with unpacked images and programs.
-"""
+"""Build the image store: a volume per Kubernetes version, with unpacked images and binaries."""
 
 from __future__ import annotations
 
@@ -139,19 +137,17 @@ def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
         (paths.repository() / "images" / script).read_text()
         for script in ("store.sh", "pull.sh", "collect.sh")
     ]
-    lists = json.dumps(
-        [
-            FIREWALL,
-            DIAGNOSIS,
-            _MOUNT_POINTS,
-            HELLO,
-            FLANNEL,
-            ADDON_MANAGER,
-            bootstrap_objects.REQUEST,
-        ]
-    )
-    inputs = digest.content_address(node_parts.to_json(listed), *scripts, lists)
-    return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
+    constants = [
+        FIREWALL,
+        DIAGNOSIS,
+        _MOUNT_POINTS,
+        HELLO,
+        FLANNEL,
+        ADDON_MANAGER,
+        bootstrap_objects.REQUEST,
+    ]
+    address = digest.content_address(node_parts.to_json(listed), *scripts, json.dumps(constants))
+    return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{address}"
 
 
 @old_parameters(engine="docker")
@@ -161,45 +157,40 @@ def find(docker: Docker, volume: str) -> Store | None:
     None if the cache has no record of it, or if the volume was replaced.
     """
     try:
-        return _recorded(docker, volume, _record(volume).read_text())
+        return _parse_record(docker, volume, _record_file(volume).read_text())
     except FileNotFoundError:
         return None
 
 
-def _recorded(docker: Docker, volume: str, text: str) -> Store | None:
+def _parse_record(docker: Docker, volume: str, text: str) -> Store | None:
     """Return the store that a record describes.
 
     None if the volume was replaced, or if the record was cut off.
     """
     try:
-        saved = json.loads(text)
+        record = json.loads(text)
     except ValueError:
         return None
-    there = [
-        found for found in docker.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume
-    ]
-    if not there:
+    volumes_of_build = docker.volumes(f"{LABEL}={record['build']}")
+    if not any(item["Name"] == volume for item in volumes_of_build):
         return None
-    fields = saved["store"]
-    listed = node_parts.from_plain(fields.get("parts", ()))
-    return Store(**{**fields, "images": tuple(fields["images"]), "parts": listed})
+    fields = record["store"]
+    fields["parts"] = node_parts.from_plain(fields.get("parts", ()))
+    fields["images"] = tuple(fields["images"])
+    return Store(**fields)
 
 
 @old_parameters(engine="docker")
 def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
-    """Return whether this user or another one of this Docker daemon has finished the store and
-    the node image.
-    """
-    return docker.has_image(node_image) and (
-        find(docker, volume) is not None or adopt(docker, volume, node_image) is not None
-    )
+    """Return whether any user of this Docker daemon has finished the store and the node image."""
+    if not docker.has_image(node_image):
+        return False
+    return find(docker, volume) is not None or adopt(docker, volume, node_image) is not None
 
 
 @dataclass(frozen=True)
 class Built:
-    """Node image and image store for the nodes of a cluster,
-    and the source that they were made from.
-    """
+    """Node image and image store of a cluster's nodes, and the source that they came from."""
 
     node_image: str
     store: Store
@@ -210,15 +201,17 @@ class Built:
 def find_or_fill(
     docker: Docker, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]
 ) -> Store:
-    """Return the store in a volume.
+    """Return the store in a volume. Fill it if no user of this Docker daemon has finished it.
 
-    If no user of this Docker daemon has finished one, fill it with the node image's help.
+    Args:
+        node_image: returns the name of the node image, and builds the image if it is missing.
+        new: fills the store, given the name of the node image.
     """
-    if found := find(docker, volume):
-        return found
+    if store := find(docker, volume):
+        return store
     with FileLock(paths.cache() / f"{volume}.lock"):
-        if found := find(docker, volume):
-            return found
+        if store := find(docker, volume):
+            return store
         image = node_image()
         return adopt(docker, volume, image) or new(image)
 
@@ -245,31 +238,31 @@ def fill(
     """
     say(f"filling the image store of Kubernetes {store.kubernetes}")
     started = time.monotonic()
-    build = uuid.uuid4().hex  # tells this volume from a later one of the same name
+    build_id = uuid.uuid4().hex  # tells this volume from a later one of the same name
     docker.remove_builders(store.volume)
     docker.remove_volume(store.volume)
-    docker.create_volume(store.volume, {LABEL: build})
+    docker.create_volume(store.volume, {LABEL: build_id})
     with cache.workplace(paths.cache()) as directory:
-        load = directory / "load.tar"
+        inputs = directory / "load.tar"
         texts = {
             "sandbox-image": store.sandbox_image,
             "pull": "".join(f"{image}\n" for image in pull),
             "bootstrap-objects": objects,
         }
-        _pack(load, images, binaries, texts, directory)
+        _pack_inputs(inputs, images, binaries, texts, directory)
         online = isolation.ONLINE if pull else {}
-        host = {
+        host_config = {
             **daemon_host.rights(docker, missing),
             **online,
             "binds": [f"{store.volume}:/store"],
         }
-        with load.open("rb") as opened:
+        with inputs.open("rb") as inputs_file:
             result, _ = docker.run_once(
                 node_image,
                 ["/pull.sh" if pull else "/store.sh"],
-                host=host,
+                host=host_config,
                 labels={"kubedrill.builder": "store"},
-                archives=[("/", opened)],
+                archives=[("/", inputs_file)],
             )
     if result.status != 0:
         docker.remove_volume(store.volume)
@@ -281,7 +274,14 @@ def fill(
                 "see images/store.sh and images/pull.sh",
             ],
         )
-    text = json.dumps({"build": build, "store": asdict(store)}, indent=1)
+    _write_record(docker, store, build_id, node_image)
+    say(f"filled the image store in {time.monotonic() - started:.0f} s")
+    return store
+
+
+def _write_record(docker: Docker, store: Store, build_id: str, node_image: str) -> None:
+    """Mark a store as finished: first in its volume, then in this user's cache."""
+    text = json.dumps({"build": build_id, "store": asdict(store)}, indent=1)
     docker.run_once(
         node_image,
         ["true"],
@@ -289,9 +289,7 @@ def fill(
         labels={"kubedrill.builder": "record"},
         archives=[("/store", tar_of({FINISHED: (text.encode(), 0o644)}))],
     )
-    paths.write_whole(_record(store.volume), text)
-    say(f"filled the image store in {time.monotonic() - started:.0f} s")
-    return store
+    paths.write_whole(_record_file(store.volume), text)
 
 
 @old_parameters(engine="docker")
@@ -302,19 +300,19 @@ def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
 
     The store is recorded in the cache, so that `find` finds it from now on.
     """
-    if not any(found["Name"] == volume for found in docker.volumes(LABEL)):
+    if not any(item["Name"] == volume for item in docker.volumes(LABEL)):
         return None
-    read, _ = docker.run_once(
+    result, _ = docker.run_once(
         node_image,
         ["cat", f"/store/{FINISHED}"],
         host={"binds": [f"{volume}:/store:ro"]},
         labels={"kubedrill.builder": "record"},
     )
-    if read.status != 0:
+    if result.status != 0:
         return None
     with contextlib.suppress(OSError):  # without the record, the next command asks Docker again
-        paths.write_whole(_record(volume), read.stdout)
-    return _recorded(docker, volume, read.stdout)
+        paths.write_whole(_record_file(volume), result.stdout)
+    return _parse_record(docker, volume, result.stdout)
 
 
 def metrics_server() -> str:
@@ -339,7 +337,9 @@ def own_images(
 ) -> list[oci.Image]:
     """Return the images of hello and of the add-on manager.
 
-    `library` is a tar with the C library for kubectl.
+    Args:
+        own: the directory with kubedrill's own binaries.
+        library: a tar with the C library, if kubectl needs one.
     """
     hello = {f"/usr/local/bin/{name}": own / name for name in ("hello", "probe")}
     hello |= dict.fromkeys(_MOUNT_POINTS, Path("/dev/null"))
@@ -354,7 +354,7 @@ def flannel_image() -> str:
     return f"{FLANNEL}:{components.load('flannel').version}"
 
 
-def _record(volume: str) -> Path:
+def _record_file(volume: str) -> Path:
     return paths.cache() / "stores" / f"{volume}.json"
 
 
@@ -374,47 +374,31 @@ def plan(
     Args:
         version: the exact Kubernetes version, 'v1.37.2'.
     """
-    registry, firewall = "registry.k8s.io", bases["firewall"]
+    registry = "registry.k8s.io"
+    firewall = bases["firewall"]
     kubeadm = programs.kubernetes / "kubeadm"
-    listed = workshop.output(kubeadm, "config", "images", "list", "--kubernetes-version", version)
-    sandbox = sandbox_among(listed.split())
+    kubeadm_images = workshop.output(
+        kubeadm, "config", "images", "list", "--kubernetes-version", version
+    )
+    sandbox = sandbox_among(kubeadm_images.split())
     dns_tag = components.load("coredns").version
     flannel = flannel_image()
     # The base of the firewall's programs has the C library, too.
     library = None if programs.is_static else firewall
 
-    def program(image: str, directory: Path, *names: str, base: bytes | None = None) -> oci.Image:
-        return oci.Image(
-            image, {f"/usr/local/bin/{name}": directory / name for name in names}, [names[0]], base
-        )
-
-    images = [
-        *(
-            program(f"{registry}/{name}:{version}", programs.kubernetes, name, base=library)
-            for name in CONTROL_PLANE
-        ),
-        program(
-            f"{registry}/kube-proxy:{version}", programs.kubernetes, "kube-proxy", base=firewall
-        ),
-        program(
-            f"{registry}/etcd:{programs.etcd_tag}",
-            programs.etcd,
-            "etcd",
-            "etcdctl",
-            "etcdutl",
-            base=library,
-        ),
-        oci.Image(
-            f"{registry}/coredns/coredns:{dns_tag}",
-            {"/coredns": programs.coredns / "coredns"},
-            ["/coredns"],
-        ),
-        oci.Image(
-            flannel,
-            {"/opt/bin/flanneld": programs.flannel / "flanneld"},
-            ["/opt/bin/flanneld"],
-            firewall,
-        ),
+    images = []
+    for component in CONTROL_PLANE:
+        image_name = f"{registry}/{component}:{version}"
+        images.append(_image_of_binaries(image_name, programs.kubernetes, [component], library))
+    proxy_name = f"{registry}/kube-proxy:{version}"
+    etcd_name = f"{registry}/etcd:{programs.etcd_tag}"
+    dns_name = f"{registry}/coredns/coredns:{dns_tag}"
+    flanneld = "/opt/bin/flanneld"
+    images += [
+        _image_of_binaries(proxy_name, programs.kubernetes, ["kube-proxy"], firewall),
+        _image_of_binaries(etcd_name, programs.etcd, ["etcd", "etcdctl", "etcdutl"], library),
+        oci.Image(dns_name, {"/coredns": programs.coredns / "coredns"}, ["/coredns"]),
+        oci.Image(flannel, {flanneld: programs.flannel / "flanneld"}, [flanneld], firewall),
         oci.Image(sandbox, {"/pause": programs.own / "pause"}, ["/pause"]),
         *own_images(programs.own, programs.kubernetes / "kubectl", bases, library),
         *essentials.images(programs.volumes, programs.policies, firewall),
@@ -423,19 +407,26 @@ def plan(
     return Store(volume, version, programs.etcd_tag, dns_tag, flannel, sandbox, names), images
 
 
+def _image_of_binaries(
+    image_name: str, directory: Path, binaries: Sequence[str], base: bytes | None
+) -> oci.Image:
+    """Return an image with binaries in /usr/local/bin. The first binary is its entrypoint."""
+    files = {f"/usr/local/bin/{binary}": directory / binary for binary in binaries}
+    return oci.Image(image_name, files, [binaries[0]], base)
+
+
 @old_parameters(engine="docker")
 def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
     """Return the base layers for images, collected from a rootfs."""
     return {
-        name: collect(docker, rootfs_image, wanted)
-        for name, wanted in (("firewall", FIREWALL), ("diagnosis", DIAGNOSIS))
+        "firewall": collect(docker, rootfs_image, FIREWALL),
+        "diagnosis": collect(docker, rootfs_image, DIAGNOSIS),
     }
 
 
 @old_parameters(engine="docker")
 def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
-    """Return a base layer for images: a tar of programs from another image,
-    with all files that they need to run.
+    """Return a base layer: a tar of binaries from an image, with all files that they need to run.
 
     Args:
         wanted: names of programs, and patterns of directories.
@@ -461,7 +452,7 @@ def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
         return member.read()
 
 
-def _pack(
+def _pack_inputs(
     target: Path,
     images: Sequence[oci.Image | Path],
     binaries: Mapping[str, Path],

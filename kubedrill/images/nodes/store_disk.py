@@ -16,8 +16,8 @@ from kubedrill.images.nodes.store import Store
 from kubedrill.system import dry_run, paths, shell
 
 # Extra space for the file system's own tables, and for blocks that files do not fill.
-_MORE = 1.15
-_ROOM_MIB = 64
+_SIZE_FACTOR = 1.15
+_EXTRA_MIB = 64
 _MIB = 2**20
 
 
@@ -29,13 +29,14 @@ def path(store: Store) -> Path:
     return libvirtd.IMAGES / f"{store.volume}.img"
 
 
-def _of_virtualbox(store: Store) -> Path:
-    """Return the path of a store's disk for VirtualBox,
-    which runs as the user and must be able to write to it.
+def _virtualbox_path(store: Store) -> Path:
+    """Return the path of a store's disk for VirtualBox.
+
+    VirtualBox runs as the user, and must be able to write to the disk.
     """
-    earlier = path(store)  # where released versions put it
-    is_usable = os.access(earlier.with_suffix(".vdi"), os.R_OK | os.W_OK)
-    return earlier if is_usable else paths.cache() / "boxes" / earlier.name
+    old_path = path(store)  # where earlier releases put the disk
+    is_usable = os.access(old_path.with_suffix(".vdi"), os.R_OK | os.W_OK)
+    return old_path if is_usable else paths.cache() / "boxes" / old_path.name
 
 
 def ensure(
@@ -48,19 +49,19 @@ def ensure(
     """Return the path of a store's disk. Create the disk if it is missing.
 
     Args:
+        volume: returns the directory of a Docker volume, given its name.
         refresh: lets libvirt see new files in its pool.
     """
-    target = _of_virtualbox(store) if virtualbox else path(store)
+    target = _virtualbox_path(store) if virtualbox else path(store)
     with FileLock(paths.cache() / f"{target.name}.lock"):
         if target.exists():
             return target
         if not facts.is_root():
+            command = paths.as_root(f"invoke build --box --kubernetes {store.kubernetes}")
             raise MissingPrerequisite(
                 "only root can create the image store's disk",
                 evidence=["it is copied out of Docker's volume"],
-                todo=[
-                    f"run: {paths.as_root(f'invoke build --box --kubernetes {store.kubernetes}')}"
-                ],
+                todo=[f"run: {command}"],
             )
         source = volume(store.volume)
         if not source.is_dir():
@@ -71,39 +72,29 @@ def ensure(
             )
         dry_run.stop_before_change(f"create the disk {target}")
         began = time.monotonic()
-        used = facts.mebibytes(source)
-        unfinished = target.with_suffix(".new")
-        # The disk needs no journal, because nobody writes to it. By the label a VM knows where to
-        # mount it.
-        make = [
-            "mke2fs",
-            "-q",
-            "-F",
-            "-t",
-            "ext4",
-            "-L",
-            store.kubernetes,
-            "-O",
-            "^has_journal",
-            "-m",
-            "0",
-        ]
-        target.parent.mkdir(parents=True, exist_ok=True)
-        unfinished.unlink(missing_ok=True)
-        size = f"{round(used * _MORE) + _ROOM_MIB}M"
-        shell.run(
-            [*make, "-d", str(source), str(unfinished), size], env=prerequisites.with_system_path()
-        )
-        # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of
-        # its own, opens it for writing. VMs mount it read-only.
-        unfinished.chmod(0o644)
-        unfinished.rename(target)
+        _write_disk(source, target, label=store.kubernetes)
         refresh()
-        say(
-            f"created the image store's disk ({target.stat().st_size // _MIB} MiB) in "
-            f"{time.monotonic() - began:.0f} s"
-        )
+        size_mib = target.stat().st_size // _MIB
+        seconds = time.monotonic() - began
+        say(f"created the image store's disk ({size_mib} MiB) in {seconds:.0f} s")
     return target
+
+
+def _write_disk(source: Path, target: Path, label: str) -> None:
+    """Write an ext4 disk with a directory's files. By the label, a VM knows where to mount it."""
+    size_mib = round(facts.mebibytes(source) * _SIZE_FACTOR) + _EXTRA_MIB
+    unfinished = target.with_suffix(".new")
+    target.parent.mkdir(parents=True, exist_ok=True)
+    unfinished.unlink(missing_ok=True)
+    command = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", label]
+    # The disk needs no journal, because nobody writes to it.
+    command += ["-O", "^has_journal", "-m", "0"]
+    command += ["-d", str(source), str(unfinished), f"{size_mib}M"]
+    shell.run(command, env=prerequisites.with_system_path())
+    # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of
+    # its own, opens it for writing. VMs mount it read-only.
+    unfinished.chmod(0o644)
+    unfinished.rename(target)
 
 
 def for_virtualbox(disk: Path) -> None:

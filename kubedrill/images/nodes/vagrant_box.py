@@ -35,6 +35,9 @@ GRUB = Path("/usr/lib/grub/i386-pc")
 # configuration.
 _FIRST_SECTOR = 2048
 _SECTOR = 512
+# The first sector has this many bytes of boot code. The disk's ID and partition table follow.
+_BOOT_CODE_SIZE = 440
+# The kernel's command line, and the reasons for its unusual options:
 # mitigations: only the user runs programs here, and under emulation mitigations cost a lot.
 # tsc: an emulated processor does not promise that its counter is constant. So Linux would read the
 # time from an emulated device, and Go programs ask for the time constantly. In one case the system
@@ -52,7 +55,7 @@ COMMAND_LINE = (
     "selinux=0 audit=0 "
     "nowatchdog no_timer_check psi=0"
 )
-_MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot", "serial", "terminal")
+_GRUB_MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot", "serial", "terminal")
 # A kernel that does not depend on initramfs-tools may be set up before that package, and then gets
 # no initramfs.
 _CREATE_INITRAMFS = """\
@@ -94,17 +97,16 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
 
 
 def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
-    """Return the suite itself, or one for mmdebstrap in place of an image:
-    a box needs mmdebstrap's hooks.
-    """
-    return (
-        rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine)) if suite.image else suite
-    )
+    """Replace a suite that is an image by one for mmdebstrap, whose hooks a box needs."""
+    if not suite.image:
+        return suite
+    return rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine))
 
 
 def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt") -> str:
     """Return the content address of the box for these inputs."""
-    suite, images = _for_vms(suite, machine), paths.repository() / "images"
+    suite = _for_vms(suite, machine)
+    images = paths.repository() / "images"
     programs = [
         components.key(components.load(part), compiler)
         for part in (*node_image.RUNTIME, node_image.CNI)
@@ -114,10 +116,11 @@ def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt"
         for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")
     ]
     trees = [digest.of_tree(images / "files"), digest.of_tree(images / "box")]
-    settings = [grub_script(), *_MODULES, str(DISK_GIB), *([] if kind == "libvirt" else [kind])]
-    return digest.content_address(
-        rootfs.key(suite, packages(suite, machine)), *programs, *scripts, *trees, *settings
-    )
+    settings = [grub_script(), *_GRUB_MODULES, str(DISK_GIB)]
+    if kind != "libvirt":
+        settings.append(kind)
+    rootfs_address = rootfs.key(suite, packages(suite, machine))
+    return digest.content_address(rootfs_address, *programs, *scripts, *trees, *settings)
 
 
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
@@ -139,8 +142,8 @@ def find(
     """Return the box for these inputs. None if it is not built."""
     name = f"kubedrill-{key(suite, compiler, machine or platform.machine(), kind)}"
     directory = paths.cache() / "boxes"
-    found = Box(name, directory / f"{name}.box", directory / f"{name}.key")
-    return found if found.file.exists() and found.key.exists() else None
+    box = Box(name, directory / f"{name}.box", directory / f"{name}.key")
+    return box if box.file.exists() and box.key.exists() else None
 
 
 def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt") -> Box:
@@ -151,15 +154,14 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
     directory = paths.cache() / "boxes"
     directory.mkdir(parents=True, exist_ok=True)
     with FileLock(directory / f"{name}.lock"):
-        found = find(suite, compiler, machine, kind)
-        if found:
-            return found
-        _check(kind)
+        if box := find(suite, compiler, machine, kind):
+            return box
+        _require_prerequisites(kind)
         dry_run.stop_before_change("build the Vagrant box")
         base = rootfs.build(suite, say, extra=packages(suite, machine), hooks=_initramfs_hooks())
-        with cache.workplace(directory) as place:
+        with cache.workplace(directory) as workplace:
             try:
-                kernel = _unpack(base, place / "root")
+                kernel = _unpack(base, workplace / "root")
                 programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
                 plugins = components.build(node_image.CNI, compiler, say)
                 say(
@@ -167,23 +169,22 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
                     f"{kernel.version}"
                 )
                 began = time.monotonic()
-                _build(place, kernel, programs, plugins, kind)
+                _build(workplace, kernel, programs, plugins, kind)
             except CommandFailed as error:
                 raise BuildFailed(
                     "the box could not be built",
                     evidence=error.evidence,
                     todo=["see images/box.sh and images/box/"],
                 ) from error
-            (place / "key").rename(directory / f"{name}.key")
-            (place / "box").rename(directory / f"{name}.box")
+            (workplace / "key").rename(directory / f"{name}.key")
+            (workplace / "box").rename(directory / f"{name}.box")
         size = (directory / f"{name}.box").stat().st_size >> 20
         say(f"built the box ({size} MiB) in {time.monotonic() - began:.0f} s")
     return Box(name, directory / f"{name}.box", directory / f"{name}.key")
 
 
 def boot_sectors(boot: bytes, core: bytes) -> bytes:
-    """Return the start of a disk: GRUB's first sector with an empty partition table,
-    followed by GRUB's core.
+    """Return the start of a disk: GRUB's first sector with an empty partition table, and its core.
 
     By default GRUB's boot.img expects the core in the next sector, and the core contains its own
     length. So neither needs changes (GRUB manual, 'BIOS installation').
@@ -196,16 +197,18 @@ def boot_sectors(boot: bytes, core: bytes) -> bytes:
             "the boot loader does not fit before the first partition",
             evidence=[f"{len(core)} bytes"],
         )
-    return boot[:440] + bytes(_SECTOR - 440) + core
+    return boot[:_BOOT_CODE_SIZE] + bytes(_SECTOR - _BOOT_CODE_SIZE) + core
 
 
 def grub_script(kernel: str = "/vmlinuz", initramfs: str = "/initrd.img") -> str:
-    """Return the boot loader's configuration: one kernel, no menu,
-    and messages on the serial console.
-    """
-    console = "serial --unit=0 --speed=115200\nterminal_output serial\n"
+    """Return GRUB's configuration: one kernel, no menu, and messages on the serial console."""
     return (
-        f"{console}set root=(hd0,msdos1)\nlinux {kernel} {COMMAND_LINE}\ninitrd {initramfs}\nboot\n"
+        "serial --unit=0 --speed=115200\n"
+        "terminal_output serial\n"
+        "set root=(hd0,msdos1)\n"
+        f"linux {kernel} {COMMAND_LINE}\n"
+        f"initrd {initramfs}\n"
+        "boot\n"
     )
 
 
@@ -216,7 +219,7 @@ def metadata(kind: Kind = "libvirt") -> str:
     return json.dumps({"provider": "libvirt", "format": "qcow2", "virtual_size": DISK_GIB})
 
 
-def _check(kind: Kind) -> None:
+def _require_prerequisites(kind: Kind) -> None:
     if kind == "virtualbox" and not prerequisites.program_path("VBoxManage"):
         raise MissingPrerequisite(
             "VirtualBox is not installed",
@@ -235,11 +238,11 @@ def _check(kind: Kind) -> None:
     tools = ["grub-mkimage", "grub-fstest", "sfdisk", "mke2fs", "ssh-keygen"]
     if kind == "libvirt":
         tools.append("qemu-img")
-    lacking = [name for name in tools if not prerequisites.program_path(name)]
-    if lacking or not (GRUB / "boot.img").exists():
+    missing_tools = [name for name in tools if not prerequisites.program_path(name)]
+    if missing_tools or not (GRUB / "boot.img").exists():
         raise MissingPrerequisite(
             "tools that build a box are missing",
-            evidence=lacking or [f"there is no {GRUB}/boot.img"],
+            evidence=missing_tools or [f"there is no {GRUB}/boot.img"],
             todo=["run: invoke setup --provider vagrant"],
         )
 
@@ -303,86 +306,65 @@ def _run_in(root: Path, argv: list[str], stdin: str | None = None) -> str:
 
 
 def _build(
-    place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind
+    workplace: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind
 ) -> None:
-    images, root, disk = paths.repository() / "images", place / "root", place / "disk.raw"
-    for source, target in (
-        (images / "files", ""),
-        (images / "box", ""),
-        *((program, "usr/local/bin") for program in programs),
-        (plugins, "opt/cni/bin"),
-    ):
-        (root / target).mkdir(parents=True, exist_ok=True)
-        shell.run(
-            [
-                "cp",
-                "--recursive",
-                "--preserve=mode",
-                "--no-target-directory",
-                str(source),
-                str(root / target),
-            ]
-        )
-    shell.run(
-        [
-            "ssh-keygen",
-            "-q",
-            "-t",
-            "ed25519",
-            "-N",
-            "",
-            "-C",
-            "kubedrill box",
-            "-f",
-            str(place / "key"),
-        ]
-    )
+    """Install kubedrill's files in the unpacked rootfs, and turn it into the file `box`."""
+    images = paths.repository() / "images"
+    root = workplace / "root"
+    disk = workplace / "disk.raw"
+    _copy_tree(images / "files", root)
+    _copy_tree(images / "box", root)
+    for directory in programs:
+        _copy_tree(directory, root / "usr/local/bin")
+    _copy_tree(plugins, root / "opt/cni/bin")
+    keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "kubedrill box"]
+    shell.run([*keygen, "-f", str(workplace / "key")])
     shutil.copy(images / "box.sh", root / "box.sh")
-    _run_in(root, ["/bin/sh", "/box.sh"], stdin=(place / "key.pub").read_text())
+    _run_in(root, ["/bin/sh", "/box.sh"], stdin=(workplace / "key.pub").read_text())
     (root / "box.sh").unlink()
     _write_disk(root, disk, kernel)
     # GRUB has its own driver for ext4, which may not know a feature that this host's mke2fs turns
     # on.
     for file in (kernel.image, kernel.initramfs):
         shell.run(["grub-fstest", str(disk), "cmp", f"(loop0,msdos1){file}", f"{root}{file}"])
-    _pack(place, disk, kind)
+    _pack(workplace, disk, kind)
 
 
-def _pack(place: Path, disk: Path, kind: Kind) -> None:
+def _copy_tree(source: Path, target: Path) -> None:
+    target.mkdir(parents=True, exist_ok=True)
+    copy = ["cp", "--recursive", "--preserve=mode", "--no-target-directory"]
+    shell.run([*copy, str(source), str(target)])
+
+
+def _pack(workplace: Path, disk: Path, kind: Kind) -> None:
     """Turn a disk into the file `box`."""
-    files = _appliance(place, disk) if kind == "virtualbox" else _image(place, disk)
+    if kind == "virtualbox":
+        files = _export_for_virtualbox(workplace, disk)
+    else:
+        files = _convert_for_libvirt(workplace, disk)
     disk.unlink()
-    (place / "metadata.json").write_text(metadata(kind))
-    with tarfile.open(place / "box", "w") as tar:
+    (workplace / "metadata.json").write_text(metadata(kind))
+    with tarfile.open(workplace / "box", "w") as tar:
         for name in ("metadata.json", *files):
-            tar.add(place / name, name)
+            tar.add(workplace / name, name)
 
 
-def _image(place: Path, disk: Path) -> list[str]:
+def _convert_for_libvirt(workplace: Path, disk: Path) -> list[str]:
     """Convert the disk to libvirt's format."""
-    convert = [
-        "qemu-img",
-        "convert",
-        "-c",
-        "-f",
-        "raw",
-        "-O",
-        "qcow2",
-        "-o",
-        "compression_type=zstd",
-    ]
-    shell.run([*convert, str(disk), str(place / "box.img")])
+    command = ["qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2"]
+    command += ["-o", "compression_type=zstd"]
+    shell.run([*command, str(disk), str(workplace / "box.img")])
     return ["box.img"]
 
 
-def _appliance(place: Path, disk: Path) -> list[str]:
+def _export_for_virtualbox(workplace: Path, disk: Path) -> list[str]:
     """Export a VM with the disk from VirtualBox. This project's CI never runs this."""
     name = f"kubedrill-box-{uuid.uuid4().hex[:8]}"
 
     def manage(*words: str) -> None:
         shell.run(["VBoxManage", *words])
 
-    manage("convertfromraw", str(disk), str(place / "box.vdi"), "--format", "VDI")
+    manage("convertfromraw", str(disk), str(workplace / "box.vdi"), "--format", "VDI")
     manage(
         "createvm",
         "--name",
@@ -391,26 +373,18 @@ def _appliance(place: Path, disk: Path) -> list[str]:
         "Debian_64",
         "--register",
         "--basefolder",
-        str(place),
+        str(workplace),
     )
     try:
         manage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat")
         manage("storagectl", name, "--name", "SATA Controller", "--add", "sata", "--portcount", "4")
-        attach = [
-            "storageattach",
-            name,
-            "--storagectl",
-            "SATA Controller",
-            "--port",
-            "0",
-            "--device",
-            "0",
-        ]
-        manage(*attach, "--type", "hdd", "--medium", str(place / "box.vdi"))
-        manage("export", name, "--output", str(place / "box.ovf"))
+        attach = ["storageattach", name, "--storagectl", "SATA Controller"]
+        attach += ["--port", "0", "--device", "0"]
+        manage(*attach, "--type", "hdd", "--medium", str(workplace / "box.vdi"))
+        manage("export", name, "--output", str(workplace / "box.ovf"))
     finally:
         manage("unregistervm", name, "--delete")
-    return ["box.ovf", *(file.name for file in place.glob("box-disk*.vmdk"))]
+    return ["box.ovf", *(file.name for file in workplace.glob("box-disk*.vmdk"))]
 
 
 def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
@@ -423,40 +397,26 @@ def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
     env = prerequisites.with_system_path()
     table = f"label: dos\nstart={_FIRST_SECTOR}, type=83, bootable\n"
     shell.run(["sfdisk", "--quiet", str(disk)], stdin=table, env=env)
-    size = (DISK_GIB << 20) - _FIRST_SECTOR * _SECTOR // 1024
-    options = f"offset={_FIRST_SECTOR * _SECTOR},lazy_itable_init=1,lazy_journal_init=1"
-    make = [
-        "mke2fs",
-        "-q",
-        "-F",
-        "-t",
-        "ext4",
-        "-L",
-        LABEL,
-        "-i",
-        "65536",
-        "-m",
-        "1",
-        "-d",
-        str(root),
-        "-E",
-        options,
-    ]
-    shell.run([*make, str(disk), f"{size}k"], env=env)
-    script, core = root.parent / "grub.cfg", root.parent / "core.img"
+
+    offset = _FIRST_SECTOR * _SECTOR
+    size_kib = (DISK_GIB << 20) - offset // 1024
+    command = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", LABEL]
+    command += ["-i", "65536", "-m", "1", "-d", str(root)]
+    command += ["-E", f"offset={offset},lazy_itable_init=1,lazy_journal_init=1"]
+    shell.run([*command, str(disk), f"{size_kib}k"], env=env)
+    _install_grub(disk, kernel, workplace=root.parent)
+
+
+def _install_grub(disk: Path, kernel: box_kernel.Kernel, workplace: Path) -> None:
+    script = workplace / "grub.cfg"
+    core = workplace / "core.img"
     script.write_text(grub_script(kernel.image, kernel.initramfs))
-    image = [
-        "grub-mkimage",
-        "--directory",
-        str(GRUB),
-        "--format",
-        "i386-pc",
-        "--prefix",
-        "(hd0,msdos1)/boot/grub",
-    ]
-    shell.run([*image, "--config", str(script), "--output", str(core), *_MODULES])
-    begin = boot_sectors((GRUB / "boot.img").read_bytes(), core.read_bytes())
+    command = ["grub-mkimage", "--directory", str(GRUB), "--format", "i386-pc"]
+    command += ["--prefix", "(hd0,msdos1)/boot/grub"]
+    command += ["--config", str(script), "--output", str(core)]
+    shell.run([*command, *_GRUB_MODULES])
+    sectors = boot_sectors((GRUB / "boot.img").read_bytes(), core.read_bytes())
     with disk.open("r+b") as opened:
-        opened.write(begin[:440])
-        opened.seek(_SECTOR)
-        opened.write(begin[_SECTOR:])
+        opened.write(sectors[:_BOOT_CODE_SIZE])
+        opened.seek(_SECTOR)  # keep the partition table
+        opened.write(sectors[_SECTOR:])

@@ -95,7 +95,7 @@ def test_the_build_fails_before_it_compiles_and_keeps_no_such_rootfs(
         tar.add(root, ".")
     monkeypatch.setattr(paths, "cache", lambda: tmp_path)
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
-    monkeypatch.setattr(vagrant_box, "_check", lambda kind: None)
+    monkeypatch.setattr(vagrant_box, "_require_prerequisites", lambda kind: None)
     monkeypatch.setattr(rootfs, "build", lambda *_, **__: base)
     monkeypatch.setattr(components, "build", lambda *_: pytest.fail("compiled"))
     with pytest.raises(BuildFailed, match=f"no initramfs for Linux {VERSION}"):

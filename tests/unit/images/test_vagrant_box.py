@@ -60,7 +60,7 @@ def test_a_missing_virtualbox_is_not_left_to_setup(monkeypatch: pytest.MonkeyPat
     """`setup` installs only libvirt."""
     monkeypatch.setattr(prerequisites, "program_path", lambda name: None)
     with pytest.raises(MissingPrerequisite, match="VirtualBox is not installed") as refused:
-        vagrant_box._check("virtualbox")
+        vagrant_box._require_prerequisites("virtualbox")
     assert "invoke setup" not in str(refused.value)
 
 
