@@ -26,31 +26,29 @@ from rattler.package_streaming import download_to_path, extract
 
 
 async def packages(channel: str, platform: str, *names: str) -> str:
-    """Return the packages of these names as a list in JSON,
-    the oldest build of each version first.
-    """
+    """Return a JSON list of the packages with these names, each version's oldest build first."""
     with tempfile.TemporaryDirectory(prefix="kubedrill-index-") as directory:
         gateway = Gateway(cache_dir=Path(directory))
-        found = await gateway.query([channel], [Subdir(platform)], names, recursive=False)
-    return json.dumps(
-        [
-            {
-                "name": item.name.normalized,
-                "version": str(item.version),
-                "url": item.url,
-                "sha256": item.sha256.hex(),
-            }
-            for records in found
-            for item in sorted(records, key=lambda record: record.build_number)
-            if item.sha256
-        ]
-    )
+        results = await gateway.query([channel], [Subdir(platform)], names, recursive=False)
+    entries = []
+    for records in results:
+        for record in sorted(records, key=lambda record: record.build_number):
+            if record.sha256:
+                entry = {
+                    "name": record.name.normalized,
+                    "version": str(record.version),
+                    "url": record.url,
+                    "sha256": record.sha256.hex(),
+                }
+                entries.append(entry)
+    return json.dumps(entries)
 
 
 async def fetch(folder: str, *wanted: str) -> str:
     """Fetch packages, compare each with its SHA-256, and unpack all into one directory.
 
-    A package is named by its URL, or as CHANNEL/PLATFORM/FILE.
+    Args:
+        wanted: each package, followed by its SHA-256. A package is a URL, or CHANNEL/PLATFORM/FILE.
     """
     client = Client.default_client()
     for name, sha256 in zip(wanted[::2], wanted[1::2], strict=True):
@@ -59,9 +57,11 @@ async def fetch(folder: str, *wanted: str) -> str:
         package = Path(folder, url.rpartition("/")[2])
         await download_to_path(client, url, package)
         with package.open("rb") as opened:
-            found = hashlib.file_digest(opened, "sha256").hexdigest()
-        if found != sha256:
-            raise ValueError(f"{url} has the SHA-256 {found}, and not {sha256} as published")
+            actual_sha256 = hashlib.file_digest(opened, "sha256").hexdigest()
+        if actual_sha256 != sha256:
+            raise ValueError(
+                f"{url} has the SHA-256 {actual_sha256}, and not {sha256} as published"
+            )
         extract(package, Path(folder))
         package.unlink()
     return ""
@@ -70,9 +70,8 @@ async def fetch(folder: str, *wanted: str) -> str:
 def main(command: str, *arguments: str) -> int:
     """Run a command, print its result, and return the exit status."""
     try:
-        sys.stdout.write(
-            asyncio.run(packages(*arguments) if command == "list" else fetch(*arguments))
-        )
+        coroutine = packages(*arguments) if command == "list" else fetch(*arguments)
+        sys.stdout.write(asyncio.run(coroutine))
     except (GatewayError, OSError, RuntimeError, ValueError) as error:
         sys.stderr.write(f"{error}\n")
         return 1

@@ -1,6 +1,4 @@
-"""Get Kubernetes, runc and the tools of labs prebuilt from conda-forge,
-the community's channel of conda packages.
-"""
+"""Get prebuilt Kubernetes, runc and the tools of labs from conda-forge, a channel of conda."""
 
 from __future__ import annotations
 
@@ -25,11 +23,12 @@ PACKAGES = ("kubernetes-server", "kubernetes-node", "kubernetes-client")
 # The library that comes with runc, as in images/pinned.toml.
 _SECCOMP = {"libseccomp": "2.6.0"}
 # Packages that are not called like their binary.
-_NAMES = {"helm": "kubernetes-helm", "yq": "go-yq"}
+_PACKAGE_NAMES = {"helm": "kubernetes-helm", "yq": "go-yq"}
 # conda's names of architectures.
 _PLATFORMS = {"amd64": "linux-64", "arm64": "linux-aarch64"}
-# Seconds. The channel's index has 40 MB, and a release 130 MB.
-_INDEX, _RELEASE = 120, 1800
+# Time limits of downloads. The channel's index has 40 MB, and a release 130 MB.
+_INDEX_SECONDS = 120
+_RELEASE_SECONDS = 1800
 # URL and SHA-256 of each package of a release.
 Release = tuple[tuple[str, str], ...]
 
@@ -40,12 +39,12 @@ def known() -> Mapping[str, Release]:
     Empty before that.
     """
     try:
-        found = json.loads(_record().read_text())
+        saved = json.loads(_releases_file().read_text())
     except (OSError, ValueError):
         return {}
     return {
         version: tuple((url, sha256) for url, sha256 in release)
-        for version, release in found.items()
+        for version, release in saved.items()
     }
 
 
@@ -58,22 +57,21 @@ def releases() -> Mapping[str, Release]:
     if processor.of_nodes() != "amd64":
         return {}
     try:
-        listed = _client("list", CHANNEL, _PLATFORMS["amd64"], *PACKAGES, timeout=_INDEX)
+        listing = _client("list", CHANNEL, _PLATFORMS["amd64"], *PACKAGES, timeout=_INDEX_SECONDS)
     except CommandFailed:
         return {}
-    found: dict[str, dict[str, tuple[str, str]]] = {}
-    for package in json.loads(listed):  # the newest build of a version comes last
+    # {version: {package name: (URL, SHA-256)}}
+    by_version: dict[str, dict[str, tuple[str, str]]] = {}
+    for package in json.loads(listing):  # the newest build of a version comes last
         if versions.is_supported(package["version"]):
-            found.setdefault(package["version"], {})[package["name"]] = (
-                package["url"],
-                package["sha256"],
-            )
+            downloads = by_version.setdefault(package["version"], {})
+            downloads[package["name"]] = (package["url"], package["sha256"])
     complete = {
-        version: tuple(each.values())
-        for version, each in found.items()
-        if len(each) == len(PACKAGES)
+        version: tuple(downloads.values())
+        for version, downloads in by_version.items()
+        if len(downloads) == len(PACKAGES)
     }
-    paths.write_whole(_record(), json.dumps(complete))
+    paths.write_whole(_releases_file(), json.dumps(complete))
     return complete
 
 
@@ -100,70 +98,70 @@ def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
 
     Fetch them if the cache lacks them.
     """
-    what = f"{'Kubernetes' if part == parts.KUBERNETES else part} {version}"
+    title = f"{'Kubernetes' if part == parts.KUBERNETES else part} {version}"
 
     def fetch(target: Path) -> None:
-        packages = [word for package in _packages(part, version) for word in package]
-        if not packages:
+        arguments: list[str] = []
+        for url, sha256 in _find_packages(part, version):
+            arguments += [url, sha256]
+        if not arguments:
             raise BuildFailed(
-                f"{CHANNEL} has no {what}, or does not respond",
+                f"{CHANNEL} has no {title}, or does not respond",
                 todo=["see what is available: invoke build --list"],
             )
-        _client("fetch", str(target.parent), *packages, timeout=_RELEASE)
+        _client("fetch", str(target.parent), *arguments, timeout=_RELEASE_SECONDS)
         (target.parent / "bin").rename(target)
         if part == parts.RUNC:
             shutil.copy(target.parent / "lib" / "libseccomp.so.2", target)
 
     target = paths.cache() / "packages" / f"{CHANNEL}-{part}-{version}-{key(version, part)}"
+    report = cache.timed(say, f"fetching {title} from {CHANNEL}", f"fetched {title}")
     try:
-        return cache.ensure(
-            target, fetch, cache.timed(say, f"fetching {what} from {CHANNEL}", f"fetched {what}")
-        )
+        return cache.ensure(target, fetch, report)
     except CommandFailed as error:
         raise BuildFailed(
-            f"{what} could not be fetched from {CHANNEL}",
+            f"{title} could not be fetched from {CHANNEL}",
             evidence=error.evidence,
             todo=["run the command again"],
         ) from error
 
 
-def _packages(part: str, version: str) -> Release:
-    """Return the packages of a part: the pinned ones,
-    else the newest build of that version in the index.
-    """
+def _find_packages(part: str, version: str) -> Release:
+    """Return a part's pinned packages, or else the newest build of that version in the index."""
     if files := pin(part, version).files:
         return tuple((f"{CHANNEL}/{path}", sha256) for path, sha256 in files.items())
     if part == parts.KUBERNETES:
         return known().get(version) or releases().get(version, ())
-    wanted = {_NAMES.get(part, part): version, **(_SECCOMP if part == parts.RUNC else {})}
+    wanted_versions = {_PACKAGE_NAMES.get(part, part): version}
+    if part == parts.RUNC:
+        wanted_versions |= _SECCOMP
     platform = _PLATFORMS.get(processor.of_nodes())
-    listed = (
-        json.loads(_client("list", CHANNEL, platform, *wanted, timeout=_INDEX)) if platform else []
-    )
-    found = {
+    if not platform:
+        return ()
+    listing = _client("list", CHANNEL, platform, *wanted_versions, timeout=_INDEX_SECONDS)
+    downloads = {
         package["name"]: (package["url"], package["sha256"])
-        for package in listed
-        if package["version"] == wanted[package["name"]]
+        for package in json.loads(listing)
+        if package["version"] == wanted_versions[package["name"]]
     }
-    return tuple(found.values()) if len(found) == len(wanted) else ()
+    return tuple(downloads.values()) if len(downloads) == len(wanted_versions) else ()
 
 
 def key(version: str, part: str = parts.KUBERNETES) -> str:
     """Return the content address of the binaries of a part."""
-    return digest.content_address(
-        CHANNEL, part, version, pin(part, version).digest(), *processor.mark()
-    )
+    pin_digest = pin(part, version).digest()
+    return digest.content_address(CHANNEL, part, version, pin_digest, *processor.mark())
 
 
-def _record() -> Path:
-    return paths.cache() / f"{'-'.join([CHANNEL, *processor.mark()])}.json"
+def _releases_file() -> Path:
+    name = "-".join([CHANNEL, *processor.mark()])
+    return paths.cache() / f"{name}.json"
 
 
 def _client(*arguments: str, timeout: float) -> str:
-    return shell.run(
-        [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client", *arguments],
-        timeout=timeout,
-    ).stdout
+    """Run conda_client.py in a process of its own, and return its output."""
+    command = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client", *arguments]
+    return shell.run(command, timeout=timeout).stdout
 
 
 # A released name that has moved to another module.

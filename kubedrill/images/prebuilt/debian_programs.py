@@ -1,6 +1,4 @@
-"""Get containerd, etcd and the CNI plugins prebuilt from Debian's archive,
-as images/pinned.toml pins them.
-"""
+"""Get prebuilt containerd, etcd and CNI plugins from Debian, as images/pinned.toml pins them."""
 
 from __future__ import annotations
 
@@ -33,36 +31,34 @@ PROGRAMS = {
 
 
 def sources(etc: Path = Path("/etc")) -> str:
-    """Return this host's apt source of its distribution, but for RELEASE.
+    """Return this host's apt source of its distribution, rewritten to name RELEASE.
 
     Empty if this is not Debian.
     """
     system = facts.distribution(os_release=etc / "os-release")
     if system.id != "debian" or not system.codename or not processor.is_the_same():
         return ""
-    # The first source that has the distribution itself: security updates are elsewhere.
-    for source in re.split(r"\n\s*\n|\n(?=deb )", rootfs.own_sources(etc, system.codename)):
+    # Sources are deb822 stanzas or single lines. Take the first that has the distribution itself,
+    # because security updates are elsewhere.
+    host_sources = rootfs.own_sources(etc, system.codename)
+    for source in re.split(r"\n\s*\n|\n(?=deb )", host_sources):
         if re.search(rf"(^Suites:.*| ){system.codename}( |$)", source, flags=re.MULTILINE):
-            renamed = re.sub(
-                r"^Suites:.*$", f"Suites: {RELEASE}", source.strip(), flags=re.MULTILINE
-            )
-            return (
-                re.sub(rf"^(deb .*? ){system.codename} .*$", rf"\g<1>{RELEASE} main", renamed)
-                + "\n"
-            )
+            return _point_to_release(source.strip(), system.codename) + "\n"
     return ""
+
+
+def _point_to_release(source: str, codename: str) -> str:
+    """Replace the codename in an apt source by RELEASE, in a deb822 stanza or in a `deb` line."""
+    source = re.sub(r"^Suites:.*$", f"Suites: {RELEASE}", source, flags=re.MULTILINE)
+    return re.sub(rf"^(deb .*? ){codename} .*$", rf"\g<1>{RELEASE} main", source)
 
 
 def key(part: str = "") -> str:
     """Return the content address of the binaries of a part, or of all parts."""
     pins = pinned.of(parts.DEBIAN)
-    return digest.content_address(
-        *(
-            f"{pins[program].digest()} {PROGRAMS[program]}"
-            for program in PROGRAMS
-            if part in ("", program)
-        )
-    )
+    names = [name for name in PROGRAMS if part in ("", name)]
+    inputs = [f"{pins[name].digest()} {PROGRAMS[name]}" for name in names]
+    return digest.content_address(*inputs)
 
 
 def binaries(part: str, say: Callable[[str], None]) -> Path:
@@ -71,14 +67,14 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
     Fetch its packages if the cache lacks them.
     """
     pin = pinned.of(parts.DEBIAN)[part]
-    what = f"{part} {pin.version}"
+    title = f"{part} {pin.version}"
     target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"
-    report = cache.timed(say, f"fetching {what} from Debian's archive", f"fetched {what}")
+    report = cache.timed(say, f"fetching {title} from Debian's archive", f"fetched {title}")
     try:
         return cache.ensure(target, lambda directory: _fetch(part, pin, directory, say), report)
     except CommandFailed as error:
         raise BuildFailed(
-            f"{what} could not be fetched from Debian's archive",
+            f"{title} could not be fetched from Debian's archive",
             evidence=error.evidence,
             todo=[
                 "check that `apt-get update` works",
@@ -93,13 +89,16 @@ def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None])
         raise BuildFailed(f"images/pinned.toml has no {part} for {processor.of_nodes()}")
     files = target.parent / "files"
     script = paths.repository() / "images" / "debian-packages.sh"
-    packages = [word for package in pin.files.items() for word in package]
-    archive = re.search(r"^(?:URIs:|deb(?: +\[.*?\])?) +(\S+)", sources(), flags=re.MULTILINE)
-    if archive and workshop.has("apt-get", "dpkg-deb"):
-        shell.run(["sh", str(script), str(files), archive[1], *packages])
+    packages: list[str] = []
+    for path, sha256 in pin.files.items():
+        packages += [path, sha256]
+    archive_url = re.search(r"^(?:URIs:|deb(?: +\[.*?\])?) +(\S+)", sources(), flags=re.MULTILINE)
+    if archive_url and workshop.has("apt-get", "dpkg-deb"):
+        shell.run(["sh", str(script), str(files), archive_url[1], *packages])
     else:
         argv = ["sh", "/script.sh", "/files", "", *packages]
-        unpack(workshop.run(argv, {"/script.sh": script.read_bytes()}, say, fetch="/files"), files)
+        tar = workshop.run(argv, {"/script.sh": script.read_bytes()}, say, fetch="/files")
+        unpack(tar, files)
     target.mkdir()
     for file in PROGRAMS[part]:
         (files / file).rename(target / Path(file).name)

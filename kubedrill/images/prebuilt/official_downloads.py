@@ -2,8 +2,9 @@
 
 tests/cluster/builds/test_official_packages.py runs this module against a fake of the sites, with
 the files and names that these pages describe:
-https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/ ("Without a
-package manager") https://github.com/containerd/containerd/blob/main/docs/getting-started.md
+https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/
+(the section "Without a package manager")
+https://github.com/containerd/containerd/blob/main/docs/getting-started.md
 """
 
 from __future__ import annotations
@@ -53,8 +54,8 @@ def mirror() -> str:
 
 def sites() -> tuple[str, ...]:
     """Return the URLs that must answer: the mirror's, or those of the official sites."""
-    at = mirror()
-    return (at,) if at else tuple(f"https://{site}" for site in OFFICIAL)
+    mirror_url = mirror()
+    return (mirror_url,) if mirror_url else tuple(f"https://{site}" for site in OFFICIAL)
 
 
 def key(name: str, version: str) -> str:
@@ -70,7 +71,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
     Beside the directory of Kubernetes lies the file `images`, with the names of the images that its
     kubeadm uses.
     """
-    what = f"{part.name} {part.version}"
+    title = f"{part.name} {part.version}"
 
     def fetch(directory: Path) -> None:
         result, fetched = docker.run_once(
@@ -83,7 +84,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
         )
         if result.status != 0:
             raise BuildFailed(
-                f"{what} could not be fetched",
+                f"{title} could not be fetched",
                 evidence=result.output.splitlines()[-15:],
                 todo=[
                     f"check that containers reach {', '.join(sites())}; "
@@ -99,26 +100,26 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
         unpack(fetched, directory)
 
     target = paths.cache() / "packages" / f"official-{part.name}-{part.version}-{part.digest}"
-    return (
-        cache.ensure(target, fetch, cache.timed(say, f"fetching {what}", f"fetched {what}")) / "bin"
-    )
+    report = cache.timed(say, f"fetching {title}", f"fetched {title}")
+    return cache.ensure(target, fetch, report) / "bin"
 
 
 def pinned_text(name: str) -> str:
     """Return the text of a file that images/pinned.toml pins at an official site."""
     ((path, sha256),) = pinned.of(parts.OFFICIAL)[name].files.items()
-    url = f"{mirror() or 'https:/'}/{path}"
+    mirror_url = mirror()
+    url = f"{mirror_url}/{path}" if mirror_url else f"https://{path}"
     try:
-        answer = tls.session().get(url, timeout=30)
+        response = tls.session().get(url, timeout=30)
     except requests.RequestException as error:
         raise BuildFailed(
             f"{url} could not be fetched", evidence=[connection_errors.plain(error)]
         ) from error
-    if hashlib.sha256(answer.content).hexdigest() != sha256:
+    if hashlib.sha256(response.content).hexdigest() != sha256:
         raise BuildFailed(
-            f"{url} is not the pinned file", evidence=[f"HTTP status {answer.status_code}"]
+            f"{url} is not the pinned file", evidence=[f"HTTP status {response.status_code}"]
         )
-    return answer.content.decode()
+    return response.content.decode()
 
 
 def pull_lines(images: Sequence[str]) -> list[str]:
@@ -126,8 +127,10 @@ def pull_lines(images: Sequence[str]) -> list[str]:
 
     With a mirror, each image is followed by the URL of its registry's API there.
     """
-    at = mirror()
-    return [f"{image} {at}/{image.partition('/')[0]}/v2" if at else image for image in images]
+    mirror_url = mirror()
+    if not mirror_url:
+        return list(images)
+    return [f"{image} {mirror_url}/{image.partition('/')[0]}/v2" for image in images]
 
 
 def _script() -> bytes:

@@ -14,10 +14,10 @@ from kubedrill.images.prebuilt.official_downloads import mirror as mirror
 from kubedrill.images.prebuilt.official_downloads import sites as sites
 
 # Seconds until a site counts as unreachable.
-_PATIENCE = 3
+_CONNECT_SECONDS = 3
 # Seconds for a file of a site that has responded. dl.k8s.io has taken 30 (kubernetes/k8s.io issue
 # 9052).
-_SLOW_FILE = 35
+_FILE_SECONDS = 35
 # Answers of a proxy or a mirror that does not reach the site behind it.
 _GATEWAY_ERRORS = (502, 503, 504)
 
@@ -32,29 +32,33 @@ def unreachable() -> tuple[str, ...]:
 
     All are asked at the same time, because a blocked one takes 3 s.
     """
-    asked = sites()
-    with ThreadPoolExecutor(max_workers=len(asked)) as pool:
-        answers = list(pool.map(_answers, asked))
-    return tuple(site for site, answer in zip(asked, answers, strict=True) if not answer)
+    urls = sites()
+    with ThreadPoolExecutor(max_workers=len(urls)) as pool:
+        results = list(pool.map(_responds, urls))
+    return tuple(url for url, responds in zip(urls, results, strict=True) if not responds)
 
 
-def _answers(site: str) -> bool:
+def _responds(site: str) -> bool:
     try:
-        return tls.session().head(site, timeout=_PATIENCE).status_code not in _GATEWAY_ERRORS
+        response = tls.session().head(site, timeout=_CONNECT_SECONDS)
     except requests.RequestException:
         return False
+    return response.status_code not in _GATEWAY_ERRORS
 
 
 def newest_patch(minor: str) -> str | None:
     """Return the newest release of a Kubernetes minor version: '1.34' gives 'v1.34.9'."""
-    url = f"{mirror() or 'https:/'}/dl.k8s.io/release/stable-{minor}.txt"
+    path = f"dl.k8s.io/release/stable-{minor}.txt"
+    mirror_url = mirror()
+    url = f"{mirror_url}/{path}" if mirror_url else f"https://{path}"
     try:
-        answer = tls.session().get(url, timeout=(_PATIENCE, _SLOW_FILE))
+        response = tls.session().get(url, timeout=(_CONNECT_SECONDS, _FILE_SECONDS))
     except requests.RequestException:
         return None
-    version = answer.text.strip()
+    version = response.text.strip()
     # A network with a login page answers every request with that page.
-    return version if answer.ok and re.fullmatch(rf"v{re.escape(minor)}\.[0-9]+", version) else None
+    is_version = re.fullmatch(rf"v{re.escape(minor)}\.[0-9]+", version)
+    return version if response.ok and is_version else None
 
 
 # Released names that have moved to other modules.

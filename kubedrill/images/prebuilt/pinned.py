@@ -7,7 +7,6 @@ import hashlib
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from kubedrill.host import processor
 from kubedrill.system import paths
@@ -15,8 +14,10 @@ from kubedrill.system import paths
 
 @dataclass(frozen=True)
 class Pin:
-    """Version of a part, and its packages for the nodes' architecture: {path at the origin:
-    SHA-256}.
+    """Version of a part, and its packages for the nodes' architecture.
+
+    Args:
+        files: {path at the origin: SHA-256}.
     """
 
     version: str
@@ -33,16 +34,15 @@ class Pin:
         return f"sha256:{sums[0]}" if sums else ""
 
 
-# Each way to build reads the pins of each part.
+# Cached, because every possible list of parts reads the pins again.
 _parse = functools.cache(tomllib.loads)
 
 
 def of(origin: str) -> dict[str, Pin]:
     """Return the pins of an origin, by name."""
-    table: dict[str, Any] = _parse((paths.repository() / "images" / "pinned.toml").read_text())[
-        origin
-    ]
-    return {
-        name: Pin(entry["version"], entry.get(processor.of_nodes(), entry.get("all", {})))
-        for name, entry in table.items()
-    }
+    text = (paths.repository() / "images" / "pinned.toml").read_text()
+    pins = {}
+    for name, entry in _parse(text)[origin].items():
+        files = entry.get(processor.of_nodes(), entry.get("all", {}))
+        pins[name] = Pin(entry["version"], files)
+    return pins

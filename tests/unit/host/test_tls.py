@@ -183,7 +183,7 @@ def test_a_watched_url(address: str, trusted: Path, monkeypatch: pytest.MonkeyPa
 
 def test_a_company_s_mirror(address: str, trusted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(trusted))
-    assert official_packages._answers(f"https://{address}") is (trusted.name == "ca.pem")
+    assert official_packages._responds(f"https://{address}") is (trusted.name == "ca.pem")
 
 
 def test_no_module_takes_the_defaults() -> None:
