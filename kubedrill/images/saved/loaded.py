@@ -48,40 +48,38 @@ def built_of(description: Description) -> Built:
 
 
 def builds() -> list[Loaded]:
-    """Return the loaded builds that fit this checkout and Docker's architecture: of each version,
-    the last loaded.
+    """Return the loaded builds that fit this checkout and Docker's architecture.
+
+    The newest Kubernetes version comes first. Of each version, only the last loaded build counts.
     """
-    last = {build.description.kubernetes: build for build in _recorded() if _is_current(build)}
-    return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
+    latest = {build.description.kubernetes: build for build in _recorded() if _is_current(build)}
+    return [latest[version] for version in sorted(latest, key=versions.number, reverse=True)]
 
 
 def is_outdated(wanted: str) -> bool:
     """Return whether a Kubernetes version was loaded, but only for other versions of kubedrill."""
-    found = [build for build in _recorded() if is_wanted(wanted, build.description.kubernetes)]
-    return bool(found) and not any(map(_is_current, found))
+    candidates = [build for build in _recorded() if is_wanted(wanted, build.description.kubernetes)]
+    return bool(candidates) and not any(map(_is_current, candidates))
 
 
 def _recorded() -> list[Loaded]:
     """Return the loaded builds for Docker's architecture, in the order of their loading."""
-    found: list[tuple[float, Loaded]] = []
+    timed_builds: list[tuple[float, Loaded]] = []
     for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
-        # Another version of kubedrill wrote it, or `prune` is at work.
+        # Skip a file that another version of kubedrill wrote, or that `prune` is removing.
         with contextlib.suppress(OSError, ValueError):
-            found.append(
-                (
-                    file.stat().st_mtime,
-                    Loaded(file.parent, Description.model_validate_json(file.read_text())),
-                )
-            )
-    ordered = (build for _, build in sorted(found, key=lambda pair: pair[0]))
-    return [build for build in ordered if build.description.architecture == processor.of_nodes()]
+            loaded_at = file.stat().st_mtime
+            description = Description.model_validate_json(file.read_text())
+            timed_builds.append((loaded_at, Loaded(file.parent, description)))
+    timed_builds.sort(key=lambda pair: pair[0])
+    return [
+        build for _, build in timed_builds if build.description.architecture == processor.of_nodes()
+    ]
 
 
-def _is_current(loaded: Loaded) -> bool:
-    return (loaded.description.format, loaded.description.recipes) == (
-        saved_build.FORMAT,
-        saved_build.recipes(),
-    )
+def _is_current(build: Loaded) -> bool:
+    description = build.description
+    return description.format == saved_build.FORMAT and description.recipes == saved_build.recipes()
 
 
 def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
@@ -90,9 +88,8 @@ def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
     None if there is none, or if Docker no longer has it.
     """
     for build in builds():
-        if source in ("auto", build.description.source) and is_wanted(
-            wanted, build.description.kubernetes
-        ):
+        description = build.description
+        if source in ("auto", description.source) and is_wanted(wanted, description.kubernetes):
             built = build.built()
             if store.is_finished(docker, built.store.volume, built.node_image):
                 return built
@@ -109,14 +106,10 @@ def programs_of(component: str) -> Path | None:
 
     None if no loaded build brought them.
     """
-    return next(
-        (
-            build.directory / component
-            for build in builds()
-            if component in build.description.programs
-        ),
-        None,
-    )
+    for build in builds():
+        if component in build.description.programs:
+            return build.directory / component
+    return None
 
 
 def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
@@ -127,13 +120,13 @@ def program(component: str, say: Callable[[str], None], *, here: bool = False) -
     Args:
         here: the programs run on this machine, not in nodes.
     """
-    if (found := programs_of(component)) and (not here or processor.is_the_same()):
-        return found
+    loaded_directory = programs_of(component)
+    if loaded_directory and (not here or processor.is_the_same()):
+        return loaded_directory
     if dry_run.is_on() and not is_available(component, here=here):
         dry_run.stop_before_change(f"compile {component}")
-    return components.build(
-        component, components.go_version_here() if here else components.go_version(), say
-    )
+    compiler = components.go_version_here() if here else components.go_version()
+    return components.build(component, compiler, say)
 
 
 def is_available(component: str, *, here: bool = False) -> bool:
@@ -148,9 +141,7 @@ def is_available(component: str, *, here: bool = False) -> bool:
 
 
 def needed_by(in_use: Collection[str]) -> list[str]:
-    """Return the directories of the loaded builds whose stores have one of these
-    content addresses.
-    """
+    """Return the directories of the loaded builds whose store has one of these addresses."""
     return [
         build.directory.name
         for build in builds()
@@ -163,8 +154,8 @@ def names() -> list[str]:
 
     Each name contains a content address.
     """
-    return [
-        name
-        for build in builds()
-        for name in (build.directory.name, build.built().node_image, build.built().store.volume)
-    ]
+    all_names = []
+    for build in builds():
+        built = build.built()
+        all_names += [build.directory.name, built.node_image, built.store.volume]
+    return all_names

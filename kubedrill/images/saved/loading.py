@@ -59,22 +59,20 @@ def load(
         BuildFailed: the store could not be unpacked.
     """
     with cache.workplace(paths.cache()) as directory:
-        file = (
-            origin
-            if isinstance(origin, BuildFile)
-            else BuildFile(_pull(docker, origin, directory / "pulled.tar", say))
-        )
-        description, sums = _read(file, directory, str(origin))
+        if isinstance(origin, BuildFile):
+            file = origin
+        else:
+            file = BuildFile(_pull(docker, origin, directory / "pulled.tar", say))
+        description, sums = _check_and_unpack(file, directory, str(origin))
         if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
             raise InvalidSpec(
                 f"{origin} holds Kubernetes {description.kubernetes}, not {wanted}; "
                 "nothing was changed",
                 todo=["to load it anyway, leave out --kubernetes"],
             )
-        built = _named_here(description, sums, str(origin))
-        description = description.model_copy(
-            update={"built": TypeAdapter(Built).dump_python(built, mode="json")}
-        )
+        built = _with_local_names(description, sums, str(origin))
+        built_fields = TypeAdapter(Built).dump_python(built, mode="json")
+        description = description.model_copy(update={"built": built_fields})
         change = f"load Kubernetes {description.kubernetes} from {origin} into Docker"
         dry_run.stop_before_change(change)
         with FileLock(paths.cache() / f"{built.store.volume}.lock"):
@@ -85,12 +83,12 @@ def load(
                 say(f"unpacking the image store of Kubernetes {description.kubernetes}")
                 _unpack_store(docker, built, directory / STORE)
         name = f"{description.kubernetes}-{digest.content_address(*sums.values())}"
-        place = cache.ensure(
+        build_directory = cache.ensure(
             paths.cache() / loaded.DIRECTORY / name,
             functools.partial(_record, docker, description, directory),
         )
         # Of two builds of one version, the last loaded counts.
-        (place / saved_build.DESCRIPTION).touch()
+        (build_directory / saved_build.DESCRIPTION).touch()
     return description
 
 
@@ -99,18 +97,18 @@ def configuration() -> dict[str, Any]:
 
     A saved build holds only the image's files.
     """
-    lines = [
-        line.partition(" ")
-        for line in (paths.repository() / "images" / "Dockerfile").read_text().splitlines()
-    ]
-    last = {word: rest for word, _, rest in lines}
-    variables = [
-        variable for word, _, rest in lines if word == "ENV" for variable in shlex.split(rest)
-    ]
+    dockerfile = (paths.repository() / "images" / "Dockerfile").read_text()
+    last_arguments = {}
+    variables = [_PATH]
+    for line in dockerfile.splitlines():
+        instruction, _, arguments = line.partition(" ")
+        last_arguments[instruction] = arguments
+        if instruction == "ENV":
+            variables += shlex.split(arguments)
     return {
-        "Env": [_PATH, *variables],
-        "StopSignal": last["STOPSIGNAL"],
-        "Entrypoint": json.loads(last["ENTRYPOINT"]),
+        "Env": variables,
+        "StopSignal": last_arguments["STOPSIGNAL"],
+        "Entrypoint": json.loads(last_arguments["ENTRYPOINT"]),
     }
 
 
@@ -131,16 +129,18 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
     }
     manifest = [{"Config": "config.json", "RepoTags": [tag], "Layers": [NODE]}]
     for name, content in (("config.json", config), ("manifest.json", manifest)):
-        entry, data = tarfile.TarInfo(name), json.dumps(content).encode()
+        data = json.dumps(content).encode()
+        entry = tarfile.TarInfo(name)
         entry.size = len(data)
-        yield entry.tobuf() + data + bytes(-entry.size % tarfile.BLOCKSIZE)
+        padding = bytes(-entry.size % tarfile.BLOCKSIZE)
+        yield entry.tobuf() + data + padding
     yield from files.tar_stream(layer, NODE)
 
 
 def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
-    exact = origin.digest or docker.digest_in_registry(origin.image())
+    image_digest = origin.digest or docker.digest_in_registry(origin.image())
     # A pull by tag would move that tag away from the user's own image.
-    image = f"{origin.repository}@{exact}"
+    image = f"{origin.repository}@{image_digest}"
     dry_run.stop_before_change(details=[f"first it would pull {image}"])
     say(f"pulling {image}")
     with docker.pulled(image), file.open("wb") as sink:
@@ -151,12 +151,15 @@ def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], N
     return file
 
 
-def _read(file: BuildFile, directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+def _check_and_unpack(
+    file: BuildFile, directory: Path, name: str
+) -> tuple[Description, Mapping[str, str]]:
     with file.path.open("rb") as opened:
-        if file.digest and (found := f"sha256:{saved_build.sha256(opened)}") != file.digest:
+        actual_digest = f"sha256:{saved_build.sha256(opened)}" if file.digest else ""
+        if actual_digest != file.digest:
             raise KubedrillError(
                 f"{name} does not have the digest that you gave; nothing was changed",
-                evidence=[f"expected {file.digest}", f"found    {found}"],
+                evidence=[f"expected {file.digest}", f"found    {actual_digest}"],
                 todo=[
                     "check that the digest is that of this file",
                     "if it is, download or copy the file again",
@@ -166,7 +169,7 @@ def _read(file: BuildFile, directory: Path, name: str) -> tuple[Description, Map
         return saved_build.read(opened, directory, name)
 
 
-def _named_here(description: Description, sums: Mapping[str, str], name: str) -> Built:
+def _with_local_names(description: Description, sums: Mapping[str, str], name: str) -> Built:
     """Return the build of a description, with the names that its image and its volume get here."""
     try:
         built = loaded.built_of(description)
@@ -174,19 +177,21 @@ def _named_here(description: Description, sums: Mapping[str, str], name: str) ->
         raise saved_build.foreign(name) from error
     if (built.store.kubernetes, built.source) != (description.kubernetes, description.source):
         raise saved_build.foreign(name)
-    volume = (
-        f"kubedrill-store-{description.kubernetes}-{digest.content_address(STORE, sums[STORE])}"
-    )
-    image = f"kubedrill/node:{digest.content_address(description.node_layer, json.dumps(configuration()))}"  # noqa: E501
+    store_address = digest.content_address(STORE, sums[STORE])
+    image_address = digest.content_address(description.node_layer, json.dumps(configuration()))
+    volume = f"kubedrill-store-{description.kubernetes}-{store_address}"
+    image = f"kubedrill/node:{image_address}"
     return replace(built, node_image=image, store=replace(built.store, volume=volume))
 
 
 def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
-    volume, build = built.store.volume, uuid.uuid4().hex
-    if any(
+    volume = built.store.volume
+    build_id = uuid.uuid4().hex
+    is_foreign_volume = any(
         item["Name"] == volume and store.LABEL not in (item["Labels"] or {})
         for item in docker.volumes()
-    ):
+    )
+    if is_foreign_volume:
         raise KubedrillError(
             f"Docker has a volume {volume} that is not an image store",
             todo=[
@@ -196,16 +201,11 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
         )
     docker.remove_builders(volume)
     docker.remove_volume(volume)  # an interrupted load left it; Docker refuses if a node uses it
-    docker.create_volume(volume, {store.LABEL: build})
+    docker.create_volume(volume, {store.LABEL: build_id})
+    record = json.dumps({"build": build_id, "store": asdict(built.store)}, indent=1)
     result, _ = docker.run_once(
         built.node_image,
-        [
-            "bash",
-            "-c",
-            _UNPACK,
-            "bash",
-            json.dumps({"build": build, "store": asdict(built.store)}, indent=1),
-        ],
+        ["bash", "-c", _UNPACK, "bash", record],
         host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
         labels={BUILDER: "load"},
         archives=[("/", files.tar_stream(packed, STORE))],
@@ -220,9 +220,7 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
 
 
 def _record(docker: Docker, description: Description, directory: Path, target: Path) -> None:
-    """Fill the directory of a loaded build: its programs, kubectl for this machine,
-    and its description.
-    """
+    """Fill a loaded build's directory: its binaries, kubectl for this host, and its description."""
     target.mkdir()
     with tarfile.open(directory / PROGRAMS, "r:gz") as tar:
         files.extract(tar, target)

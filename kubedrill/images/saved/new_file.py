@@ -1,4 +1,4 @@
-"""Write a file that the user named: whole or not at all, and over another one only if asked."""
+"""Write a file that the user named: whole or not at all, and without overwriting unless asked."""
 
 from __future__ import annotations
 

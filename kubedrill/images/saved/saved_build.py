@@ -26,8 +26,12 @@ from kubedrill.system import paths
 # Raise this number when an older kubedrill would misread a file.
 FORMAT = 1
 DIRECTORY = "kubedrill-build"
-SUMS, DESCRIPTION = "SHA256SUMS", "description.json"
-NODE, STORE, PROGRAMS = "node.tar.gz", "store.tar.gz", "programs.tar.gz"
+# The files in DIRECTORY.
+SUMS = "SHA256SUMS"
+DESCRIPTION = "description.json"
+NODE = "node.tar.gz"
+STORE = "store.tar.gz"
+PROGRAMS = "programs.tar.gz"
 _CONTENTS = (DESCRIPTION, NODE, STORE, PROGRAMS)
 _LONGEST_TEXT = 2**20
 
@@ -66,12 +70,12 @@ def sha256(opened: Any) -> str:
 def write(description: Description, directory: Path, sink: IO[bytes]) -> None:
     """Write a saved build from a directory that holds NODE, STORE and PROGRAMS."""
     (directory / DESCRIPTION).write_text(description.model_dump_json(indent=1) + "\n")
-    (directory / SUMS).write_text(
-        "".join(f"{_sum_of(directory / name)}  {name}\n" for name in _CONTENTS)
-    )
+    sum_lines = [f"{_sum_of(directory / name)}  {name}\n" for name in _CONTENTS]
+    (directory / SUMS).write_text("".join(sum_lines))
     with tarfile.open(fileobj=sink, mode="w") as tar:
         entry = tarfile.TarInfo(DIRECTORY)
-        entry.type, entry.mode = tarfile.DIRTYPE, 0o755
+        entry.type = tarfile.DIRTYPE
+        entry.mode = 0o755
         tar.addfile(entry)
         for name in (SUMS, *_CONTENTS):
             entry = tarfile.TarInfo(f"{DIRECTORY}/{name}")
@@ -92,12 +96,13 @@ def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Ma
     """
     try:
         with tarfile.open(fileobj=source, mode="r:") as tar:
-            if (first := tar.next()) is None or first.name.partition("/")[0] != DIRECTORY:
+            first_entry = tar.next()
+            if first_entry is None or first_entry.name.partition("/")[0] != DIRECTORY:
                 raise foreign(name)
             try:
-                return _checked(tar, directory, name)
+                return _check_and_copy(tar, directory, name)
             except (tarfile.TarError, KeyError) as error:
-                raise _damaged(name, f"it is cut off or incomplete: {error}") from error
+                raise _damaged_error(name, f"it is cut off or incomplete: {error}") from error
     except tarfile.TarError as error:
         raise foreign(name) from error
 
@@ -113,47 +118,47 @@ def foreign(name: str) -> KubedrillError:
     )
 
 
-def _checked(
+def _check_and_copy(
     tar: tarfile.TarFile, directory: Path, name: str
 ) -> tuple[Description, Mapping[str, str]]:
-    listed = _member(tar, SUMS).read(_LONGEST_TEXT).decode(errors="replace")
-    sums = {
-        file: value
-        for value, file in re.findall(r"^([0-9a-f]{64})  (\S+)$", listed, flags=re.MULTILINE)
-    }
+    sums_text = _open_member(tar, SUMS).read(_LONGEST_TEXT).decode(errors="replace")
+    pairs = re.findall(r"^([0-9a-f]{64})  (\S+)$", sums_text, flags=re.MULTILINE)
+    sums = {file: checksum for checksum, file in pairs}
 
     def copy(file: str) -> Path:
         with (directory / file).open("wb") as sink:
-            shutil.copyfileobj(_member(tar, file), sink, 2**20)
+            shutil.copyfileobj(_open_member(tar, file), sink, 2**20)
         if _sum_of(directory / file) != sums.get(file):
-            raise _damaged(name, f"{file} does not match its checksum")
+            raise _damaged_error(name, f"{file} does not match its checksum")
         return directory / file
 
-    description = _described(copy(DESCRIPTION), name)
+    description = _read_description(copy(DESCRIPTION), name)
     _require_fit(description, name)
     for file in (NODE, STORE, PROGRAMS):
         copy(file)
     return description, {file: sums[file] for file in _CONTENTS}
 
 
-def _member(tar: tarfile.TarFile, file: str) -> IO[bytes]:
+def _open_member(tar: tarfile.TarFile, file: str) -> IO[bytes]:
     member = tar.getmember(f"{DIRECTORY}/{file}")
-    if not member.isfile() or member.issparse() or (opened := tar.extractfile(member)) is None:
+    is_regular = member.isfile() and not member.issparse()
+    opened = tar.extractfile(member) if is_regular else None
+    if opened is None:
         raise KeyError(f"{file} is not a regular file")
     return opened
 
 
-def _described(file: Path, name: str) -> Description:
+def _read_description(file: Path, name: str) -> Description:
     try:
         with file.open("rb") as opened:
             fields = json.loads(opened.read(_LONGEST_TEXT))
-        if (number := int(fields["format"])) != FORMAT:
-            raise _other_version(
-                name, f"it has format {number}, and this kubedrill reads format {FORMAT}"
-            )
+        saved_format = int(fields["format"])
+        if saved_format != FORMAT:
+            why = f"it has format {saved_format}, and this kubedrill reads format {FORMAT}"
+            raise _other_version_error(name, why)
         return Description.model_validate(fields)
     except (ValueError, ValidationError, KeyError, TypeError) as error:
-        raise _damaged(name, f"{DESCRIPTION} is invalid") from error
+        raise _damaged_error(name, f"{DESCRIPTION} is invalid") from error
 
 
 def _require_fit(description: Description, name: str) -> None:
@@ -167,12 +172,11 @@ def _require_fit(description: Description, name: str) -> None:
             ],
         )
     if description.recipes != recipes():
-        raise _other_version(
-            name, f"its images/ had the digest {description.recipes}; yours has {recipes()}"
-        )
+        why = f"its images/ had the digest {description.recipes}; yours has {recipes()}"
+        raise _other_version_error(name, why)
 
 
-def _other_version(name: str, why: str) -> KubedrillError:
+def _other_version_error(name: str, why: str) -> KubedrillError:
     return KubedrillError(
         f"{name} was saved by another version of kubedrill; nothing was changed",
         evidence=[why],
@@ -186,7 +190,7 @@ def _other_version(name: str, why: str) -> KubedrillError:
     )
 
 
-def _damaged(name: str, why: str) -> KubedrillError:
+def _damaged_error(name: str, why: str) -> KubedrillError:
     return KubedrillError(
         f"{name} is damaged; nothing was changed",
         evidence=[why],

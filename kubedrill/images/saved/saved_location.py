@@ -17,8 +17,8 @@ from kubedrill.images.saved import saved_build
 
 SCHEME = "oci://"
 # PowerShell prints digests in capitals.
-_DIGITS = r"[0-9a-fA-F]{64}"
-_REGISTRY = f"for a registry, write {SCHEME}REGISTRY/PATH or {SCHEME}REGISTRY/PATH:TAG"
+_SHA256_DIGITS = r"[0-9a-fA-F]{64}"
+_REGISTRY_HINT = f"for a registry, write {SCHEME}REGISTRY/PATH or {SCHEME}REGISTRY/PATH:TAG"
 
 
 @dataclass(frozen=True)
@@ -45,9 +45,9 @@ class InRegistry:
 
     def image(self) -> str:
         """Return the name of the image, as Docker writes it."""
-        return (
-            f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
-        )
+        if self.digest:
+            return f"{self.repository}@{self.digest}"
+        return f"{self.repository}:{self.tag}"
 
     def __str__(self) -> str:
         return f"{SCHEME}{self.image()}"
@@ -55,33 +55,34 @@ class InRegistry:
 
 def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--save` writes to."""
-    found = _parse(text, kubernetes)
-    if found.digest:
+    location = _parse(text, kubernetes)
+    if location.digest:
         raise InvalidSpec("--save takes no digest: it prints one", todo=["leave out @sha256:..."])
-    if isinstance(found, BuildFile) and not text.endswith(".tar"):
+    if isinstance(location, BuildFile) and not text.endswith(".tar"):
         raise InvalidSpec(
-            f"'{text}' does not end with .tar", todo=["for a file, write FILE.tar", _REGISTRY]
+            f"'{text}' does not end with .tar", todo=["for a file, write FILE.tar", _REGISTRY_HINT]
         )
-    return found
+    return location
 
 
 def to_load(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--load` reads from."""
-    found = _parse(text, kubernetes)
-    if isinstance(found, BuildFile) and not found.path.is_file():
+    location = _parse(text, kubernetes)
+    if isinstance(location, BuildFile) and not location.path.is_file():
         name, _, digits = text.rpartition("@")
-        if name and re.fullmatch(_DIGITS, digits):
+        if name and re.fullmatch(_SHA256_DIGITS, digits):
             raise InvalidSpec(
                 "the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"]
             )
-        if text and found.path.is_dir():
+        if text and location.path.is_dir():
             raise InvalidSpec(
                 f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"]
             )
         raise InvalidSpec(
-            f"there is no file '{found if text else ''}'", todo=["check the name", _REGISTRY]
+            f"there is no file '{location if text else ''}'",
+            todo=["check the name", _REGISTRY_HINT],
         )
-    return found
+    return location
 
 
 def usual_tag(kubernetes: str) -> str:
@@ -95,7 +96,7 @@ def usual_tag(kubernetes: str) -> str:
 
 def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
     name, marker, digits = text.partition("@sha256:")
-    if marker and not re.fullmatch(_DIGITS, digits):
+    if marker and not re.fullmatch(_SHA256_DIGITS, digits):
         raise InvalidSpec(
             f"'sha256:{digits}' is not a digest",
             todo=["copy all 64 digits that `invoke build --save` printed"],
@@ -105,9 +106,14 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
         if "://" in name:
             raise InvalidSpec(
                 f"kubedrill neither reads nor writes {name.partition('://')[0]}:// addresses",
-                todo=["download the file first, and give its name", _REGISTRY],
+                todo=["download the file first, and give its name", _REGISTRY_HINT],
             )
-        return BuildFile(Path(name).expanduser() if name.startswith("~/") else Path(name), digest)
+        path = Path(name).expanduser() if name.startswith("~/") else Path(name)
+        return BuildFile(path, digest)
+    return _parse_registry_address(name, digest, kubernetes)
+
+
+def _parse_registry_address(name: str, digest: str, kubernetes: str) -> InRegistry:
     address = name.removeprefix(SCHEME)
     if "@" in address:  # do not repeat what may be a password
         raise InvalidSpec(
@@ -118,12 +124,12 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
     host, _, rest = address.partition("/")
     path, colon, tag = rest.partition(":")
     try:
-        found = push.Reference.of(f"{host.lower()}/{path.lower()}{colon}{tag}")
+        reference = push.Reference.of(f"{host.lower()}/{path.lower()}{colon}{tag}")
     except InvalidSpec:
-        found = None
+        reference = None
     # A name without a registry would mean Docker Hub.
-    if found is None or found.host != host.lower():
+    if reference is None or reference.host != host.lower():
         raise InvalidSpec(
-            f"'{name}' is not the address of an image in a registry", todo=[_REGISTRY]
+            f"'{name}' is not the address of an image in a registry", todo=[_REGISTRY_HINT]
         )
-    return InRegistry(f"{found.host}/{found.path}", tag or usual_tag(kubernetes), digest)
+    return InRegistry(f"{reference.host}/{reference.path}", tag or usual_tag(kubernetes), digest)

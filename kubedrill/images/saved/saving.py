@@ -103,30 +103,36 @@ def save(
                 sink.seek(0)
                 digest = saved_build.sha256(sink)
             return f"{target}@sha256:{digest}", description
-        with (directory / "layer.tar").open("wb") as sink:
+        layer = directory / "layer.tar"
+        with layer.open("wb") as sink:
             saved_build.write(description, directory, sink)
         require_free(docker, target, overwrite=overwrite)
         say(f"pushing {target.image()}")
-        docker.remove_image(target.image())
-        try:
-            docker.import_configured(directory / "layer.tar", target.image(), [f"LABEL {LABEL}=1"])
-            digest = docker.push(target.image())
-        finally:
-            docker.remove_image(target.image())
+        digest = _push(docker, layer, target.image())
         return str(InRegistry(target.repository, target.tag, digest)), description
 
 
+def _push(docker: Docker, layer: Path, image: str) -> str:
+    """Push an image with this one layer, and return its digest. Docker keeps no copy."""
+    docker.remove_image(image)
+    try:
+        docker.import_configured(layer, image, [f"LABEL {LABEL}=1"])
+        return docker.push(image)
+    finally:
+        docker.remove_image(image)
+
+
 def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.Description:
-    programs, fields = _compiled(), TypeAdapter(build.Built).dump_python(built, mode="json")
+    programs = _find_compiled_components()
+    fields = TypeAdapter(build.Built).dump_python(built, mode="json")
     if re.search(_LOGIN_IN_URL, json.dumps(fields)):
         raise KubedrillError(
             "the list of this build's parts has an address with a login; nothing was saved",
             todo=["build from a mirror whose address contains no login"],
         )
-    mounted = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
-    _pack_in_container(
-        docker, built.node_image, _PACK_STORE, mounted, directory / saved_build.STORE
-    )
+    with_store = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
+    packed_store = directory / saved_build.STORE
+    _pack_in_container(docker, built.node_image, _PACK_STORE, with_store, packed_store)
     _pack_in_container(docker, built.node_image, _PACK_NODE, {}, directory / saved_build.NODE)
     _pack_programs(programs, directory)
     with gzip.open(directory / saved_build.NODE) as layer:
@@ -160,30 +166,32 @@ def _pack_in_container(
         )
 
 
-def _compiled() -> dict[str, Path]:
+def _find_compiled_components() -> dict[str, Path]:
     """Return the directories of those components in AT_FIRST_USE that are loaded or compiled."""
     compiler = build.compiler_or_none()
-    found = {}
+    directories = {}
     for name in AT_FIRST_USE:
-        if brought := loaded.programs_of(name):
-            found[name] = brought
-        elif compiler and (cached := components.cached(name, compiler)).is_dir():
-            found[name] = cached
-    return found
+        if loaded_directory := loaded.programs_of(name):
+            directories[name] = loaded_directory
+        elif compiler:
+            cached_directory = components.cached(name, compiler)
+            if cached_directory.is_dir():
+                directories[name] = cached_directory
+    return directories
 
 
 def _pack_programs(programs: Mapping[str, Path], directory: Path) -> None:
-    files = {
-        f"{name}/{file.name}": file
-        for name, place in programs.items()
-        for file in sorted(place.iterdir())
-    }
+    files = {}
+    for component, component_directory in programs.items():
+        for file in sorted(component_directory.iterdir()):
+            files[f"{component}/{file.name}"] = file
     if metallb.COMPONENT in programs:
         (directory / metallb.MANIFEST).write_text(metallb.published_manifest())
         files[f"{metallb.COMPONENT}/{metallb.MANIFEST}"] = directory / metallb.MANIFEST
     with tarfile.open(directory / saved_build.PROGRAMS, "w:gz", compresslevel=3) as tar:
         for name, file in files.items():
             entry = tarfile.TarInfo(name)  # without the name of this user
-            entry.size, entry.mode = file.stat().st_size, 0o755
+            entry.size = file.stat().st_size
+            entry.mode = 0o755
             with file.open("rb") as opened:
                 tar.addfile(entry, opened)

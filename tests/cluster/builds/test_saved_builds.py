@@ -182,7 +182,7 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 def _empty_cache(engine: Docker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Each test is a user who has nothing. What the user has loaded is removed afterwards."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(saving, "_compiled", dict)
+    monkeypatch.setattr(saving, "_find_compiled_components", dict)
     yield
     for one in loaded.builds():
         engine.remove_volume(one.built().store.volume)

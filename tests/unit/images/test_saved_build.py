@@ -198,7 +198,7 @@ def test_no_flag_is_silently_ignored(flags: str) -> None:
 def test_names_come_from_the_contents_and_not_from_the_description() -> None:
     described = saved_builds.description(saved_builds.built("postgres:17", "users-data"))
     first, second = (
-        loading._named_here(described, {saved_build.STORE: digit * 64}, "") for digit in "01"
+        loading._with_local_names(described, {saved_build.STORE: digit * 64}, "") for digit in "01"
     )
     assert first.node_image.startswith("kubedrill/node:")
     assert first.store.volume.startswith("kubedrill-store-v1.34.3-")
