@@ -1,7 +1,7 @@
 """Try sources and bases one after another, until a build succeeds.
 
-Most users take a way that the tests cannot take: Ubuntu's image, and the official sites. So no
-failure ends a build while another way is left.
+Most users build from Ubuntu's image and the official sites, which the tests cannot reach. So no
+failure ends a build while another source or base is left.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from kubedrill.images.selection.choices import (
 from kubedrill.system import dry_run
 
 # Minutes of one core that it takes to compile Kubernetes.
-_COMPILING = 18
+_COMPILING_CORE_MINUTES = 18
 _T = TypeVar("_T")
 
 
@@ -34,7 +34,7 @@ def compiling_minutes() -> int:
 
     The speed of the cores is not known.
     """
-    return max(1, round(_COMPILING / facts.cores()))
+    return max(1, round(_COMPILING_CORE_MINUTES / facts.cores()))
 
 
 class Attempts:
@@ -46,10 +46,11 @@ class Attempts:
 
     def __init__(self, found: AvailableSources, goal: str = "build nodes") -> None:
         self._goal = goal
-        self._sources, self._say = found, found.say
-        self._failed: set[parts.NodePart] = set()
-        self._tried: set[parts.Parts] = set()
-        self._last: tuple[Builder, Exception] | None = None
+        self._sources = found
+        self._say = found.say
+        self._failed_parts: set[parts.NodePart] = set()
+        self._failed_lists: set[parts.Parts] = set()
+        self._last_failure: tuple[Builder, Exception] | None = None
 
     def make(self, wanted: str, source: str, prefer: str, make: Callable[[str, Builder], _T]) -> _T:
         """Return what `make` returns for the first builder with which it succeeds.
@@ -63,16 +64,17 @@ class Attempts:
             for builder in self._builders(choice):
                 self._announce(choice, builder)
                 if dry_run.is_on() and not builder.ready():
-                    what = f"Kubernetes {choice.version()} from {choice.name}"
-                    dry_run.stop_before_change(f"{self._goal} of {what}")
+                    software = f"Kubernetes {choice.version()} from {choice.name}"
+                    dry_run.stop_before_change(f"{self._goal} of {software}")
                 try:
                     return make(choice.name, builder)
                 except failures.FAILURES as error:
                     if failures.ends_all(error):
                         raise
-                    self._note(choice, builder, error)
-        if self._last:
-            raise self._last[1]
+                    self._record_failure(choice, builder, error)
+        if self._last_failure:
+            _, last_error = self._last_failure
+            raise last_error
         reason = "no source has it" if source == AUTO else f"the source {source} does not have it"
         raise InvalidSpec(
             f"Kubernetes {wanted} is not available here; nothing was created",
@@ -81,9 +83,7 @@ class Attempts:
         )
 
     def _builders(self, choice: SourceChoice) -> Iterator[Builder]:
-        """Yield the builders of a choice that may still succeed: a finished one,
-        then base by base.
-        """
+        """Yield the builders that may still succeed: a finished one, then those of each base."""
         finished = self._sources.finished(choice)
         if finished and self._may_succeed(finished):
             yield finished
@@ -94,6 +94,7 @@ class Attempts:
                 return
 
     def _bases(self) -> Iterator[rootfs.Suite]:
+        """Yield the bases in order. Those on which a first cluster failed come last."""
         postponed = []
         for suite in bases.in_order():
             if rootfs.key(suite) in self._sources.suspects.bases:
@@ -103,45 +104,44 @@ class Attempts:
         yield from postponed
 
     def _may_succeed(self, builder: Builder) -> bool:
-        return builder.parts not in self._tried and self._failed.isdisjoint(builder.parts)
+        return builder.parts not in self._failed_lists and self._failed_parts.isdisjoint(
+            builder.parts
+        )
 
     def _lacks_binaries(self, builder: Builder) -> bool:
-        return any(part in self._failed for part in builder.parts if part.name != parts.BASE)
+        return any(part in self._failed_parts for part in builder.parts if part.name != parts.BASE)
 
-    def _note(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
-        self._last = builder, error
-        self._failed.update(builder.failed)
+    def _record_failure(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
+        self._last_failure = builder, error
+        self._failed_parts.update(builder.failed)
         if not builder.failed:  # the parts do not work together, and any of them may be the cause
-            self._tried.update(
-                other.parts for other in self._sources.builders(choice, builder.suite)
-            )
+            for other in self._sources.builders(choice, builder.suite):
+                self._failed_lists.add(other.parts)
 
     def _announce(self, choice: SourceChoice, builder: Builder) -> None:
-        """Say what nodes are made from and why,
-        and how they differ from the usual ones of that source.
-        """
-        usual = sources.usual(choice.name, choice.kubernetes, builder.suite)
-        what = _described(choice, builder, usual)
-        if self._last:
-            failed, error = self._last
-            if rootfs.key(failed.suite) != rootfs.key(builder.suite):
-                what += f" on {bases.title(builder.suite)}"
-            self._say(f"the nodes' software comes from {what} instead: {failures.logged(error)}")
+        """Say what nodes are made from and why, and how they differ from the usual ones."""
+        usual_parts = sources.usual(choice.name, choice.kubernetes, builder.suite)
+        origin = _describe_source(choice, builder, usual_parts)
+        if self._last_failure:
+            failed_builder, error = self._last_failure
+            if rootfs.key(failed_builder.suite) != rootfs.key(builder.suite):
+                origin += f" on {bases.title(builder.suite)}"
+            self._say(f"the nodes' software comes from {origin} instead: {failures.logged(error)}")
         else:
-            self._say(f"the nodes' software comes from {what}: {self._reason(choice)}")
+            self._say(f"the nodes' software comes from {origin}: {self._explain_choice(choice)}")
         for line in sources.losses(builder.parts):
             self._say(line)
-        if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual:
+        if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual_parts:
             minutes = compiling_minutes()
             self._say(
                 f"the first time, compiling Kubernetes {choice.kubernetes} takes about "
                 f"{minutes} min"
             )
 
-    def _reason(self, choice: SourceChoice) -> str:
+    def _explain_choice(self, choice: SourceChoice) -> str:
         """Return why a source is the first choice.
 
-        If a suspect was passed over, say how to take it.
+        If a better source was skipped because its first cluster failed, say how to retry it.
         """
         if choice.why in (BUILT, "as requested") or self._sources.is_suspect(choice):
             return choice.why
@@ -154,8 +154,8 @@ class Attempts:
         return choice.why
 
 
-def _described(choice: SourceChoice, builder: Builder, usual: parts.Parts) -> str:
+def _describe_source(choice: SourceChoice, builder: Builder, usual_parts: parts.Parts) -> str:
     if not sources.is_complete(builder.parts):
         return f"{choice.name} without the compiled parts"
-    others = ", ".join(part.words() for part in builder.parts if part not in usual)
-    return f"{choice.name} with {others}" if others else choice.name
+    unusual_parts = ", ".join(part.words() for part in builder.parts if part not in usual_parts)
+    return f"{choice.name} with {unusual_parts}" if unusual_parts else choice.name

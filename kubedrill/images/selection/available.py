@@ -18,63 +18,69 @@ Row = tuple[str, str, str, str]
 
 @old_parameters(engine="docker")
 def rows(docker: Docker) -> list[Row]:
-    """Return the rows of a table, the newest minor version first: minor version, source, versions,
-    what they take.
+    """Return the rows of a table, the newest minor version first.
+
+    The columns are: minor version, source, exact versions, and how long a build takes.
     """
-    found = [*_packages()]
-    found += [(build.CONDA_FORGE, version) for version in releases.ready_made()]
+    versions_by_source = {
+        build.PACKAGES: list(_list_official_versions()),
+        build.CONDA_FORGE: releases.ready_made(),
+        build.MODULES: _list_compilable_versions(),
+    }
+    groups: dict[tuple[str, str], list[str]] = {}
+    for source, exact_versions in versions_by_source.items():
+        for version in exact_versions:
+            groups.setdefault((versions.minor_of(version), source), []).append(version)
+
+    def rank(group: tuple[str, str]) -> tuple[tuple[int, ...], int]:
+        minor, source = group
+        return versions.number(minor), -build.SOURCES.index(source)
+
+    table = []
+    for minor, source in sorted(groups, key=rank, reverse=True):
+        exact_versions = groups[minor, source]
+        duration = _describe_duration(docker, source, exact_versions)
+        table.append((minor, source, _join_versions(exact_versions), duration))
+    return table
+
+
+def _list_compilable_versions() -> list[str]:
     pinned = [
         versions.kubernetes_version(minor).removeprefix("v")
         for minor in versions.kubernetes_minors()
     ]
-    compiled = {versions.FIXED[versions.DEFAULT], *pinned, *kubernetes_modules.releases()}
-    found += [(build.MODULES, version) for version in compiled]
-    groups: dict[tuple[str, str], list[str]] = {}
-    for source, version in found:
-        groups.setdefault((versions.minor_of(version), source), []).append(version)
-    order = sorted(
-        groups,
-        key=lambda key: (versions.number(key[0]), -build.SOURCES.index(key[1])),
-        reverse=True,
-    )
-    return [
-        (
-            minor,
-            source,
-            _listed(groups[minor, source]),
-            _takes(docker, source, groups[minor, source]),
-        )
-        for minor, source in order
-    ]
+    return list({versions.FIXED[versions.DEFAULT], *pinned, *kubernetes_modules.releases()})
 
 
-def _packages() -> Iterator[tuple[str, str]]:
+def _list_official_versions() -> Iterator[str]:
     """Yield the newest patch version of each minor version at the official sites.
 
-    They have the older ones, too.
+    The sites have the older patch versions, too.
     """
-    if official_packages.reachable():
-        minors = [versions.OLDEST_MINOR]
-        while minors[-1] != versions.next_minor(versions.newest_minor()):
-            minors.append(versions.next_minor(minors[-1]))
-        with ThreadPoolExecutor() as pool:
-            for patch in pool.map(official_packages.newest_patch, minors):
-                if patch:
-                    yield build.PACKAGES, patch.removeprefix("v")
+    if not official_packages.reachable():
+        return
+    last_minor = versions.next_minor(versions.newest_minor())
+    minors = [versions.OLDEST_MINOR]
+    while minors[-1] != last_minor:
+        minors.append(versions.next_minor(minors[-1]))
+    with ThreadPoolExecutor() as pool:
+        for patch in pool.map(official_packages.newest_patch, minors):
+            if patch:
+                yield patch.removeprefix("v")
 
 
-def _listed(found: Iterable[str]) -> str:
-    return ", ".join(sorted(found, key=versions.number, reverse=True))
+def _join_versions(exact_versions: Iterable[str]) -> str:
+    return ", ".join(sorted(exact_versions, key=versions.number, reverse=True))
 
 
-def _takes(docker: Docker, source: str, found: Iterable[str]) -> str:
-    built = [
-        release for release in found if build.is_built(docker, versions.parse(release), source)
+def _describe_duration(docker: Docker, source: str, exact_versions: Iterable[str]) -> str:
+    built_versions = [
+        version
+        for version in exact_versions
+        if build.is_built(docker, versions.parse(version), source)
     ]
-    if built:
-        return f"{_listed(built)} is built already"
-    return (
-        f"about {build.compiling_minutes()} min: it is compiled"
-        if source == build.MODULES
-        else "a few minutes"
-    )
+    if built_versions:
+        return f"{_join_versions(built_versions)} is built already"
+    if source == build.MODULES:
+        return f"about {build.compiling_minutes()} min: it is compiled"
+    return "a few minutes"

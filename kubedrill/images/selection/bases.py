@@ -1,11 +1,9 @@
-"""List the operating systems that nodes can be made from,
-in the order in which a build tries them.
-"""
+"""List the bases of nodes (their operating systems), in the order in which a build tries them."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from kubedrill.errors import MissingPrerequisite
@@ -14,17 +12,17 @@ from kubedrill.images import workshop
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.nodes.rootfs import Suite
 
-_NEXT = "the next base"
+_WHY_NEXT = "the next base"
 
 
 def in_order() -> Iterator[Suite]:
     """Yield each usable base once, the best first. A registry is asked only when its turn comes."""
-    return _each_once(_candidates())
+    return _without_duplicates(_candidates())
 
 
 def at_hand() -> list[Suite]:
     """Return the bases that a finished build may have: the usual one, and all that are built."""
-    return list(_each_once(iter([rootfs.choose(), *rootfs.built()])))
+    return list(_without_duplicates([rootfs.choose(), *rootfs.built()]))
 
 
 def title(suite: Suite) -> str:
@@ -32,7 +30,7 @@ def title(suite: Suite) -> str:
     return suite.image or f"{suite.distribution} {suite.codename} by mmdebstrap"
 
 
-def _each_once(suites: Iterator[Suite]) -> Iterator[Suite]:
+def _without_duplicates(suites: Iterable[Suite]) -> Iterator[Suite]:
     seen = set()
     for suite in suites:
         key = rootfs.key(suite)
@@ -46,13 +44,13 @@ def _candidates() -> Iterator[Suite]:
     yield from rootfs.built()
     for base in base_images.BASES:
         if base_images.is_available(base.image) and _reaches_archive(base):
-            yield rootfs.of_image(base, _NEXT)
+            yield rootfs.of_image(base, _WHY_NEXT)
     if not workshop.has_mmdebstrap():
         return
     with contextlib.suppress(MissingPrerequisite):  # this machine has no apt sources
-        yield replace(rootfs.of_mmdebstrap(), why=_NEXT)
+        yield replace(rootfs.of_mmdebstrap(), why=_WHY_NEXT)
     # The base on which the tests run.
-    yield Suite("debian", rootfs.DEBIAN_SUITE, "", _NEXT)
+    yield Suite("debian", rootfs.DEBIAN_SUITE, "", _WHY_NEXT)
 
 
 def _reaches_archive(base: base_images.Base) -> bool:

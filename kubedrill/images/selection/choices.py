@@ -72,7 +72,7 @@ def choose(
 
 @dataclass(frozen=True)
 class AvailableSources:
-    """The sources as this machine finds them.
+    """The sources of nodes, as far as this host has built or can reach them.
 
     Args:
         suspects: builds that do not count as built, and sources whose turn comes last.
@@ -103,15 +103,15 @@ class AvailableSources:
 
     def built(self, wanted: str, source: str = AUTO) -> SourceChoice | None:
         """Return the source and the version that are built already. No other machine is asked."""
-        at_hand = self.at_hand()
-        fitting = [version for version in at_hand if versions.fits(wanted, version)]
+        fitting_versions = [version for version in self.at_hand() if versions.fits(wanted, version)]
         names = [name for name in sources.NAMES if source in (AUTO, name)]
         candidates = []
         for name in names:
             candidates += [
-                SourceChoice(name, BUILT, versions.parse(version)) for version in fitting
+                SourceChoice(name, BUILT, versions.parse(version)) for version in fitting_versions
             ]
-        # These two follow the source, so that compiling another version does not change them.
+        # For DEFAULT and PREVIOUS the order of the sources decides, so that compiling another
+        # version does not change their meaning. Otherwise the newest version wins.
         if wanted not in (DEFAULT, PREVIOUS):
             candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
         return next(filter(self.finished, candidates), None)
@@ -119,10 +119,12 @@ class AvailableSources:
     def finished(self, choice: SourceChoice) -> Builder | None:
         """Return the builder of a finished build of a choice, on any base."""
         volumes = {volume["Name"] for volume in self.docker.volumes(store.LABEL)}
-        usable = volumes - self.suspects.stores
-        for suite in bases.at_hand() if usable else ():
+        usable_stores = volumes - self.suspects.stores
+        if not usable_stores:
+            return None
+        for suite in bases.at_hand():
             for builder in self.builders(choice, suite):
-                if builder.store_name in usable and _is_ready(builder):
+                if builder.store_name in usable_stores and _is_ready(builder):
                     return builder
         return None
 
@@ -136,71 +138,78 @@ class AvailableSources:
 
     def at_hand(self) -> list[str]:
         """Return the exact versions that have an image store, the newest first."""
-        found = set()
+        stored_versions = set()
         for volume in self.docker.volumes(store.LABEL):
             if match := re.match(r"kubedrill-store-v(\d+\.\d+\.\d+)-", str(volume["Name"])):
-                found.add(match[1])
-        return sorted(found, key=versions.number, reverse=True)
+                stored_versions.add(match[1])
+        return sorted(stored_versions, key=versions.number, reverse=True)
 
     def _choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
         if wanted.startswith(versions.ABOUT):
-            exact = wanted.removeprefix(versions.ABOUT)
-            yield from self._choices(exact, source)
-            self.say(f"{exact} is not available here: another patch version replaces it")
-            yield from self._choices(versions.minor_of(wanted), source)
-            if versions.is_untested(wanted):
-                nearest = versions.newest_minor()
-                self.say(
-                    f"{versions.minor_of(wanted)} is not available here: {nearest} replaces it"
-                )
-                yield from self._choices(nearest, source)
+            yield from self._approximate_choices(wanted, source)
             return
         if source == AUTO and prefer in sources.NAMES:
-            yield from self._of_cluster(wanted, prefer)
-        found = self.built(wanted, source)
-        if found and not self._is_outdated(wanted, found):
-            yield found
+            yield from self._choices_of_cluster(wanted, prefer)
+        built_choice = self.built(wanted, source)
+        if built_choice and not self._is_outdated(wanted, built_choice):
+            yield built_choice
         if source == PACKAGES or (source == AUTO and self.reachable()):
-            yield from _with_versions(choose(source, True, ()), [releases.of_packages(wanted)])
+            choice = choose(source, reachable=True, built=())
+            yield from _with_versions(choice, [releases.of_packages(wanted)])
         if source in (AUTO, CONDA_FORGE):
-            choice = choose(source, False, (), ready_made=True)
+            choice = choose(source, reachable=False, built=(), ready_made=True)
             yield from _with_versions(choice, releases.all_of_conda_forge(wanted))
         if source in (AUTO, MODULES):
             if not versions.in_components(wanted):  # only Go can list the patch versions
                 go_toolchain.go_command(self.say)
-            yield from _with_versions(choose(source, False, ()), [releases.of_modules(wanted)])
+            choice = choose(source, reachable=False, built=())
+            yield from _with_versions(choice, [releases.of_modules(wanted)])
 
-    def _of_cluster(self, wanted: str, source: str) -> Iterator[SourceChoice]:
+    def _approximate_choices(self, wanted: str, source: str) -> Iterator[SourceChoice]:
+        """Yield the exact version, then another patch version, then the newest tested version."""
+        exact = wanted.removeprefix(versions.ABOUT)
+        yield from self._choices(exact, source)
+        self.say(f"{exact} is not available here: another patch version replaces it")
+        minor = versions.minor_of(wanted)
+        yield from self._choices(minor, source)
+        if versions.is_untested(wanted):
+            nearest = versions.newest_minor()
+            self.say(f"{minor} is not available here: {nearest} replaces it")
+            yield from self._choices(nearest, source)
+
+    def _choices_of_cluster(self, wanted: str, source: str) -> Iterator[SourceChoice]:
         """Yield what the source of an existing cluster has."""
-        if found := self.built(wanted, source):
-            yield found
+        if built_choice := self.built(wanted, source):
+            yield built_choice
         elif source != PACKAGES or self.reachable():
             for choice in self._choices(wanted, source):
                 yield replace(choice, why="as the cluster's nodes")
 
-    def _is_outdated(self, wanted: str, found: SourceChoice) -> bool:
-        """Return whether an official build is out of support,
-        and the sites have a better one for that word.
-        """
-        if wanted not in (DEFAULT, PREVIOUS) or found.name != PACKAGES:
+    def _is_outdated(self, wanted: str, built_choice: SourceChoice) -> bool:
+        """Return whether an official build is out of support, and the sites offer a newer one."""
+        if wanted not in (DEFAULT, PREVIOUS) or built_choice.name != PACKAGES:
             return False
-        if not versions.support_ended(found.version()):
+        if not versions.support_ended(built_choice.version()):
             return False
-        ask = releases.default_of_packages if wanted == DEFAULT else releases.previous_of_packages
-        offered = ask()
+        if wanted == DEFAULT:
+            offered = releases.default_of_packages()
+        else:
+            offered = releases.previous_of_packages()
         return offered is not None and not versions.support_ended(offered)
 
 
-def _with_versions(choice: SourceChoice, found: Collection[str | None]) -> Iterator[SourceChoice]:
-    for version in found:
+def _with_versions(
+    choice: SourceChoice, offered_versions: Collection[str | None]
+) -> Iterator[SourceChoice]:
+    for version in offered_versions:
         if version:
             yield replace(choice, kubernetes=versions.parse(version))
 
 
 def _is_ready(builder: Builder) -> bool:
-    """Return whether a list is built.
+    """Return whether a builder's parts are built.
 
-    One without the compiled parts counts only while Go is missing.
+    A build without the compiled parts counts only while Go is missing.
     """
     if not builder.ready():
         return False

@@ -15,7 +15,7 @@ from kubedrill.terminal.program_name import hinted
 FAILURES = (KubedrillError, OSError, ValueError, EOFError, tarfile.TarError)
 _LOG = "failed-builds.log"
 # Characters of a failure in the line that names the log.
-_LINE = 300
+_SUMMARY_LENGTH = 300
 
 
 def ends_all(error: Exception) -> bool:
@@ -31,21 +31,22 @@ def logged(error: Exception) -> str:
     """Append a failure to the log. Return one line that says what failed, and where the log is."""
     log = paths.state() / _LOG
     with contextlib.suppress(OSError), log.open("a") as opened:
-        opened.write(f"== {time.strftime('%Y-%m-%d %H:%M:%S')}\n{hinted(_in_full(error))}\n\n")
-        return f"{_in_short(error)} (log: {log})"
-    return _in_short(error)
+        timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
+        opened.write(f"== {timestamp}\n{hinted(_describe_fully(error))}\n\n")
+        return f"{_summarize(error)} (log: {log})"
+    return _summarize(error)
 
 
-def _in_short(error: Exception) -> str:
+def _summarize(error: Exception) -> str:
     if isinstance(error, KubedrillError):
         evidence = [line for line in error.evidence if line.strip()]
         text = ": ".join([error.what, *evidence[-1:]])
     else:
         text = f"{type(error).__name__}: {error}"
-    return textwrap.shorten(text, _LINE, placeholder=" ...")
+    return textwrap.shorten(text, _SUMMARY_LENGTH, placeholder=" ...")
 
 
-def _in_full(error: Exception) -> str:
+def _describe_fully(error: Exception) -> str:
     """Return the error, and the whole output of the command that caused it."""
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, CommandFailed):

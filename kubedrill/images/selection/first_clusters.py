@@ -33,7 +33,7 @@ class _Outcome(BaseModel):
 
 @dataclass(frozen=True)
 class Suspects:
-    """What failed first clusters were made of. Either the source or the base may be the cause.
+    """Builds, sources and bases whose first cluster failed. Any of them may be the cause.
 
     Args:
         stores: the volumes of their image stores.
@@ -50,9 +50,10 @@ def suspects(settings: str = PLAIN) -> Suspects:
     """Return what a cluster should not be made of, if there is a choice.
 
     Args:
-        settings: the user's own. A failure with other settings may have been caused by those.
+        settings: the user's own settings of the new cluster. A failure with different settings does
+            not count, because they may have caused it.
     """
-    found = Suspects()
+    result = Suspects()
     good_bases = set()
     for file in (paths.cache() / "stores").glob(f"*{_SUFFIX}"):
         outcome = _read(file)
@@ -61,16 +62,16 @@ def suspects(settings: str = PLAIN) -> Suspects:
         if outcome.came_up:
             good_bases.add(outcome.base)
         elif PLAIN in outcome.failed or settings in outcome.failed:
-            found.stores.add(file.name.removesuffix(_SUFFIX))
-            found.sources.add((outcome.source, outcome.kubernetes))
-            found.bases.add(outcome.base)
-    found.bases.difference_update(good_bases)
-    return found
+            result.stores.add(file.name.removesuffix(_SUFFIX))
+            result.sources.add((outcome.source, outcome.kubernetes))
+            result.bases.add(outcome.base)
+    result.bases.difference_update(good_bases)
+    return result
 
 
 def note_success(built: Built) -> None:
     """Record that a cluster of this build has come up."""
-    outcome = _outcome(built)
+    outcome = _load_outcome(built)
     if not outcome.came_up:
         outcome.came_up = True
         _write(built, outcome)
@@ -78,7 +79,7 @@ def note_success(built: Built) -> None:
 
 def note_failure(built: Built, settings: str) -> bool:
     """Record that a cluster did not come up. Return False if an earlier one of this build did."""
-    outcome = _outcome(built)
+    outcome = _load_outcome(built)
     if outcome.came_up:
         return False
     if settings not in outcome.failed:
@@ -91,9 +92,9 @@ def _file(built: Built) -> Path:
     return paths.cache() / "stores" / f"{built.store.volume}{_SUFFIX}"
 
 
-def _outcome(built: Built) -> _Outcome:
-    if known := _read(_file(built)):
-        return known
+def _load_outcome(built: Built) -> _Outcome:
+    if recorded := _read(_file(built)):
+        return recorded
     base = parts.find(built.store.parts, parts.BASE)
     address = base.digest if base else ""
     return _Outcome(source=built.source, kubernetes=built.store.kubernetes, base=address)

@@ -27,8 +27,7 @@ def of_packages(wanted: str) -> str | None:
 
 
 def default_of_packages() -> str | None:
-    """Return the newest release that the official sites have of the minor versions in
-    images/components.
+    """Return the official sites' newest release among the minor versions in images/components.
 
     A mirror may have only some of them, or none.
     """
@@ -41,8 +40,12 @@ def default_of_packages() -> str | None:
 def previous_of_packages() -> str | None:
     """Return the official sites' newest release of the minor version before their default."""
     default = default_of_packages()
-    minor = versions.minor_before(default) if default else ""
-    patch = official_packages.newest_patch(minor) if minor in versions.previous_minors() else None
+    if not default:
+        return None
+    minor = versions.minor_before(default)
+    if minor not in versions.previous_minors():
+        return None
+    patch = official_packages.newest_patch(minor)
     return versions.parse(patch) if patch else None
 
 
@@ -52,29 +55,35 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
     `ask` as for `ready_made`; a pinned version needs no request.
     """
     if wanted == DEFAULT:
-        return _last(version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version))
+        return _highest(
+            version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version)
+        )
     if wanted == PREVIOUS:
-        listed = ready_made(ask=ask)
-        before = set(map(versions.minor_before, listed))
-        usable = [version for version in listed if versions.minor_of(version) in before]
-        return _last(version for version in usable if versions.fits(PREVIOUS, version))
-    return (
-        wanted if wanted in conda_forge.pinned_releases() else newest(wanted, ready_made(ask=ask))
-    )
+        offered = ready_made(ask=ask)
+        minors_with_successor = set(map(versions.minor_before, offered))
+        upgradable = [
+            version for version in offered if versions.minor_of(version) in minors_with_successor
+        ]
+        return _highest(version for version in upgradable if versions.fits(PREVIOUS, version))
+    if wanted in conda_forge.pinned_releases():
+        return wanted
+    return newest(wanted, ready_made(ask=ask))
 
 
 def all_of_conda_forge(wanted: str) -> list[str]:
     """Return the versions to try. For DEFAULT and PREVIOUS, the last is the pinned one."""
-    found = [of_conda_forge(wanted)]
+    candidates = [of_conda_forge(wanted)]
     if versions.FIXED.get(wanted) in conda_forge.pinned_releases():
-        found.append(versions.FIXED[wanted])
-    return [version for version in dict.fromkeys(found) if version]
+        candidates.append(versions.FIXED[wanted])
+    return [version for version in dict.fromkeys(candidates) if version]
 
 
 def ready_made(*, ask: bool = True) -> list[str]:
     """Return the exact versions that conda-forge has.
 
-    If the channel does not answer, what it had when it was last asked counts.
+    Args:
+        ask: whether to request the channel's index. Without a request or a response, the result of
+            the last request counts.
     """
     listed = (conda_forge.releases() if ask else {}) or conda_forge.known()
     return sorted({*listed, *conda_forge.pinned_releases()}, key=number)
@@ -89,10 +98,10 @@ def of_modules(wanted: str) -> str | None:
         return versions.newest_minor()
     if wanted == PREVIOUS:
         return versions.previous_minors()[-1]
-    if known := versions.in_components(wanted):
-        return known if number(known) >= number(kubernetes_modules.OLDEST) else None
-    found = newest(wanted, kubernetes_modules.releases())
-    return None if found is None else versions.parse(found)
+    if in_components := versions.in_components(wanted):
+        return in_components if number(in_components) >= number(kubernetes_modules.OLDEST) else None
+    release = newest(wanted, kubernetes_modules.releases())
+    return None if release is None else versions.parse(release)
 
 
 def can_compile(wanted: str) -> bool:
@@ -115,8 +124,8 @@ def has_next(kubernetes: str) -> bool:
 def newest(wanted: str, releases: Collection[str]) -> str | None:
     """Return the newest of some exact versions that is the wanted one."""
     wanted = versions.FIXED.get(wanted, wanted)
-    return _last(release for release in releases if versions.covers(wanted, release))
+    return _highest(release for release in releases if versions.covers(wanted, release))
 
 
-def _last(releases: Iterable[str]) -> str | None:
+def _highest(releases: Iterable[str]) -> str | None:
     return max(releases, key=number, default=None)
