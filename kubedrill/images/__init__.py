@@ -1,4 +1,4 @@
-"""What nodes are made of.
+"""Build what nodes are made of: the node image, the image store and the Vagrant box.
 
 Every build is stored under the hash of its inputs, so nothing is built twice.
 

@@ -27,13 +27,15 @@ from kubedrill.images.selection.choices import require_known_source as require_k
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import dry_run
 
-MODULES, PACKAGES, CONDA_FORGE = sources.MODULES, sources.PACKAGES, sources.CONDA_FORGE
+MODULES = sources.MODULES
+PACKAGES = sources.PACKAGES
+CONDA_FORGE = sources.CONDA_FORGE
 
 
 class ImageSource(Protocol):
-    """What a `Builder` offers.
+    """The interface of a `Builder`.
 
-    What cannot be fetched or built raises BuildFailed, whose evidence is the end of the output.
+    A failed download or build raises BuildFailed, whose evidence is the end of the output.
     """
 
     def ready(self) -> bool:
@@ -88,6 +90,7 @@ def ensure(
 
     Args:
         kubernetes: the version: '1.37', '1.34.3', DEFAULT or PREVIOUS.
+        missing: Linux capabilities that Docker lacks.
         source: 'packages' (official binaries and images), 'conda-forge' (prebuilt binaries),
             'modules' (compiled from Go modules), or 'auto'. 'auto' takes what is built already,
             else the first of these that has the version. If a source fails, 'auto' takes the next
@@ -102,9 +105,9 @@ def ensure(
     suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
     if source != AUTO:  # the user may want to try the same build again
         suspects = first_clusters.Suspects(bases=suspects.bases)
-    here = AvailableSources(docker, missing, say, reachable, suspects)
+    available = AvailableSources(docker, missing, say, reachable, suspects)
     built = loaded.find(docker, kubernetes, source)
-    if built and (prefer in ("", built.source) or not here.built(kubernetes, prefer)):
+    if built and (prefer in ("", built.source) or not available.built(kubernetes, prefer)):
         say(
             "the nodes' software comes from a loaded build: "
             f"Kubernetes {built.store.kubernetes}, from {built.source}"
@@ -115,11 +118,11 @@ def ensure(
                 "the loaded build is not used: images/ has changed since. "
                 "Load a new one, or remove it: invoke prune"
             )
-        built = Attempts(here).make(kubernetes, source, prefer, _built)
+        built = Attempts(available).make(kubernetes, source, prefer, _build_nodes)
     version = built.store.kubernetes.removeprefix("v")
-    if not prefer and (end := versions.support_ended(version)):
+    if not prefer and (end_of_support := versions.support_ended(version)):
         advice = "for newer ones, see: invoke build --list"
-        say(f"Kubernetes {version} has been out of support since {end}; {advice}")
+        say(f"Kubernetes {version} has been out of support since {end_of_support}; {advice}")
     return built
 
 
@@ -130,26 +133,26 @@ def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
         KubedrillError: all bases failed. This is the error of the last one.
     """
     dry_run.stop_before_change("build the base image of nodes")
-    last: Exception | None = None
+    last_error: Exception | None = None
     for suite in bases.in_order():
-        if last:
-            say(f"nodes are made on {bases.title(suite)} instead: {failures.logged(last)}")
+        if last_error:
+            say(f"nodes are made on {bases.title(suite)} instead: {failures.logged(last_error)}")
         try:
             return node_image.ensure_rootfs(docker, suite, say)
         except failures.FAILURES as error:
             if failures.ends_all(error):
                 raise
-            last = error
-    assert last is not None  # there is always a first base
-    raise last
+            last_error = error
+    assert last_error is not None  # there is always a first base
+    raise last_error
 
 
 def next_source(built: Built, wanted: str) -> str | None:
-    """Return the source after that of a build that is known to have the wanted version."""
-    later = sources.NAMES[sources.NAMES.index(built.source) + 1 :]
-    if CONDA_FORGE in later and releases.of_conda_forge(wanted, ask=False):
+    """Return the first source after the build's own that is known to have the wanted version."""
+    later_sources = sources.NAMES[sources.NAMES.index(built.source) + 1 :]
+    if CONDA_FORGE in later_sources and releases.of_conda_forge(wanted, ask=False):
         return CONDA_FORGE
-    if MODULES in later and releases.can_compile(wanted):
+    if MODULES in later_sources and releases.can_compile(wanted):
         return MODULES
     return None
 
@@ -176,10 +179,10 @@ def upgrade_bundle(
     """
 
     def make(name: str, builder: ImageSource) -> tuple[Built, Bundle]:
-        built = _built(name, builder)
+        built = _build_nodes(name, builder)
         if version_only:
             return built, Bundle(built.store.kubernetes, {}, {}, ())
-        return built, _bundle(builder)
+        return built, _collect_bundle(builder)
 
     attempts = Attempts(AvailableSources(docker, missing, say, reachable))
     return attempts.make(kubernetes, source, prefer, make)
@@ -198,15 +201,15 @@ def binaries(
     Errors as for `ensure`.
     """
     attempts = Attempts(AvailableSources(docker, missing, say), goal="get the binaries")
-    return attempts.make(kubernetes, AUTO, prefer, lambda _, made: _bundle(made))
+    return attempts.make(kubernetes, AUTO, prefer, lambda _, builder: _collect_bundle(builder))
 
 
-def _bundle(source: ImageSource) -> Bundle:
+def _collect_bundle(source: ImageSource) -> Bundle:
     dry_run.stop_before_change("collect the binaries for running nodes, and fetch missing ones")
     return source.upgrade_bundle()
 
 
-def _built(name: str, source: ImageSource) -> Built:
+def _build_nodes(name: str, source: ImageSource) -> Built:
     return Built(source.node_image(), source.image_store(), name)
 
 
@@ -220,19 +223,20 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
         MissingPrerequisite: nodes cannot be made here, because no distribution is available for
             them.
     """
-    found, suites = AvailableSources(docker), bases.at_hand()
+    available = AvailableSources(docker)
+    suites = bases.at_hand()
     names = [workshop.name(), *go_release.names()]
-    for kubernetes in {*versions.kubernetes_minors(), *map(versions.parse, found.at_hand())}:
+    built_versions = map(versions.parse, available.at_hand())
+    for kubernetes in {*versions.kubernetes_minors(), *built_versions}:
         for source, suite in itertools.product(sources.NAMES, suites):
-            for maker in found.builders(Choice(source, "", kubernetes), suite):
-                names += maker.names()
+            for builder in available.builders(Choice(source, "", kubernetes), suite):
+                names += builder.names()
     if compiler is not None:
         from kubedrill.images.nodes import vagrant_box
 
-        names += [
-            components.key(components.load(each.name), compiler)
-            for each in versions.components_dir().iterdir()
-        ]
+        for directory in versions.components_dir().iterdir():
+            component = components.load(directory.name)
+            names.append(components.key(component, compiler))
         names += vagrant_box.names(rootfs.choose(), compiler)
     return names
 

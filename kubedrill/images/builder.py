@@ -49,8 +49,13 @@ class Builder:
         say: Callable[[str], None],
         compiler: str | None = None,
     ) -> None:
-        self.docker, self.kubernetes, self.suite, self.parts = docker, kubernetes, suite, listed
-        self.missing, self.say, self.compiler = missing, say, compiler
+        self.docker = docker
+        self.kubernetes = kubernetes
+        self.suite = suite
+        self.parts = listed
+        self.missing = missing
+        self.say = say
+        self.compiler = compiler
         # The parts that were not available, after a method has raised one of FAILURES.
         self.failed: dict[NodePart, Exception] = {}
         self._directories: dict[str, Path] = {}
@@ -71,10 +76,9 @@ class Builder:
         return store.is_finished(self.docker, self.store_name, self.node_name)
 
     def names(self) -> Sequence[str]:
-        """Return the names of the node image and the store,
-        and the content addresses of their parts.
-        """
-        return [self.node_name, self.store_name, *filter(None, map(_cached_as, self.parts))]
+        """Return the names of the node image and the store, and their parts' content addresses."""
+        addresses = [_cache_address(part) for part in self.parts]
+        return [self.node_name, self.store_name, *filter(None, addresses)]
 
     def node_image(self) -> str:
         """Return the name of the node image. Build the image if it is missing."""
@@ -92,108 +96,116 @@ class Builder:
 
         Nodes pull the official images themselves.
         """
-        made, images, binaries = self.contents()
-        own = {image.name: image for image in images}
-        pulled = tuple(name for name in made.images if name not in own)
-        return Bundle(
-            made.kubernetes, {name: binaries[name] for name in store.NODE_BINARIES}, own, pulled
-        )
+        record, images, binaries = self.contents()
+        local_images = {image.name: image for image in images}
+        pulled_images = tuple(name for name in record.images if name not in local_images)
+        node_binaries = {name: binaries[name] for name in store.NODE_BINARIES}
+        return Bundle(record.kubernetes, node_binaries, local_images, pulled_images)
 
     def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
         """Return the store's record, the images that are made here, and the binaries of nodes."""
         base, directories = self._gather()
         version = versions.kubernetes_version(self.kubernetes)
         bases = self._base_layers or store.collect_bases(self.docker, base)
-        kubernetes, etcd = (
-            parts.origin(self.parts, parts.KUBERNETES),
-            parts.find(self.parts, parts.ETCD),
-        )
-        if kubernetes == OFFICIAL:
+        kubernetes_origin = parts.origin(self.parts, parts.KUBERNETES)
+        if kubernetes_origin == OFFICIAL:
             return self._official_contents(version, directories, bases)
+
+        etcd = parts.find(self.parts, parts.ETCD)
         assert etcd is not None
-        order = (
-            parts.KUBERNETES,
-            parts.ETCD,
-            parts.COREDNS,
-            parts.FLANNEL,
-            parts.OWN,
-            *essentials.PARTS,
-        )
-        static = kubernetes == etcd.origin == COMPILED
         programs = store.Programs(
-            etcd.version, *(directories[name] for name in order), is_static=static
+            etcd_tag=etcd.version,
+            kubernetes=directories[parts.KUBERNETES],
+            etcd=directories[parts.ETCD],
+            coredns=directories[parts.COREDNS],
+            flannel=directories[parts.FLANNEL],
+            own=directories[parts.OWN],
+            volumes=directories[essentials.VOLUMES],
+            policies=directories[essentials.POLICIES],
+            is_static=kubernetes_origin == etcd.origin == COMPILED,
         )
-        made, images = store.plan(self.store_name, version, programs, bases)
-        return replace(made, parts=self.parts), images, programs.of_nodes()
+        record, images = store.plan(self.store_name, version, programs, bases)
+        return replace(record, parts=self.parts), images, programs.of_nodes()
 
     def _official_contents(
         self, version: str, directories: Mapping[str, Path], bases: Mapping[str, bytes]
     ) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
-        kube = directories[parts.KUBERNETES]
-        of_kubeadm = (kube.parent / "images").read_text().split()
+        kubernetes_directory = directories[parts.KUBERNETES]
+        kubeadm_images = (kubernetes_directory.parent / "images").read_text().split()
         flannel = store.flannel_image()
         images: list[oci.Image] = []
         if parts.OWN in directories:
-            images += store.own_images(directories[parts.OWN], kube / "kubectl", bases)
+            images += store.own_images(
+                directories[parts.OWN], kubernetes_directory / "kubectl", bases
+            )
         if parts.VOLUMES in directories:
             images.append(essentials.of_volumes(directories[parts.VOLUMES]))
         if parts.POLICIES in directories:
             images.append(essentials.of_policies(directories[parts.POLICIES], bases["firewall"]))
-        tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
-        listed = tuple(
+        # kubeadm chooses etcd and CoreDNS, so their versions are the tags of its images.
+        tags = dict(image.rpartition("/")[2].split(":") for image in kubeadm_images)
+        versioned_parts = tuple(
             replace(part, version=part.version or tags.get(part.name, "").lstrip("v"))
             for part in self.parts
         )
-        sandbox = store.sandbox_among(of_kubeadm)
-        names = (*of_kubeadm, flannel, *self._official_volumes(), *(image.name for image in images))
-        # No tags of etcd and CoreDNS: the pulled images are those that kubeadm uses by default.
-        made = store.Store(self.store_name, version, None, None, flannel, sandbox, names, listed)
-        return made, images, {name: kube / name for name in (*store.NODE_BINARIES, _ETCDUTL)}
+        local_names = [image.name for image in images]
+        record = store.Store(
+            volume=self.store_name,
+            kubernetes=version,
+            # No tags of etcd and CoreDNS: the pulled images are those that kubeadm uses by default.
+            etcd_tag=None,
+            dns_tag=None,
+            flannel_image=flannel,
+            sandbox_image=store.sandbox_among(kubeadm_images),
+            images=(*kubeadm_images, flannel, *self._official_volume_images(), *local_names),
+            parts=versioned_parts,
+        )
+        binaries = {name: kubernetes_directory / name for name in (*store.NODE_BINARIES, _ETCDUTL)}
+        return record, images, binaries
 
     def _fill(self, node_image: str) -> store.Store:
-        made, images, binaries = self.contents()
+        record, images, binaries = self.contents()
         if parts.POLICIES in self._directories:
             binaries[store.DELAY] = self._directories[parts.POLICIES] / store.DELAY
-        own = {image.name for image in images}
-        pulled = [name for name in made.images if name not in own]
-        needed = set(pulled) - set(self._official_volumes())
-        pull = official_downloads.pull_lines(pulled)
-        compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
-        objects = (
-            bootstrap_objects.print_objects(self._directories[parts.KUBERNETES]) if compiled else ""
-        )
+        local_names = {image.name for image in images}
+        pulled_images = [name for name in record.images if name not in local_names]
+        pull_lines = official_downloads.pull_lines(pulled_images)
+        objects = ""
+        if parts.origin(self.parts, parts.KUBERNETES) == COMPILED:
+            objects = bootstrap_objects.print_objects(self._directories[parts.KUBERNETES])
         try:
             return store.fill(
                 self.docker,
-                made,
+                record,
                 images,
                 binaries,
                 node_image,
                 self.missing,
                 self.say,
-                pull,
+                pull_lines,
                 objects,
             )
         except BuildFailed as error:
-            # Only these images come from Docker Hub, which limits pulls, and which a mirror may
-            # lack.
-            if any(
-                f"could not pull {image}" in error.evidence for image in self._official_volumes()
-            ):
-                self._blame(parts.VOLUMES, error)
-            if any(f"could not pull {image}" in error.evidence for image in needed):
-                self._blame(parts.KUBERNETES, error)
+            self._mark_failed_pulls(pulled_images, error)
             raise
 
-    def _blame(self, name: str, error: Exception) -> None:
+    def _mark_failed_pulls(self, pulled_images: Sequence[str], error: BuildFailed) -> None:
+        # Only the images for volumes come from Docker Hub, which limits pulls, and which a mirror
+        # may lack. So they can fail while those of Kubernetes do not.
+        volume_images = set(self._official_volume_images())
+        kubernetes_images = set(pulled_images) - volume_images
+        if any(f"could not pull {image}" in error.evidence for image in volume_images):
+            self._mark_failed(parts.VOLUMES, error)
+        if any(f"could not pull {image}" in error.evidence for image in kubernetes_images):
+            self._mark_failed(parts.KUBERNETES, error)
+
+    def _mark_failed(self, name: str, error: Exception) -> None:
         self.failed |= {part: error for part in self.parts if part.name == name}
 
-    def _official_volumes(self) -> tuple[str, ...]:
-        return (
-            essentials.volumes_images(self.parts)
-            if parts.origin(self.parts, parts.VOLUMES) == OFFICIAL
-            else ()
-        )
+    def _official_volume_images(self) -> tuple[str, ...]:
+        if parts.origin(self.parts, parts.VOLUMES) != OFFICIAL:
+            return ()
+        return essentials.volumes_images(self.parts)
 
     def _gather(self, *, assemble: bool = False) -> tuple[str, Mapping[str, Path]]:
         """Return the base image, and a directory with the binaries of each part that has any.
@@ -201,17 +213,20 @@ class Builder:
         The compiler uses all cores, and all other steps run beside it. It begins with the parts of
         the node image, so that this image, too, is built meanwhile if `assemble` asks for it.
         """
-        todo = [part for part in self.parts if part.name not in (*self._directories, parts.BASE)]
-        compiled = [part for part in todo if part.origin == COMPILED]
-        prebuilt = [part for part in todo if part.origin != COMPILED]
-        with background.workers(len(todo) + 3) as beside:
-            base = beside.start(self._ensure_base)
-            fetches = {part.name: beside.start(self._fetch, part, base) for part in prebuilt}
-            steps = [*fetches.values(), beside.start(self._collect_base_layers, base)]
+        missing_parts = [
+            part for part in self.parts if part.name not in (*self._directories, parts.BASE)
+        ]
+        compiled = [part for part in missing_parts if part.origin == COMPILED]
+        prebuilt = [part for part in missing_parts if part.origin != COMPILED]
+        # Three more workers: for the base image, the base layers and the node image.
+        with background.workers(len(missing_parts) + 3) as workers:
+            base = workers.start(self._ensure_base)
+            fetches = {part.name: workers.start(self._fetch, part, base) for part in prebuilt}
+            steps = [*fetches.values(), workers.start(self._collect_base_layers, base)]
             self._compile([part for part in compiled if part.name in _IN_NODE_IMAGE])
             if assemble:
-                needed = [fetches[name] for name in _IN_NODE_IMAGE if name in fetches]
-                steps.append(beside.start(self._assemble, base, needed))
+                needed_fetches = [fetches[name] for name in _IN_NODE_IMAGE if name in fetches]
+                steps.append(workers.start(self._assemble, base, needed_fetches))
             self._compile([part for part in compiled if part.name not in _IN_NODE_IMAGE])
         if self.failed:
             raise next(self.failed[part] for part in self.parts if part in self.failed)
@@ -224,7 +239,7 @@ class Builder:
         try:
             return node.ensure_rootfs(self.docker, self.suite, self.say)
         except FAILURES as error:
-            self._blame(parts.BASE, error)
+            self._mark_failed(parts.BASE, error)
             return ""
 
     def _collect_base_layers(self, base: Future[str]) -> None:
@@ -247,8 +262,9 @@ class Builder:
             if self.failed:  # the next list may not need what is still to be compiled
                 return
             try:
-                directory = components.build(sources.component(part), self._go(), self.say)
-                self._directories[part.name] = directory
+                component = sources.component(part)
+                compiler = self._ensure_compiler()
+                self._directories[part.name] = components.build(component, compiler, self.say)
             except FAILURES as error:
                 self.failed[part] = error
 
@@ -257,9 +273,8 @@ class Builder:
         is_official = part.origin == OFFICIAL and part.name in official_downloads.BINARIES
         try:
             if part.origin == parts.CONDA_FORGE:
-                self._directories[part.name] = conda_forge.binaries(
-                    part.name, part.version, self.say
-                )
+                directory = conda_forge.binaries(part.name, part.version, self.say)
+                self._directories[part.name] = directory
             elif part.origin == DEBIAN:
                 self._directories[part.name] = debian_programs.binaries(part.name, self.say)
             elif is_official and base.result():
@@ -268,7 +283,7 @@ class Builder:
         except FAILURES as error:
             self.failed[part] = error
 
-    def _go(self) -> str:
+    def _ensure_compiler(self) -> str:
         """Return the result of components.go_version. Fetch Go if it is missing."""
         if self.compiler is None:
             try:
@@ -284,8 +299,10 @@ class Builder:
     engine = OldName("docker")
 
 
-def _cached_as(part: NodePart) -> str:
+def _cache_address(part: NodePart) -> str:
     """Return the content address under which the cache keeps a downloaded part, or the base."""
     if part.origin == parts.CONDA_FORGE:
         return conda_forge.key(part.version, part.name)
-    return debian_programs.key(part.name) if part.origin == DEBIAN else part.digest
+    if part.origin == DEBIAN:
+        return debian_programs.key(part.name)
+    return part.digest

@@ -19,8 +19,7 @@ def content_address(*parts: str | bytes) -> str:
 
 
 def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
-    """Return the content address of a directory: the names,
-    executable bits and contents of all its files.
+    """Return the content address of a directory: its files' names, executable bits and contents.
 
     Args:
         without: patterns of file names that do not count.
@@ -28,10 +27,10 @@ def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
     files = (
         path for path in folder.rglob("*") if path.is_file() and not any(map(path.match, without))
     )
-    return content_address(*_described(sorted(files), folder))
+    return content_address(*_describe_files(sorted(files), folder))
 
 
-def _described(paths: Iterable[Path], directory: Path) -> Iterable[str | bytes]:
+def _describe_files(paths: Iterable[Path], directory: Path) -> Iterable[str | bytes]:
     for path in paths:
         yield str(path.relative_to(directory))
         yield "x" if path.stat().st_mode & 0o100 else "-"

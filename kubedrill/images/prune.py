@@ -28,12 +28,14 @@ from kubedrill.system import paths
 
 MIB = 2**20
 _ADDRESS = re.compile(r"(?<![0-9a-f])[0-9a-f]{16}(?![0-9a-f])")
-_OWN = tuple(f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "kind-balancer"))
-_IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE, "kubedrill/ansible")
+_NODE_IMAGES = tuple(
+    f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "kind-balancer")
+)
+_IMAGES = (*_NODE_IMAGES, pod_image.IMAGE, workshop.IMAGE, "kubedrill/ansible")
 # Directories of the cache. Each entry in them is a complete file or directory.
 _DIRECTORIES = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
-# Earlier releases did not lock their working directories. No build takes a day, so a killed one
-# left what is older.
+# Earlier releases did not lock their working directories. No build takes a day, so an older
+# directory was left by a killed build.
 _DAY = 24 * 3600
 
 
@@ -70,12 +72,12 @@ def superseded(builds: Iterable[Build], kept: Collection[str]) -> list[Build]:
     Args:
         kept: the content addresses that are wanted or in use.
     """
-    gone = [
-        build
-        for build in builds
-        if not build.finished or (addresses(build.name) and not addresses(build.name) & set(kept))
-    ]
-    return sorted(gone, key=lambda build: (build.kind, build.name))
+    unused = []
+    for build in builds:
+        build_addresses = addresses(build.name)
+        if not build.finished or (build_addresses and build_addresses.isdisjoint(kept)):
+            unused.append(build)
+    return sorted(unused, key=lambda build: (build.kind, build.name))
 
 
 @old_parameters(engine="docker")
@@ -85,10 +87,10 @@ def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     Args:
         vms: the directory with kubedrill's files about clusters of VMs.
     """
-    texts = [
-        f"{container['Image']} {[mount.get('Name', '') for mount in container['Mounts']]}"
-        for container in docker.containers()
-    ]
+    texts = []
+    for container in docker.containers():
+        texts.append(str(container["Image"]))
+        texts += [str(mount.get("Name", "")) for mount in container["Mounts"]]
     # A checkpoint's index says what its nodes are made of. The nodes themselves may be gone.
     texts += [str(volume["Labels"]) for volume in docker.volumes(CHECKPOINT)]
     texts += [file.read_text() for file in vms.glob("*/*.json")]
@@ -104,12 +106,12 @@ class Images:
 
     def builds(self) -> Sequence[Build]:
         """Return the images that kubedrill built."""
-        return [
-            Build("image", tag, image["Size"] // MIB)
-            for image in self.docker.images()
-            for tag in image["RepoTags"] or []
-            if tag.partition(":")[0] in _IMAGES
-        ]
+        builds = []
+        for image in self.docker.images():
+            for tag in image["RepoTags"] or []:
+                if tag.partition(":")[0] in _IMAGES:
+                    builds.append(Build("image", tag, image["Size"] // MIB))
+        return builds
 
     def remove(self, build: Build) -> None:
         """Remove an image. Layers that other images share stay."""
@@ -135,7 +137,7 @@ class Stores:
     def _measure(self, names: Sequence[str]) -> Mapping[str, int]:
         """Return the MiB of volumes.
 
-        Docker measures slowly, but only root may enter its directory.
+        Measuring the directories is quicker than asking Docker, but only root may enter them.
         """
         directories = {name: self.docker.volume_folder(name) for name in names}
         are_visible = all(os.access(directory, os.R_OK) for directory in directories.values())
@@ -153,7 +155,11 @@ class Stores:
 
 @dataclass(frozen=True)
 class Files:
-    """Builds that are files or directories in one directory."""
+    """Builds that are files or directories in one directory.
+
+    Args:
+        removed: called after each removal.
+    """
 
     folder: Path
     kind: str
@@ -162,12 +168,12 @@ class Files:
 
     def builds(self) -> Sequence[Build]:
         """Return the finished builds. The name of an unfinished one starts with a dot."""
-        found = [
+        entries = [
             path
             for path in self.folder.glob(self.pattern)
             if path.suffix != ".lock" and path.name[0] != "."
         ]
-        return [Build(self.kind, path.name, facts.mebibytes(path)) for path in found]
+        return [Build(self.kind, path.name, facts.mebibytes(path)) for path in entries]
 
     def remove(self, build: Build) -> None:
         """Remove a file or directory."""
@@ -184,18 +190,17 @@ class Unfinished(Files):
     """Working directories that killed builds left in one directory."""
 
     def builds(self) -> Sequence[Build]:
-        """Return the working directories whose process has ended,
-        or that nobody has written to for a day.
-        """
-        before = time.time() - _DAY
-        places = [path for path in self.folder.glob(".*") if path.is_dir()]
-        found = [path for path in places if cache.is_abandoned(path) or _written(path) < before]
+        """Return the working directories whose process has ended, or that were idle for a day."""
+        a_day_ago = time.time() - _DAY
+        directories = [path for path in self.folder.glob(".*") if path.is_dir()]
         return [
-            Build(self.kind, path.name, facts.mebibytes(path), finished=False) for path in found
+            Build(self.kind, path.name, facts.mebibytes(path), finished=False)
+            for path in directories
+            if cache.is_abandoned(path) or _last_written(path) < a_day_ago
         ]
 
 
-def _written(directory: Path) -> float:
+def _last_written(directory: Path) -> float:
     """Return when something in a directory was last written to, in seconds since 1970."""
     try:
         return max(path.lstat().st_mtime for path in (directory, *directory.rglob("*")))
@@ -214,17 +219,15 @@ def shelves(
         disks: the directory of libvirt's pool.
         refresh: lets libvirt see changes in that directory.
     """
-    found: list[Shelf] = [Images(docker), Stores(docker)]
-    found += [
-        Files(paths.cache() / directory, f"{directory} in the cache") for directory in _DIRECTORIES
-    ]
-    found += [
-        Unfinished(paths.cache() / directory, "left by a killed build")
-        for directory in (*_DIRECTORIES, ".")
-    ]
+    places: list[Shelf] = [Images(docker), Stores(docker)]
+    for directory in _DIRECTORIES:
+        places.append(Files(paths.cache() / directory, f"{directory} in the cache"))
+    for directory in (*_DIRECTORIES, "."):
+        places.append(Unfinished(paths.cache() / directory, "left by a killed build"))
     if disks.is_dir():
-        found.append(Files(disks, "disk of VMs", "kubedrill-*", lambda _build: refresh()))
-    return [*found, Files(vagrant / "boxes", "Vagrant's copy of a box", "kubedrill-*")]
+        places.append(Files(disks, "disk of VMs", "kubedrill-*", lambda _build: refresh()))
+    places.append(Files(vagrant / "boxes", "Vagrant's copy of a box", "kubedrill-*"))
+    return places
 
 
 def prune(
@@ -236,14 +239,15 @@ def prune(
         The builds that were or would be removed, and one line for each build that could not be
         removed.
     """
-    gone, refused = [], []
+    removed = []
+    failures = []
     for shelf in shelves:
         for build in superseded(shelf.builds(), kept):
             try:
                 if not dry:
                     shelf.remove(build)
             except (KubedrillError, OSError) as error:
-                refused.append(f"{build.kind} {build.name}: {' '.join(str(error).split())}")
+                failures.append(f"{build.kind} {build.name}: {' '.join(str(error).split())}")
             else:
-                gone.append(build)
-    return gone, refused
+                removed.append(build)
+    return removed, failures

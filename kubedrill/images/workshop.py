@@ -1,6 +1,4 @@
-"""Run Debian's own tools and the nodes' programs: on this host,
-or in a container if it cannot run them.
-"""
+"""Run Debian's tools and the nodes' binaries: on this host if possible, else in a container."""
 
 from __future__ import annotations
 
@@ -30,9 +28,7 @@ timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
 
 
 def has(*programs: str) -> bool:
-    """Return whether this host has Debian's tools,
-    and packages of its architecture suit the nodes.
-    """
+    """Return whether this host has these tools, and the same architecture as the nodes."""
     return processor.is_the_same() and all(map(shutil.which, programs))
 
 
@@ -57,17 +53,16 @@ def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str
 
     The pull goes by digest, so that no tag of the user moves.
     """
-    own = base_images.inspect(wanted)
-    if base_images.fits(own):
+    local_image = base_images.inspect(wanted)
+    if base_images.fits(local_image):
         return wanted
-    published = base_images.published(wanted)
-    if own and not published:
-        raise _missing(
-            wanted,
-            [f"Docker has it only for {own.get('Architecture')}, and its registry offers no other"],
-        )
+    published_digest = base_images.published(wanted)
+    if local_image and not published_digest:
+        architecture = local_image.get("Architecture")
+        why = f"Docker has it only for {architecture}, and its registry offers no other"
+        raise _missing_image_error(wanted, [why])
     # A registry that needs a login tells no digest. The tag is free then.
-    reference = f"{wanted.rpartition(':')[0]}@{published}" if published else wanted
+    reference = f"{wanted.rpartition(':')[0]}@{published_digest}" if published_digest else wanted
     if base_images.fits(base_images.inspect(reference)):
         return reference
     say(f"pulling {wanted}")
@@ -76,30 +71,23 @@ def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str
     except DaemonUnavailable:
         raise
     except KubedrillError as error:
-        raise _missing(wanted, error.evidence or [error.what]) from error
-    if not base_images.fits(pulled := base_images.inspect(reference)):
-        raise _missing(
-            wanted, [f"Docker has it only for {pulled.get('Architecture', 'another processor')}"]
-        )
+        raise _missing_image_error(wanted, error.evidence or [error.what]) from error
+    pulled_image = base_images.inspect(reference)
+    if not base_images.fits(pulled_image):
+        architecture = pulled_image.get("Architecture", "another processor")
+        raise _missing_image_error(wanted, [f"Docker has it only for {architecture}"])
     return reference
 
 
-def _missing(wanted: str, evidence: Sequence[str]) -> BuildFailed:
-    instead = (
-        ["or install mmdebstrap and uidmap, which need no image"]
-        if has("apt-get") and not has_mmdebstrap()
-        else []
-    )
+def _missing_image_error(wanted: str, evidence: Sequence[str]) -> BuildFailed:
+    architecture = processor.of_nodes()
+    todo = [
+        f"pull it, or load it from a file: docker pull --platform linux/{architecture} {wanted}"
+    ]
+    if has("apt-get") and not has_mmdebstrap():
+        todo.append("or install mmdebstrap and uidmap, which need no image")
     return BuildFailed(
-        f"the image {wanted} is not available for {processor.of_nodes()}",
-        evidence=evidence,
-        todo=[
-            (
-                "pull it, or load it from a file: "
-                f"docker pull --platform linux/{processor.of_nodes()} {wanted}"
-            ),
-            *instead,
-        ],
+        f"the image {wanted} is not available for {architecture}", evidence=evidence, todo=todo
     )
 
 
@@ -124,26 +112,28 @@ def run(
         A tar of what was made; nothing with `into`.
     """
     docker = Docker()
-    settings, network = base_images.apt_settings(), isolation.ONLINE
-    if local := base_images.on_loopback(settings):
+    settings = base_images.apt_settings()
+    network = isolation.ONLINE
+    if loopback_keys := base_images.on_loopback(settings):
         if daemon_host.is_away(docker):  # no network of Docker has this host's loopback address
-            settings = {key: value for key, value in settings.items() if key not in local}
+            settings = {key: value for key, value in settings.items() if key not in loopback_keys}
         else:
             network = isolation.OF_HOST
-    text = "".join(f'{key} "{value}";\n' for key, value in settings.items())
-    contents = {"/etc/apt/apt.conf": text.encode(), **files}
-    result, made = docker.run_once(
+    apt_conf = "".join(f'{key} "{value}";\n' for key, value in settings.items())
+    contents = {"/etc/apt/apt.conf": apt_conf.encode(), **files}
+    tar = tar_of({path: (content, 0o644) for path, content in contents.items()})
+    result, fetched = docker.run_once(
         base or image(docker, say),
         argv,
         host=network,
         labels={BUILDER: "workshop"},
-        archives=[("/", tar_of({path: (content, 0o644) for path, content in contents.items()}))],
+        archives=[("/", tar)],
         fetch=fetch,
         into=into,
     )
     if result.status != 0:
         raise CommandFailed(shell.pasteable(argv), result.status, result.output, "a container")
-    return made
+    return fetched
 
 
 @functools.cache  # the choice of a base must not change in the middle of a build
@@ -153,13 +143,8 @@ def reaches_archive(wanted: str) -> bool:
     Pull the image if it is missing.
     """
     try:
-        run(
-            ["sh", "-c", _ASK_ARCHIVE],
-            {},
-            print,
-            fetch="/tmp/release",
-            base=image(Docker(), lambda _: None, wanted),
-        )
+        base = image(Docker(), lambda _: None, wanted)
+        run(["sh", "-c", _ASK_ARCHIVE], {}, print, fetch="/tmp/release", base=base)
     except (BuildFailed, CommandFailed):
         return False
     return True
@@ -170,17 +155,23 @@ def output(program: Path, *arguments: str) -> str:
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
     docker = Docker()
-    tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
     result, _ = docker.run_once(
-        next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "")
-        or image(docker, lambda _: None),
+        _find_rootfs_image(docker) or image(docker, lambda _: None),
         [f"/{program.name}", *arguments],
         host={},
         labels={BUILDER: "workshop"},
         archives=[("/", tar_of({program.name: (program.read_bytes(), 0o755)}))],
     )
     if result.status != 0:
-        raise CommandFailed(
-            shell.pasteable([program.name, *arguments]), result.status, result.output, "a container"
-        )
+        command = shell.pasteable([program.name, *arguments])
+        raise CommandFailed(command, result.status, result.output, "a container")
     return result.stdout
+
+
+def _find_rootfs_image(docker: Docker) -> str:
+    """Return the name of any rootfs that Docker has; '' if it has none."""
+    for details in docker.images():
+        for tag in details.get("RepoTags") or ():
+            if tag.startswith("kubedrill/rootfs:"):
+                return str(tag)
+    return ""
