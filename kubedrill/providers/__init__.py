@@ -1,5 +1,5 @@
-"""Create nodes as containers (`docker/`) or as VMs (`vagrant/`).
+"""Create nodes as containers (`docker/`), as VMs (`vagrant/`) or as pods (`kubernetes/`).
 
-Both providers implement the protocols in `base.py` and pass the tests in tests/contract. This
+All providers implement the protocols in `base.py` and pass the tests in tests/contract. This
 package imports `host`. To add a provider, copy the shape of `docker/`.
 """

@@ -37,7 +37,7 @@ class NodeSpec:
             port}.
         mounts: files and directories of the host: (host path, node path, read-only).
         memory: MiB; 0 for a VM of the role's default size, or a container without a limit.
-        cpus: cores; 0 means the same.
+        cpus: cores; 0 has the same meaning as for `memory`.
         ipv6: whether the node also gets the address that `kubedrill.config.ipv6.address` returns.
     """
 
@@ -66,7 +66,9 @@ class NetworkSpec:
 class File:
     """File to write into a node.
 
-    One that is not needed, such as a log, is skipped in a mount of the user's.
+    Args:
+        is_needed: decides what happens if the path is inside a mount of the user. A needed file
+            is then an error. Any other file, such as a log, is skipped.
     """
 
     path: str
@@ -162,8 +164,9 @@ class Node(Protocol):
         ...
 
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would: it sends no more packets,
-        not even to close a connection.
+        """Stop the node at once, as a power cut would.
+
+        The node sends no more packets, not even to close a connection.
         """
         ...
 
@@ -180,9 +183,7 @@ class Node(Protocol):
         ...
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs
-        `command` there.
-        """
+        """Return the local command that runs `command` in the node, with a terminal."""
         ...
 
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
@@ -200,10 +201,12 @@ def names(nodes: Sequence[Node]) -> list[str]:
 
 
 class NamedNode:
-    """What each kind of node knows of itself."""
+    """Base class of all kinds of nodes: name, role and address."""
 
     def __init__(self, name: str, role: Role, address: str, observer: Observer) -> None:
-        self._name, self._role, self._address = name, role, address
+        self._name = name
+        self._role = role
+        self._address = address
         self._observer = observer
 
     def __repr__(self) -> str:
@@ -232,7 +235,7 @@ class NamedNode:
 
 
 class Provider(Protocol):
-    """Source of nodes: containers or VMs."""
+    """Source of nodes: containers, VMs or pods."""
 
     def check(self) -> None:
         """Raise if this provider cannot be used.
@@ -291,22 +294,24 @@ class Provider(Protocol):
 
 @runtime_checkable
 class ProviderHooks(Protocol):
-    """Provider that says itself what its nodes need, and what it stores with a cluster."""
+    """Provider with prerequisites of its own, and with settings to store with a cluster."""
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if this machine lacks something that the nodes of a cluster need besides Docker."""
         ...
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the strings that `create_network` needs for nodes of this image,
-        besides the cluster's record.
+        """Return the metadata that `create_network` needs besides the cluster's record.
+
+        Args:
+            image: the image of the cluster's nodes.
         """
         ...
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the image stores of existing nodes, as `NodeSpec.stores`.
 
-        Those of a newer kubedrill lack images.
+        A later node must use the same stores, since those of a newer kubedrill lack images.
         """
         ...
 
@@ -354,8 +359,7 @@ class CheckpointStore(Protocol):
         ...
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Replace all nodes of a cluster, whatever their state,
-        by the stopped nodes of a checkpoint.
+        """Restore a checkpoint: replace all nodes, in any state, by its stopped nodes.
 
         An interrupted restore is finished by running it again, because the checkpoint is only read.
         Until the restore has finished, the metadata of the cluster's network contain the name of
@@ -395,8 +399,7 @@ class DiskKeeper(Protocol):
         ...
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Rename the disk of a lost node, so that a new node of the same name starts with
-        an empty disk.
+        """Rename the disk of a lost node, so that a new node of that name gets an empty disk.
 
         Returns:
             Where the disk is now. `remove_cluster` removes it.

@@ -11,7 +11,7 @@ from kubedrill.system.shell import Result
 
 
 class NoControlPlane(KubedrillError):
-    """No control plane, or no node with a member of etcd, is running that could run a command."""
+    """No control plane, or no node with an etcd member, is running to take a command."""
 
 
 def running_control_planes(cluster: ClusterNodes) -> list[Node]:
@@ -45,7 +45,7 @@ def run_on_any(
     """Run a command on the first node on which it works. If none works, return the last result.
 
     Raises:
-        CommandFailed: with `check`, the command failed on every node. Without it, it did not end.
+        CommandFailed: the command failed on every node (with `check`), or timed out on the last.
     """
     for node in nodes[:-1]:
         try:

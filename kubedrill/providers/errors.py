@@ -17,9 +17,10 @@ class DisksInUse(KubedrillError):
     def __init__(
         self, cluster: str, removed: Sequence[str], used: Mapping[str, Sequence[str]]
     ) -> None:
+        evidence = [f"{volume}: mounted by {', '.join(users)}" for volume, users in used.items()]
         super().__init__(
             f"{cluster} is removed, except for volumes that your own containers mount",
-            evidence=[f"{volume}: mounted by {', '.join(users)}" for volume, users in used.items()],
+            evidence=evidence,
             todo=[f"when you have removed these containers: invoke down --name {cluster}"],
         )
         self.removed = removed

@@ -19,7 +19,9 @@ def tar_of(files: Mapping[str, tuple[bytes, int]]) -> bytes:
     with tarfile.open(fileobj=buffer, mode="w") as tar:
         for path, (content, mode) in files.items():
             entry = tarfile.TarInfo(path.lstrip("/"))
-            entry.size, entry.mode, entry.mtime = len(content), mode, time.time()
+            entry.size = len(content)
+            entry.mode = mode
+            entry.mtime = time.time()
             tar.addfile(entry, io.BytesIO(content))
     return buffer.getvalue()
 
@@ -31,15 +33,14 @@ def read_pieces(file: Path) -> Iterator[bytes]:
 
 
 def tar_stream(source: Path, path: str) -> Iterator[bytes]:
-    """Yield a tar of one file of this machine in pieces,
-    so that the file is never in memory as a whole.
-    """
+    """Yield a tar of one local file in pieces. The file is never in memory as a whole."""
     entry = tarfile.TarInfo(path.lstrip("/"))
     entry.size = source.stat().st_size
     yield entry.tobuf()
     yield from read_pieces(source)
     # A tar pads each file to whole blocks, and ends with two empty blocks.
-    yield bytes(-entry.size % tarfile.BLOCKSIZE + 2 * tarfile.BLOCKSIZE)
+    padding = -entry.size % tarfile.BLOCKSIZE
+    yield bytes(padding + 2 * tarfile.BLOCKSIZE)
 
 
 def unpack(archive: bytes, target: Path) -> None:
@@ -54,7 +55,10 @@ def unpack(archive: bytes, target: Path) -> None:
         for member in tar:
             _, *parts = PurePosixPath(member.name).parts
             if member.isfile() and parts and ".." not in parts:
-                _save(tar, member, target.joinpath(*parts), 0o755 if member.mode & 0o100 else 0o644)
+                is_executable = member.mode & 0o100
+                _save_member(
+                    tar, member, target.joinpath(*parts), 0o755 if is_executable else 0o644
+                )
 
 
 def extract(tar: tarfile.TarFile, folder: Path) -> None:
@@ -75,10 +79,10 @@ def extract(tar: tarfile.TarFile, folder: Path) -> None:
         if member.isdir():
             path.mkdir(parents=True, exist_ok=True)
         elif member.isfile():
-            _save(tar, member, path, member.mode & 0o777 | 0o600)
+            _save_member(tar, member, path, member.mode & 0o777 | 0o600)
 
 
-def _save(tar: tarfile.TarFile, member: tarfile.TarInfo, path: Path, mode: int) -> None:
+def _save_member(tar: tarfile.TarFile, member: tarfile.TarInfo, path: Path, mode: int) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     content = tar.extractfile(member)
     assert content is not None  # it is a regular file
@@ -93,7 +97,7 @@ def save_file(pieces: Iterable[bytes], target: Path) -> None:
     The tar is never in memory as a whole.
     """
     with (
-        io.BufferedReader(_Pieces(iter(pieces))) as stream,
+        io.BufferedReader(_PiecesReader(iter(pieces))) as stream,
         tarfile.open(fileobj=stream, mode="r|") as tar,
     ):
         for entry in tar:
@@ -104,19 +108,20 @@ def save_file(pieces: Iterable[bytes], target: Path) -> None:
 
 def list_entries(pieces: Iterator[bytes]) -> Iterator[tarfile.TarInfo]:
     """Yield the entries of a tar that comes in pieces. The tar is never in memory as a whole."""
-    with _Pieces(pieces) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
+    with _PiecesReader(pieces) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
         for entry in iter(tar.next, None):
             yield entry
             # tarfile remembers each entry, also of a stream, and a volume may have millions.
             tar.members.clear()  # type: ignore[attr-defined]
 
 
-class _Pieces(io.RawIOBase):
+class _PiecesReader(io.RawIOBase):
     """File that is read from pieces of any size."""
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         super().__init__()
-        self._pieces, self._left = pieces, memoryview(b"")
+        self._pieces = pieces
+        self._unread = memoryview(b"")
 
     def readable(self) -> bool:
         return True
@@ -129,10 +134,12 @@ class _Pieces(io.RawIOBase):
         super().close()
 
     def readinto(self, buffer: Any) -> int:
-        while not self._left:
-            if (piece := next(self._pieces, None)) is None:
+        while not self._unread:
+            piece = next(self._pieces, None)
+            if piece is None:
                 return 0
-            self._left = memoryview(piece)  # a slice of bytes would copy the rest at each read
-        taken, self._left = self._left[: len(buffer)], self._left[len(buffer) :]
-        buffer[: len(taken)] = taken
-        return len(taken)
+            self._unread = memoryview(piece)  # a slice of bytes would copy the rest at each read
+        size = min(len(buffer), len(self._unread))
+        buffer[:size] = self._unread[:size]
+        self._unread = self._unread[size:]
+        return size

@@ -1,4 +1,4 @@
-"""Files in nodes that say how far a node is."""
+"""Marker files that record a node's progress, and messages about an interrupted restore."""
 
 from __future__ import annotations
 
@@ -33,19 +33,16 @@ def has_file(node: Node, path: str) -> bool:
 
 
 def half_restored(name: str, checkpoint: str) -> str:
-    """Return the status of a cluster whose restore was interrupted,
-    and the command that continues the restore.
-    """
-    return (
-        f"being restored to the checkpoint {checkpoint} (continue: "
-        f"{resume_command(name, 'restore', checkpoint)})"
-    )
+    """Return the status of a cluster whose restore was interrupted, with the command to resume."""
+    command = resume_command(name, "restore", checkpoint)
+    return f"being restored to the checkpoint {checkpoint} (continue: {command})"
 
 
 def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
     """Raise if a restore was interrupted.
 
-    `checkpoint` is stored under RESTORING; '' if it is not.
+    Args:
+        checkpoint: the value that is stored under `record.RESTORING`; '' if there is none.
     """
     require_finished(name, {"restore": checkpoint})
 

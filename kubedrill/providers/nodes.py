@@ -8,7 +8,7 @@ from kubedrill.providers.base import ROLES, Node, Role
 from kubedrill.system.wait import until
 
 # Port of each control plane's own API server.
-_API = 6443
+_API_PORT = 6443
 
 
 def of_role(nodes: Iterable[Node], *roles: Role) -> list[Node]:
@@ -23,17 +23,11 @@ def in_order(nodes: Iterable[Node]) -> list[Node]:
 
 def until_api_serves(node: Node, within: float) -> None:
     """Wait until a control plane's own API server is ready, whatever its kubeconfigs say."""
-    ask = [
-        "curl",
-        "--silent",
-        "--insecure",
-        "--max-time",
-        "30",
-        f"https://{node.address}:{_API}/readyz",
-    ]
+    url = f"https://{node.address}:{_API_PORT}/readyz"
+    curl = ["curl", "--silent", "--insecure", "--max-time", "30", url]
     until(
-        lambda: node.run(ask, check=False, show=False),
-        lambda said: (said.stdout == "ok", said.output.strip()[-200:]),
+        lambda: node.run(curl, check=False, show=False),
+        lambda result: (result.stdout == "ok", result.output.strip()[-200:]),
         within=within,
         every=0.5,
         what=f"the API server of {node.name}",
@@ -41,11 +35,10 @@ def until_api_serves(node: Node, within: float) -> None:
 
 
 def as_written(component: str, manifest: str) -> str:
-    """Return a shell script that fails unless a component runs with exactly the flags
-    in its manifest.
+    """Return a shell script that fails unless a component runs with its manifest's flags.
 
-    Only for programs that import it. kubedrill itself reads a manifest as YAML: see
-    kube/components/static_manifest.py.
+    This function stays only for users' programs that import it. kubedrill itself reads a manifest
+    as YAML: see kube/components/static_manifest.py.
     """
     return (
         f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {manifest} | sort); "

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import Parts, from_json, to_json
@@ -18,37 +18,54 @@ from kubedrill.providers.base import Provider, Resizable
 
 Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 
-# Keys of the stored strings: settings as JSON, exact Kubernetes version, and what the first nodes
-# were built from.
-SPEC, VERSION, SOURCE = "spec", "version", "source"
-# The parts of those nodes as JSON. Older releases neither write nor read it.
-PARTS = "parts"
-# The API as this machine reaches it. Without a host it is LOCALHOST. Pods have a proxy on the way.
-PORT, HOST, PROXY = "api-port", "api-host", "api-proxy"
-# Only of a cluster that got its load balancer later: the API before that, and the load balancer's
-# port.
-FIRST_PORT, FIRST_HOST, BALANCER_PORT = "first-api-port", "first-api-host", "balancer-api-port"
+# Keys of the stored strings.
+SPEC = "spec"  # the settings, as JSON
+VERSION = "version"  # the exact Kubernetes version
+SOURCE = "source"  # what the first nodes were built from
+PARTS = "parts"  # the parts of those nodes, as JSON; older releases neither write nor read it
+
+# The API endpoint as this machine reaches it.
+PORT = "api-port"
+HOST = "api-host"  # missing for LOCALHOST
+PROXY = "api-proxy"  # an HTTP proxy on the way, as clusters in pods have
+
+# Only for a cluster that got its load balancer later: the earlier API endpoint, and the load
+# balancer's port.
+FIRST_PORT = "first-api-port"
+FIRST_HOST = "first-api-host"
+BALANCER_PORT = "balancer-api-port"
+
 # 'yes' if nodes can be lost with their disks, and the cluster was ready once.
 WAS_READY = "was-ready"
-# Only while a task is unfinished: 'by hand' if a learner installs Kubernetes, the checkpoint, the
-# new minor version, the node that leaves with the load balancer, the new node.
-INSTALLING, RESTORING, UPGRADING, REMOVING, ADDING = (
-    "installing",
-    "restoring",
-    "upgrading",
-    "removing",
-    "adding",
-)
+
+# Keys that exist only while a task is unfinished. The value is the task's subject:
+INSTALLING = "installing"  # 'by hand', if a learner installs Kubernetes
+RESTORING = "restoring"  # the checkpoint
+UPGRADING = "upgrading"  # the new minor version
+REMOVING = "removing"  # the node that leaves with the load balancer
+ADDING = "adding"  # the new node
 
 LOCALHOST = "127.0.0.1"
-# For each task: its key, what is unfinished, and the command that continues. They must be continued
-# in this order.
-_TASKS: Mapping[Task, tuple[str, str, str]] = {
-    "install": (INSTALLING, "installation {}", "course --check"),
-    "restore": (RESTORING, "restore of the checkpoint {}", "restore {}"),
-    "upgrade": (UPGRADING, "upgrade to Kubernetes {}", "upgrade --to {}"),
-    "remove-node": (REMOVING, "removal of {}", "remove-node {}"),
-    "add-node": (ADDING, "addition of {}", "add-node"),
+
+
+class _TaskWords(NamedTuple):
+    """Stored key of an unfinished task, its description, and the command that continues it.
+
+    `{}` stands for the task's subject.
+    """
+
+    key: str
+    description: str
+    command: str
+
+
+# Unfinished tasks must be continued in this order.
+_TASKS: Mapping[Task, _TaskWords] = {
+    "install": _TaskWords(INSTALLING, "installation {}", "course --check"),
+    "restore": _TaskWords(RESTORING, "restore of the checkpoint {}", "restore {}"),
+    "upgrade": _TaskWords(UPGRADING, "upgrade to Kubernetes {}", "upgrade --to {}"),
+    "remove-node": _TaskWords(REMOVING, "removal of {}", "remove-node {}"),
+    "add-node": _TaskWords(ADDING, "addition of {}", "add-node"),
 }
 
 
@@ -89,33 +106,33 @@ class ClusterRecord:
     parts: Parts = ()
 
     def ended(self, task: Task) -> ClusterRecord:
-        """Return the record without an interrupted task."""
-        return replace(
-            self,
-            unfinished={detail: what for detail, what in self.unfinished.items() if detail != task},
-        )
+        """Return a copy of the record in which a task is no longer unfinished."""
+        unfinished = dict(self.unfinished)
+        unfinished.pop(task, None)
+        return replace(self, unfinished=unfinished)
 
     def strings(self) -> dict[str, str]:
         """Return the strings that are stored."""
-        first = self.first_api
-        found = {
+        first_api = self.first_api
+        strings = {
             SPEC: self.spec.to_json(),
             VERSION: self.spec.version(),
             SOURCE: self.source,
             PARTS: to_json(self.parts) if self.parts else "",
             PORT: str(self.api.port),
-            HOST: _elsewhere(self.api.host),
+            HOST: _unless_localhost(self.api.host),
             PROXY: self.api.proxy,
-            FIRST_PORT: str(first.port) if first else "",
-            FIRST_HOST: _elsewhere(first.host) if first else "",
+            FIRST_PORT: str(first_api.port) if first_api else "",
+            FIRST_HOST: _unless_localhost(first_api.host) if first_api else "",
             BALANCER_PORT: str(self.balancer_port or ""),
             WAS_READY: "yes" if self.was_ready else "",
-            **{_TASKS[task][0]: what for task, what in self.unfinished.items()},
         }
-        return {key: value for key, value in found.items() if value}
+        for task, subject in self.unfinished.items():
+            strings[_TASKS[task].key] = subject
+        return {key: value for key, value in strings.items() if value}
 
 
-def _elsewhere(host: str) -> str:
+def _unless_localhost(host: str) -> str:
     return "" if host == LOCALHOST else host
 
 
@@ -132,29 +149,34 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
             todo=[f"remove it: invoke down --name {name}"],
         )
     api = Endpoint(int(stored[PORT]), stored.get(HOST, LOCALHOST), stored.get(PROXY, ""))
-    first = replace(
-        api, port=int(stored.get(FIRST_PORT, 0)), host=stored.get(FIRST_HOST, LOCALHOST)
-    )
+    first_port = int(stored.get(FIRST_PORT, 0))
+    first_api = replace(api, port=first_port, host=stored.get(FIRST_HOST, LOCALHOST))
+    unfinished = {
+        task: stored[words.key] for task, words in _TASKS.items() if stored.get(words.key)
+    }
     return ClusterRecord(
-        ClusterSpec.of_metadata(stored),
-        api,
-        stored.get(SOURCE, ""),
-        first if first.port else None,
-        int(stored.get(BALANCER_PORT, 0)),
-        WAS_READY in stored,
-        {task: stored[key] for task, (key, _, _) in _TASKS.items() if stored.get(key)},
-        from_json(stored.get(PARTS, "")),
+        spec=ClusterSpec.of_metadata(stored),
+        api=api,
+        source=stored.get(SOURCE, ""),
+        first_api=first_api if first_port else None,
+        balancer_port=int(stored.get(BALANCER_PORT, 0)),
+        was_ready=WAS_READY in stored,
+        unfinished=unfinished,
+        parts=from_json(stored.get(PARTS, "")),
     )
 
 
 def changed(stored: Mapping[str, str], old: ClusterRecord, new: ClusterRecord) -> dict[str, str]:
-    """Return the stored strings with the differences between two records.
+    """Return the stored strings after applying the differences between two records.
 
-    All others stay, also unknown ones.
+    All other strings stay, including unknown ones.
     """
-    before, after = old.strings(), new.strings()
-    kept = {key: value for key, value in stored.items() if key not in before or key in after}
-    return {**kept, **{key: value for key, value in after.items() if value != before.get(key)}}
+    before = old.strings()
+    after = new.strings()
+    removed_keys = before.keys() - after.keys()
+    kept = {key: value for key, value in stored.items() if key not in removed_keys}
+    updated = {key: value for key, value in after.items() if value != before.get(key)}
+    return kept | updated
 
 
 def load(provider: Provider, name: str) -> ClusterRecord:
@@ -165,7 +187,8 @@ def load(provider: Provider, name: str) -> ClusterRecord:
 def save(provider: Provider, old: ClusterRecord, new: ClusterRecord) -> ClusterRecord:
     """Store the differences between two records of a cluster, and return the new one."""
     name = new.spec.name
-    change(provider, name, changed(stored(provider, name), old, new))
+    strings = changed(stored(provider, name), old, new)
+    change(provider, name, strings)
     return new
 
 
@@ -175,12 +198,12 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
     Raises:
         KubedrillError: the cluster's network is missing, and with it the strings.
     """
-    found = provider.network(name)
-    if found is None:
+    network = provider.network(name)
+    if network is None:
         raise KubedrillError(
             f"the network of {name} is gone", todo=[f"run: invoke down --name {name}"]
         )
-    return found.metadata
+    return network.metadata
 
 
 @old_parameters(metadata="strings")
@@ -192,36 +215,34 @@ def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
 
 
 def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[Task] = ()) -> None:
-    """Raise if a task of a cluster was interrupted."""
-    for task, what in unfinished.items():
-        if what and task not in but:
-            half = task == "restore"
-            raise KubedrillError(
-                f"{name} has an unfinished {_TASKS[task][1].format(what)}",
-                evidence=["nodes may be missing, or from different points in time"] if half else [],
-                todo=[
-                    f"continue: {resume_command(name, task, what)}",
-                    *(
-                        [f"or remove the cluster, and its checkpoints: invoke down --name {name}"]
-                        if half
-                        else []
-                    ),
-                ],
-            )
+    """Raise if a task of a cluster was interrupted, unless `but` lists that task."""
+    for task, subject in unfinished.items():
+        if not subject or task in but:
+            continue
+        evidence = []
+        todo = [f"continue: {resume_command(name, task, subject)}"]
+        if task == "restore":
+            evidence.append("nodes may be missing, or from different points in time")
+            todo.append(f"or remove the cluster, and its checkpoints: invoke down --name {name}")
+        description = _TASKS[task].description.format(subject)
+        raise KubedrillError(
+            f"{name} has an unfinished {description}", evidence=evidence, todo=todo
+        )
 
 
 def resume_command(name: str, task: Task, what: str) -> str:
-    """Return the command that continues an interrupted task."""
-    return f"invoke {_TASKS[task][2].format(what)} --name {name}"
+    """Return the command that continues an interrupted task. `what` is the task's subject."""
+    command = _TASKS[task].command.format(what)
+    return f"invoke {command} --name {name}"
 
 
 def describe(name: str, task: Task, what: str) -> str:
-    """Describe an interrupted task: 'unfinished removal of control-plane-2 (continue:
-    invoke ...)'.
+    """Describe an interrupted task. `what` is the task's subject.
+
+    Example: 'unfinished removal of control-plane-2 (continue: invoke ...)'.
     """
-    return (
-        f"unfinished {_TASKS[task][1].format(what)} (continue: {resume_command(name, task, what)})"
-    )
+    description = _TASKS[task].description.format(what)
+    return f"unfinished {description} (continue: {resume_command(name, task, what)})"
 
 
 # Names of earlier releases.

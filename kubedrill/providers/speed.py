@@ -1,6 +1,7 @@
-"""Measure how many times slower than real hardware a node is.
+"""Measure the slowdown of a node: how many times slower than real hardware it is.
 
-Emulated VMs are 12 to 27 times slower.
+Emulated VMs are 12 to 27 times slower. A slowdown that Kubernetes' default timeouts tolerate is
+reported as 1.
 """
 
 from __future__ import annotations
@@ -19,98 +20,100 @@ from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 
 # A fixed piece of work. Emulation slows down counting in a shell by about as much as a Go program.
-_COUNTING = "i=0; while [ $i -lt 125000 ]; do i=$((i+1)); done"
+_SHELL_LOOP = "i=0; while [ $i -lt 125000 ]; do i=$((i+1)); done"
 # A command for bash, which prints the seconds of processor time of that work to standard error.
-TIMED = f"TIMEFORMAT=%U; time sh -c '{_COUNTING}'"
+TIMED = f"TIMEFORMAT=%U; time sh -c '{_SHELL_LOOP}'"
 # Seconds that the work takes on real hardware.
 REFERENCE = 0.2
-_MOST = 30.0
-# The same for counting to _COUNT in Python.
-_COUNT, _COUNT_REFERENCE = 100_000, 0.0032
-# Kubernetes' defaults bear a node that is three times slower than real hardware: its API server
+_MAX_SLOWDOWN = 30.0
+# Another piece of work is counting to _COUNT in Python. Real hardware needs this many seconds.
+_COUNT = 100_000
+_COUNT_REFERENCE = 0.0032
+# Kubernetes' defaults tolerate a node that is three times slower than real hardware: its API server
 # starts in a minute.
-_DEFAULTS_BEAR = 4.0
-# Seconds after which a node counts as slow.
-_SURE = 5.0
+_MIN_SLOWDOWN = 4.0
+# Seconds for which all measurements must be slow before this host counts as slow.
+_MEASURING_SECONDS = 5.0
 # Long time limits, and pauses between polls, grow by this factor at most.
 MOST_PATIENCE = 6.0
 # Seconds up to which a time limit grows by the whole factor. A longer limit has a wide margin
 # already.
-_SHORT = 300.0
+_SHORT_LIMIT = 300.0
 # Tests on emulated machines slow all clocks, and set this variable to the factor.
 SLOWED = "KUBEDRILL_SLOWED_CLOCK"
 
 
 def measure_processor(node: Node) -> float:
-    """Return how many times slower than real hardware the processor of a node is;
-    1 if Kubernetes' defaults suffice.
+    """Return the slowdown of a node's processor.
 
     Only processor time counts, so that other work on a shared host makes no difference.
     """
-    return processor_factor(
-        node.run(["bash", "-c", TIMED], timeout=300, show=False).stderr, node.name
-    )
+    result = node.run(["bash", "-c", TIMED], timeout=300, show=False)
+    return processor_factor(result.stderr, node.name)
 
 
 def processor_factor(timed: str, name: str) -> float:
-    """Return how many times slower than real hardware a processor is;
-    1 if Kubernetes' defaults suffice.
+    """Return the slowdown of a processor from the time that the shell loop took.
 
     Args:
         timed: what TIMED printed.
         name: the name of the host, for the error.
     """
     try:
-        times = float(timed.strip()) / REFERENCE
+        seconds = float(timed.strip())
     except ValueError:
         raise KubedrillError(f"the speed of {name} cannot be measured", evidence=[timed]) from None
-    return 1.0 if times < _DEFAULTS_BEAR else round(min(times, _MOST), 1)
+    return _to_slowdown(seconds / REFERENCE)
 
 
 def this_machine() -> float:
-    """Return how many times slower than real hardware this host is;
-    1 if Kubernetes' defaults suffice.
+    """Return the slowdown of this host.
 
     Takes 20 ms on real hardware. Only the processor time of this thread counts, so that other work
-    makes no difference. A host may slow down its VMs for a moment, so a slow node is measured for
-    some seconds.
+    makes no difference. A hypervisor may slow down its VMs for a moment, so a slow host is measured
+    for some seconds.
     """
-    fastest = [math.inf]
+    fastest_seconds = math.inf
 
-    def measured() -> float:
-        fastest.append(min(_counting() for _ in range(5)))
-        return machine_factor(min(fastest))
+    def measure_again() -> float:
+        nonlocal fastest_seconds
+        for _ in range(5):
+            fastest_seconds = min(fastest_seconds, _time_counting())
+        return machine_factor(fastest_seconds)
 
     with contextlib.suppress(TimedOut):
         until(
-            measured,
-            lambda slow: (slow == 1, f"{slow:g} times"),
-            within=_SURE,
+            measure_again,
+            lambda slowdown: (slowdown == 1, f"{slowdown:g} times"),
+            within=_MEASURING_SECONDS,
             every=0.2,
             what="a fast processor",
         )
-    return machine_factor(min(fastest))
+    return machine_factor(fastest_seconds)
 
 
 def of(host: DockerHost) -> float:
-    """Return how many times slower than real hardware a node is;
-    1 if Kubernetes' defaults suffice.
-    """
+    """Return the slowdown of Docker's host."""
     if host.is_this_one:
         return this_machine()
-    return processor_factor((host.files / docker_host.SPEED).read_text(), "Docker's host")
+    timed = (host.files / docker_host.SPEED).read_text()
+    return processor_factor(timed, "Docker's host")
 
 
 def machine_factor(seconds: float) -> float:
-    """Return how many times slower than real hardware a node is that took this many
-    seconds to count.
-    """
-    times = seconds / _COUNT_REFERENCE
-    return 1.0 if times < _DEFAULTS_BEAR else round(min(times, _MOST), 1)
+    """Return the slowdown of a host that took this many seconds to count in Python."""
+    return _to_slowdown(seconds / _COUNT_REFERENCE)
 
 
-def _counting() -> float:
-    began, number = time.thread_time(), 0
+def _to_slowdown(ratio: float) -> float:
+    if ratio < _MIN_SLOWDOWN:
+        return 1.0
+    return round(min(ratio, _MAX_SLOWDOWN), 1)
+
+
+def _time_counting() -> float:
+    began = time.thread_time()
+    number = 0
     while number < _COUNT:
         number += 1
     return time.thread_time() - began
@@ -125,10 +128,10 @@ def patience(slow: float) -> float:
 
 
 def limit(seconds: float, slow: float) -> float:
-    """Return a time limit for nodes that are `slow` times slower than real hardware,
-    given that for real hardware.
-    """
-    return max(seconds * patience(slow), min(seconds * slow, _SHORT))
+    """Stretch a time limit that suits real hardware for nodes with the slowdown `slow`."""
+    as_long_limit = seconds * patience(slow)
+    as_short_limit = min(seconds * slow, _SHORT_LIMIT)
+    return max(as_long_limit, as_short_limit)
 
 
 def clock_slowdown() -> str:

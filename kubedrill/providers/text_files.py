@@ -26,7 +26,7 @@ _SECONDS = 120
 
 
 class Runs(Protocol):
-    """Node, as far as this module needs it."""
+    """Anything that runs commands like a `Node`. This module needs no more of a node."""
 
     @property
     def name(self) -> str:
@@ -68,8 +68,10 @@ def write_script(path: str, text: str) -> str:
     The input ends early if kubedrill is killed, so the script checks it. An existing file keeps its
     mode. The new file is hidden until it is complete, since the kubelet ignores hidden files.
     """
-    hidden = str(PurePosixPath(path).with_name(f".{PurePosixPath(path).name}.new"))
-    old, new = shlex.quote(path), shlex.quote(hidden)
+    file = PurePosixPath(path)
+    hidden = str(file.with_name(f".{file.name}.new"))
+    old = shlex.quote(path)
+    new = shlex.quote(hidden)
     return (
         f"{{ {{ [ ! -e {old} ] || cp -p {old} {new}; }} && (umask 077; cat >{new}) && "
         f"{has_text(hidden, text)} && mv {new} {old} || {{ rm -f {new}; false; }}; }}"

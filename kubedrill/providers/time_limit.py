@@ -6,12 +6,14 @@ import time
 from collections.abc import Sequence
 
 # Exit status of `timeout` when it ended the command, and when it had to kill the command.
-_ENDED = (124, 137)
+_TIMEOUT_STATUSES = (124, 137)
 
 
 def limited(argv: Sequence[str], seconds: float | None) -> list[str]:
-    """Return the command that ends after some seconds; None for no limit."""
-    return [*argv] if seconds is None else ["timeout", "--kill-after=5", f"{seconds:g}", *argv]
+    """Wrap a command so that it is stopped after `seconds`. None means no limit."""
+    if seconds is None:
+        return list(argv)
+    return ["timeout", "--kill-after=5", f"{seconds:g}", *argv]
 
 
 def ran_out(status: int, seconds: float | None, began: float) -> bool:
@@ -22,4 +24,6 @@ def ran_out(status: int, seconds: float | None, began: float) -> bool:
     Args:
         began: the time.monotonic() before it began.
     """
-    return seconds is not None and status in _ENDED and time.monotonic() - began >= seconds
+    return (
+        seconds is not None and status in _TIMEOUT_STATUSES and time.monotonic() - began >= seconds
+    )

@@ -11,17 +11,18 @@ from kubedrill.errors import KubedrillError
 from kubedrill.system import connection_errors
 from kubedrill.system.wait import until
 
-_SECONDS = 2.0
+_CONNECT_SECONDS = 2.0
 # Seconds until a port that has just been published answers.
-_OPEN = 30
+_OPEN_SECONDS = 30
 
 
 def is_open_to_all(proxy: str) -> bool:
-    """Return whether a proxy serves requests without a password,
-    as those of clusters in pods once did.
+    """Return whether a proxy serves requests without a password.
+
+    Earlier releases created such proxies for clusters in pods.
     """
-    way = urlsplit(proxy)
-    connection = http.client.HTTPConnection(way.hostname or "", way.port, timeout=_SECONDS)
+    url = urlsplit(proxy)
+    connection = http.client.HTTPConnection(url.hostname or "", url.port, timeout=_CONNECT_SECONDS)
     with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
         connection.request("GET", "/")
         return connection.getresponse().status != http.HTTPStatus.PROXY_AUTHENTICATION_REQUIRED
@@ -29,25 +30,27 @@ def is_open_to_all(proxy: str) -> bool:
 
 
 def require_open(proxy: str, closed: KubedrillError) -> None:
-    """Raise if the proxy does not answer within half a minute.
+    """Raise if the proxy accepts no connection within half a minute.
 
     Args:
-        closed: says why, and what to do.
+        closed: the error that explains an unreachable proxy, and says what to do.
     """
-    way = urlsplit(proxy)
+    url = urlsplit(proxy)
 
-    def connect() -> str:
+    def try_to_connect() -> str:
+        """Return why the connection fails; '' if it succeeds."""
         try:
-            socket.create_connection((way.hostname or "", way.port or 80), timeout=_SECONDS).close()
+            address = (url.hostname or "", url.port or 80)
+            socket.create_connection(address, timeout=_CONNECT_SECONDS).close()
         except OSError as error:
             return connection_errors.plain(error)
         return ""
 
     until(
-        connect,
-        lambda why: (not why, why),
-        within=_OPEN,
+        try_to_connect,
+        lambda failure: (not failure, failure),
+        within=_OPEN_SECONDS,
         every=0.2,
-        what=f"the cluster's proxy at {way.hostname}:{way.port}",
+        what=f"the cluster's proxy at {url.hostname}:{url.port}",
         because=lambda: closed,
     )

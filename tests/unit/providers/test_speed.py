@@ -45,8 +45,8 @@ def test_a_moment_without_cores_makes_no_slow_machine(
     monkeypatch: pytest.MonkeyPatch, later: float, expected: float
 ) -> None:
     times = iter([0.03] * 5)
-    monkeypatch.setattr(speed, "_counting", lambda: next(times, later))
-    monkeypatch.setattr(speed, "_SURE", 0.3)
+    monkeypatch.setattr(speed, "_time_counting", lambda: next(times, later))
+    monkeypatch.setattr(speed, "_MEASURING_SECONDS", 0.3)
     assert speed.this_machine() == expected
 
 
