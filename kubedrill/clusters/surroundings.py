@@ -95,7 +95,7 @@ def tell_open_ports(
     """Say at which addresses a cluster's ports are published, and who else reaches them."""
     metadata = record.stored(provider, spec.name)
     if spec.kind.shares_kernel:
-        for line in ports.told(daemon_host.locate(docker), metadata, spec):
+        for line in ports.describe(daemon_host.locate(docker), metadata, spec):
             console.say(line)
     elif record.PROXY in metadata and way.is_open_to_all(metadata[record.PROXY]):
         console.say(

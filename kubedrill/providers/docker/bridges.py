@@ -7,22 +7,33 @@ from ipaddress import IPv4Network
 from typing import Any
 
 MTU = "com.docker.network.driver.mtu"
-_DEFAULT = "com.docker.network.bridge.default_bridge"
+_IS_DEFAULT_BRIDGE = "com.docker.network.bridge.default_bridge"
 # Docker's own default, and the largest packet of an Ethernet.
-_USUAL = 1500
+_USUAL_MTU = 1500
+
+
+def ipv4_pools(networks: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+    """Return the IPv4 address pools of networks. Each has a "Subnet", and most a "Gateway"."""
+    pools = []
+    for network in networks:
+        for pool in network.get("IPAM", {}).get("Config") or []:
+            if "Subnet" in pool and ":" not in pool["Subnet"]:
+                pools.append(pool)
+    return pools
 
 
 def gateways(bridges: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the addresses that Docker's machine has in its bridge networks."""
-    pools = [pool for bridge in bridges for pool in bridge.get("IPAM", {}).get("Config") or []]
-    pools = [pool for pool in pools if ":" not in pool.get("Subnet", ":")]
-    # Older Docker daemons do not name the gateway of their default bridge. It is the first address.
-    return [pool.get("Gateway") or str(IPv4Network(pool["Subnet"])[1]) for pool in pools]
+    """Return the addresses that Docker's host has in its bridge networks."""
+    addresses = []
+    for pool in ipv4_pools(bridges):
+        # Older Docker daemons do not name the gateway of their default bridge. It is the first
+        # address.
+        addresses.append(pool.get("Gateway") or str(IPv4Network(pool["Subnet"])[1]))
+    return addresses
 
 
 def free_range(subnet: str) -> str:
-    """Return the part of a cluster's /24 from which the user's own containers get addresses:
-    .64 to .95.
+    """Return the part of a cluster's /24 for the user's own containers: .64 to .95.
 
     Nodes have addresses below .32 and from .101 (kube/network.py), and Services from .200
     (kube/components/metallb.py).
@@ -31,16 +42,18 @@ def free_range(subnet: str) -> str:
 
 
 def options(bridges: Sequence[Mapping[str, Any]], mtu: int) -> dict[str, str]:
-    """Return the options of a new network.
+    """Return the options of a new network: a smaller MTU, if this machine needs one.
 
-    Its packets must not be larger than those that leave this machine.
-
-    Docker applies the `mtu` of its daemon.json to its default bridge alone.
+    The network's packets must not be larger than those that leave this machine. Docker applies the
+    `mtu` of its daemon.json only to its default bridge, so the value is copied from there.
 
     Args:
         mtu: the largest packet that leaves this machine, in bytes; 0 if it is unknown.
     """
-    told = [(bridge.get("Options") or {}) for bridge in bridges]
-    known = [int(entry.get(MTU, 0)) for entry in told if entry.get(_DEFAULT) == "true"]
-    least = min([size for size in (mtu, *known) if size], default=_USUAL)
-    return {MTU: str(least)} if least < _USUAL else {}
+    sizes = [mtu]
+    for bridge in bridges:
+        bridge_options = bridge.get("Options") or {}
+        if bridge_options.get(_IS_DEFAULT_BRIDGE) == "true":
+            sizes.append(int(bridge_options.get(MTU, 0)))
+    smallest = min((size for size in sizes if size), default=_USUAL_MTU)
+    return {MTU: str(smallest)} if smallest < _USUAL_MTU else {}

@@ -1,4 +1,4 @@
-"""Find out where Docker runs, and look at that host from a container if it is not this one."""
+"""Find out where Docker runs. If that is another host or a VM, inspect it from a container."""
 
 from __future__ import annotations
 
@@ -18,19 +18,21 @@ from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 
 # Images of kubedrill with a shell, the smallest first.
-_IMAGES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
+_IMAGE_PREFIXES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
+# Directory in the container that collects the copies of the host's files.
 _COPIES = "/copies"
 # Docker Desktop lets containers mount only some paths of its VM. kind mounts this one, too. Unlike
 # an entry of `binds`, this form makes Docker refuse a missing directory instead of creating it.
-_MODULES = {
+_MODULES_MOUNT = {
     "Type": "bind",
     "Source": "/lib/modules",
     "Target": "/host/lib/modules",
     "ReadOnly": True,
 }
-# Most files of /proc say that they are empty, so they are read here. dockerd's status takes the
-# place of that of process 1, because it says which capabilities containers can have.
-_LOOK = f"""
+# Script that copies the files which `DockerHost` reads. Most files of /proc report a size of 0, so
+# they need `cat`. The status of dockerd is saved as that of process 1, because it says which
+# capabilities containers can have.
+_COPY_HOST_FILES = f"""
 set -eu
 copy() {{ mkdir -p "{_COPIES}${{2%/*}}"; cat "$1" >"{_COPIES}$2"; }}
 for file in /proc/meminfo /proc/stat /proc/modules /proc/net/route /proc/net/fib_trie /proc/sys/kernel/cap_last_cap \\
@@ -64,8 +66,8 @@ def is_away(docker: Docker) -> bool:
 
 @old_parameters(engine="docker")
 def has_image(docker: Docker) -> bool:
-    """Return whether Docker has an image from which `of` can look at its host."""
-    return _image(docker) is not None
+    """Return whether Docker has an image with which its host can be inspected."""
+    return _find_image(docker) is not None
 
 
 @functools.cache
@@ -73,42 +75,52 @@ def has_image(docker: Docker) -> bool:
 def of(docker: Docker) -> DockerHost:
     """Return the host on which Docker runs.
 
-    If it is not this one, a container copies its files, in a second.
+    If that is not this host, a container copies its files, which takes a second.
 
     Raises:
         KubedrillError: Docker has none of kubedrill's images yet, or refuses the container.
     """
     if not is_away(docker):
         return DockerHost()
-    if (image := _image(docker)) is None:
+    image = _find_image(docker)
+    if image is None:
         raise KubedrillError(
             "Docker has no image to inspect its host with", todo=["run: invoke build"]
         )
-    told = docker.info()
+    info = docker.info()
+    is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
+    archive = _copy_host_files(docker, image, is_desktop=is_desktop)
+
+    directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    files.unpack(archive, directory)
+    system = info.get("OperatingSystem", "Linux")
+    kernel = info.get("KernelVersion", "")
+    return DockerHost(directory, f"{system}, Linux {kernel}".strip())
+
+
+def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
+    """Return a tar with copies of the files that describe Docker's host."""
     # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the
     # devices anyway.
-    devices = [] if "Docker Desktop" in str(told.get("OperatingSystem")) else ["/dev:/host/dev:ro"]
-    host = {"network_mode": "host", "pid_mode": "host", "binds": devices}
-    look = functools.partial(
-        docker.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES
+    binds = [] if is_desktop else ["/dev:/host/dev:ro"]
+    host_config = {"network_mode": "host", "pid_mode": "host", "binds": binds}
+    argv = ["bash", "-c", _COPY_HOST_FILES]
+    run_script = functools.partial(
+        docker.run_once, image, argv, labels={BUILDER: "look"}, fetch=_COPIES
     )
     try:
-        result, copies = look(host={**host, "mounts": [_MODULES]})
+        result, archive = run_script(host={**host_config, "mounts": [_MODULES_MOUNT]})
     except KubedrillError as error:
-        if not any("/lib/modules" in line for line in (error.what, *error.evidence)):
+        lacks_modules = any("/lib/modules" in line for line in (error.what, *error.evidence))
+        if not lacks_modules:
             raise
-        result, copies = look(host=host)
+        result, archive = run_script(host=host_config)
     if result.status != 0:
         raise KubedrillError(
             "Docker's host could not be looked at", evidence=result.output.splitlines()[-5:]
         )
-    directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
-    files.unpack(copies, directory)
-    return DockerHost(
-        directory,
-        f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip(),
-    )
+    return archive
 
 
 @old_parameters(engine="docker")
@@ -118,14 +130,22 @@ def rights(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     Args:
         missing: capabilities that Docker lacks, as far as this host sees them.
     """
-    if missing or not is_away(docker) or not has_image(docker):
-        return isolation.isolation(missing)
-    return isolation.isolation(of(docker).lacking(), of(docker).proc)
+    # A remote host may lack capabilities that cannot be seen from here.
+    if not missing and is_away(docker) and has_image(docker):
+        host = of(docker)
+        return isolation.isolation(host.lacking(), host.proc)
+    return isolation.isolation(missing)
 
 
-def _image(docker: Docker) -> str | None:
-    tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
-    return next((tag for begin in _IMAGES for tag in tags if tag.startswith(begin)), None)
+def _find_image(docker: Docker) -> str | None:
+    tags: list[str] = []
+    for image in docker.images():
+        tags += image.get("RepoTags") or ()
+    for prefix in _IMAGE_PREFIXES:
+        for tag in tags:
+            if tag.startswith(prefix):
+                return tag
+    return None
 
 
 # Name of earlier releases.

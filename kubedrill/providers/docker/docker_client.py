@@ -34,21 +34,18 @@ class Docker(ImageCalls):
     """Connection to Docker, which the first call opens."""
 
     def _host_config(self, host: Mapping[str, Any]) -> Any:
+        """Build Docker's HostConfig from arguments of the library and from raw keys."""
         # The library has no arguments for some of Docker's own keys. These begin with a capital:
         # MaskedPaths.
-        known = {
-            **self._overrides,
-            **{key: value for key, value in host.items() if not key[0].isupper()},
-        }
-        config = self._api.create_host_config(**known)
-        config.update({key: value for key, value in host.items() if key[0].isupper()})
+        raw_keys = {key: value for key, value in host.items() if key[0].isupper()}
+        arguments = {key: value for key, value in host.items() if key not in raw_keys}
+        config = self._api.create_host_config(**{**self._overrides, **arguments})
+        config.update(raw_keys)
         return config
 
     @cached_property
     def _overrides(self) -> Mapping[str, Any]:
-        """Arguments of Docker's HostConfig that replace unsuitable defaults of
-        Docker's daemon.json.
-        """
+        """Arguments of HostConfig that replace unsuitable defaults of Docker's daemon.json."""
         return isolation.overrides(self.info())
 
     def networks(self, label: str) -> Sequence[Mapping[str, Any]]:
@@ -65,10 +62,7 @@ class Docker(ImageCalls):
         """Return the IPv4 subnets of all Docker's networks."""
         with translated():
             networks = self._api.networks()
-        pools = [
-            pool for network in networks for pool in network.get("IPAM", {}).get("Config") or []
-        ]
-        return [pool["Subnet"] for pool in pools if ":" not in pool.get("Subnet", ":")]
+        return [pool["Subnet"] for pool in bridges.ipv4_pools(networks)]
 
     def bridges(self) -> Sequence[Mapping[str, Any]]:
         """Return Docker's bridge networks. Each is an interface of Docker's machine."""
@@ -86,14 +80,12 @@ class Docker(ImageCalls):
     ) -> None:
         """Create a bridge network with a subnet of its own.
 
-        Containers without a fixed address get no node's.
+        Containers without a fixed address get one from a range that no node uses.
         """
-        pools = [
-            docker.types.IPAMPool(
-                subnet=subnet, gateway=gateway, iprange=bridges.free_range(subnet)
-            )
-        ]
-        pools += [docker.types.IPAMPool(subnet=subnet6)] if subnet6 else []
+        free_range = bridges.free_range(subnet)
+        pools = [docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=free_range)]
+        if subnet6:
+            pools.append(docker.types.IPAMPool(subnet=subnet6))
         with translated():
             self._api.create_network(
                 name,
@@ -112,10 +104,9 @@ class Docker(ImageCalls):
 
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the volumes with a label ('key' or 'key=value'); all volumes without one."""
+        filters = {"label": label} if label else None
         with translated():
-            return list(
-                self._api.volumes(filters={"label": label} if label else None)["Volumes"] or []
-            )
+            return list(self._api.volumes(filters=filters)["Volumes"] or [])
 
     def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
         """Create a volume."""
@@ -145,11 +136,10 @@ class Docker(ImageCalls):
         }
 
     def containers(self, label: str = "") -> Sequence[Mapping[str, Any]]:
-        """Return the containers with a label ('key' or 'key=value'), running or not;
-        all containers without one.
-        """
+        """Return the containers, running or not. A label ('key' or 'key=value') selects some."""
+        filters = {"label": label} if label else None
         with translated():
-            return list(self._api.containers(all=True, filters={"label": label} if label else None))
+            return list(self._api.containers(all=True, filters=filters))
 
     def create_container(
         self,
@@ -200,19 +190,22 @@ class Docker(ImageCalls):
                 network.
             archives: tars to unpack in the container before it starts: (directory, tar or open
                 file).
+            fetch: a path to copy out of the container if the command succeeds.
             into: a file of this host that receives the file at `fetch`, which may be large.
+            keep: a tag under which the container is saved as an image if the command succeeds.
 
         Returns:
             The exit status and output, and a tar of the path in `fetch`, unless there is an `into`.
         """
-        # daemon.json: "bridge": "none".
+        # Docker has no default bridge if its daemon.json says "bridge": "none".
         if host.get("network_mode") == "bridge" and not self.has_network("bridge"):
             host = {**host, **isolation.OF_HOST}
         host, environment = isolation.network(host, self.info)
-        if keep or any(not bind.endswith(":ro") for bind in host.get("binds", ())):
+        has_writable_mount = any(not bind.endswith(":ro") for bind in host.get("binds", ()))
+        if keep or has_writable_mount:
             dry_run.require_real_run(f"a container of {image} that writes")
         with translated(), dry_run.leaving_no_trace():
-            made = self._api.create_container(
+            container = self._api.create_container(
                 image,
                 entrypoint=[argv[0]],
                 command=list(argv[1:]),
@@ -223,32 +216,41 @@ class Docker(ImageCalls):
             )["Id"]
             try:
                 for directory, data in archives:
-                    self._api.put_archive(made, directory, data)
-                self._api.start(made)
-                # No limit: a download may take an hour on a slow line. The programs notice stalled
-                # downloads.
-                with background.stoppable(lambda: self._kill_if_running(made)):
-                    status = self._api.wait(made, timeout=None)["StatusCode"]
-                out = self._api.logs(made, stdout=True, stderr=False).decode(errors="replace")
-                err = self._api.logs(made, stdout=False, stderr=True).decode(errors="replace")
-                stream = self._api.get_archive(made, fetch)[0] if fetch and status == 0 else ()
-                fetched = b"" if into else b"".join(stream)
-                if into and status == 0:
-                    save_file(stream, into)
-                if keep and status == 0:
-                    self.commit(made, keep, {})
+                    self._api.put_archive(container, directory, data)
+                result = self._start_and_wait(container)
+                if result.status != 0:
+                    return result, b""
+                fetched = self._fetch(container, fetch, into)
+                if keep:
+                    self.commit(container, keep, {})
+                return result, fetched
             finally:
-                self._api.remove_container(made, force=True, v=True)
-        return Result(int(status), out, err), fetched
+                self._api.remove_container(container, force=True, v=True)
+
+    def _start_and_wait(self, container: str) -> Result:
+        self._api.start(container)
+        # No limit: a download may take an hour on a slow line. The programs notice stalled
+        # downloads.
+        with background.stoppable(lambda: self._kill_if_running(container)):
+            status = self._api.wait(container, timeout=None)["StatusCode"]
+        stdout = self._api.logs(container, stdout=True, stderr=False)
+        stderr = self._api.logs(container, stdout=False, stderr=True)
+        return docker_stream.decode_result(int(status), stdout, stderr)
+
+    def _fetch(self, container: str, path: str, into: Path | None) -> bytes:
+        """Return a tar of a path in a container, or save the file at that path as `into`."""
+        pieces = self._api.get_archive(container, path)[0] if path else ()
+        if into:
+            save_file(pieces, into)
+            return b""
+        return b"".join(pieces)
 
     def _kill_if_running(self, name: str) -> None:
         with contextlib.suppress(KubedrillError), dry_run.leaving_no_trace():
             self.act("kill", name)
 
     def remove_builders(self, volume: str = "") -> None:
-        """Remove the containers that killed builds left: all of them,
-        or those that use a volume.
-        """
+        """Remove the containers that killed builds left; with `volume`, only those that use it."""
         for container in self.containers(BUILDER):
             if not volume or volume in [mount.get("Name") for mount in container["Mounts"]]:
                 self.remove_container(container["Id"])
@@ -280,21 +282,19 @@ class Docker(ImageCalls):
             NotFound: the container is missing or not running.
         """
         with stopped_is_not_found(), translated():
-            made = self._api.exec_create(name, list(argv), environment=dict(environment or {}))[
-                "Id"
-            ]
-            # The library's exec_start loses data that arrives with the answer's header. A plain
+            created = self._api.exec_create(name, list(argv), environment=dict(environment or {}))
+            exec_id = created["Id"]
+            # The library's exec_start loses data that arrives with the response's header. A plain
             # request does not.
-            url = f"{self._api.base_url}/v{self._api.api_version}/exec/{made}/start"
-            answer = self._api.post(url, json={"Detach": False, "Tty": False})
-            if not answer.ok:
-                docker.errors.create_api_error_from_http_exception(
-                    requests.exceptions.HTTPError(response=answer)
-                )
-            out, err = docker_stream.split(answer.content)
-            status = self._api.exec_inspect(made)["ExitCode"]
-        code = docker_stream.KILLED if status is None else int(status)
-        return Result(code, out.decode(errors="replace"), err.decode(errors="replace"))
+            url = f"{self._api.base_url}/v{self._api.api_version}/exec/{exec_id}/start"
+            response = self._api.post(url, json={"Detach": False, "Tty": False})
+            if not response.ok:
+                http_error = requests.exceptions.HTTPError(response=response)
+                docker.errors.create_api_error_from_http_exception(http_error)  # raises
+            stdout, stderr = docker_stream.split(response.content)
+            exit_code = self._api.exec_inspect(exec_id)["ExitCode"]
+        status = docker_stream.KILLED if exit_code is None else int(exit_code)
+        return docker_stream.decode_result(status, stdout, stderr)
 
     def open_stream(
         self, name: str, argv: Sequence[str], environment: Mapping[str, str]
@@ -309,18 +309,14 @@ class Docker(ImageCalls):
         """
         try:
             with translated():
-                made = self._api.exec_create(
+                created = self._api.exec_create(
                     name, list(argv), stdin=True, environment=dict(environment)
-                )["Id"]
+                )
         except KubedrillError:
             return None
+        path = f"/v{self._api.api_version}/exec/{created['Id']}/start"
         body = json.dumps({"Detach": False, "Tty": False})
-        return docker_socket.take_over(
-            docker_socket.local_socket(),
-            f"/v{self._api.api_version}/exec/{made}/start",
-            body,
-            CALL_TIMEOUT,
-        )
+        return docker_socket.take_over(docker_socket.local_socket(), path, body, CALL_TIMEOUT)
 
     def put_archive(self, name: str, folder: str, data: bytes | Iterator[bytes]) -> None:
         """Unpack a tar in a container, running or not."""

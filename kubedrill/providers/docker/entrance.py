@@ -1,6 +1,7 @@
-"""Open a cluster's network to a host that does not reach it: a container with an HTTP proxy.
+"""Run an HTTP proxy in a cluster's network, for a host that cannot reach that network directly.
 
-Labs in pods have the same program, images/components/entrance.
+The proxy is a container with the program `entrance` (images/components/entrance). Clusters in pods
+use the same program.
 """
 
 from __future__ import annotations
@@ -23,16 +24,15 @@ from kubedrill.system import dry_run
 LABEL = docker_labels.ENTRANCE
 _PROGRAM = "entrance"
 _PORT = 3128
-# The entrance's number in the cluster's subnet. The gateway is 1, the load balancer 2, and nodes
-# begin at 11.
-_NUMBER = 3
+# Last part of the proxy's address. The gateway is 1, the load balancer 2, and nodes begin at 11.
+_HOST_NUMBER = 3
 
 
 @old_parameters(place="location")
 def url(location: DockerLocation) -> str:
-    """Return the URL of a new entrance.
+    """Return the URL for a new proxy, with a free port.
 
-    It has a password, because others may reach its port, too.
+    The URL has a password, because others may reach the port, too.
     """
     return f"http://lab:{secrets.token_hex(16)}@{location.host}:{facts.free_port()}"
 
@@ -41,7 +41,7 @@ def url(location: DockerLocation) -> str:
 def ensure(
     docker: Docker, cluster: str, subnet: str, proxy: str, image: str, location: DockerLocation
 ) -> None:
-    """Start the entrance of a cluster unless there is one, and wait until this host reaches it.
+    """Start the proxy of a cluster unless it exists, and wait until this host reaches it.
 
     Args:
         proxy: the result of `url`.
@@ -52,60 +52,56 @@ def ensure(
     """
     if reopen(docker, cluster):
         return
-    asked, name = urlsplit(proxy), f"{cluster}-{_PROGRAM}"
+    proxy_url = urlsplit(proxy)
+    name = f"{cluster}-{_PROGRAM}"
     docker.create_container(
         name,
         image,
         host={
-            "port_bindings": {f"{_PORT}/tcp": (location.publish, asked.port)},
+            "port_bindings": {f"{_PORT}/tcp": (location.publish, proxy_url.port)},
             "restart_policy": {"Name": "unless-stopped"},
         },
         network=docker_labels.network(cluster),
-        address=str(IPv4Network(subnet)[_NUMBER]),
+        address=str(IPv4Network(subnet)[_HOST_NUMBER]),
         labels={LABEL: cluster},
-        environment={"ENTRANCE_LOGIN": f"{asked.username}:{asked.password}"},
+        environment={"ENTRANCE_LOGIN": f"{proxy_url.username}:{proxy_url.password}"},
         entrypoint=[_PROGRAM, subnet],
         ports=[(_PORT, "tcp")],
     )
     try:
         docker.act("start", name)
     except KubedrillError:
-        # A container that never started would pass for the entrance next time.
+        # A container that never started would pass for the proxy next time.
         docker.remove_container(name)
         raise
-    forward = f"let your machine reach port {asked.port} of {asked.hostname}"
-    way.require_open(
-        proxy,
-        KubedrillError(
-            "your machine does not reach a port that Docker publishes",
-            evidence=[location.why],
-            todo=[forward],
-        ),
+    unreachable = KubedrillError(
+        "your machine does not reach a port that Docker publishes",
+        evidence=[location.why],
+        todo=[f"let your machine reach port {proxy_url.port} of {proxy_url.hostname}"],
     )
+    way.require_open(proxy, unreachable)
 
 
 @old_parameters(engine="docker")
 def reopen(docker: Docker, cluster: str) -> bool:
-    """Start the entrance of a cluster again if somebody has stopped it.
-
-    Return whether there is one.
-    """
-    there = docker.containers(f"{LABEL}={cluster}")
-    for container in there:
-        if container["State"] != "running":
-            dry_run.stop_before_change(details=[f"first it would start the proxy of {cluster}"])
-            try:
-                docker.act("start", container["Id"])
-            except KubedrillError as error:
-                network = docker_labels.read(docker, cluster)
-                address = str(IPv4Network(network.subnet)[_NUMBER]) if network else ""
-                what = f"the proxy of {cluster} could not be started"
-                raise refusals.explained(docker, cluster, address, what, error) from error
-    return bool(there)
+    """Start the proxy of a cluster again if it is stopped. Return whether the proxy exists."""
+    containers = docker.containers(f"{LABEL}={cluster}")
+    for container in containers:
+        if container["State"] == "running":
+            continue
+        dry_run.stop_before_change(details=[f"first it would start the proxy of {cluster}"])
+        try:
+            docker.act("start", container["Id"])
+        except KubedrillError as error:
+            network = docker_labels.read(docker, cluster)
+            address = str(IPv4Network(network.subnet)[_HOST_NUMBER]) if network else ""
+            headline = f"the proxy of {cluster} could not be started"
+            raise refusals.explain(docker, cluster, address, headline, error) from error
+    return bool(containers)
 
 
 @old_parameters(engine="docker")
 def remove(docker: Docker, cluster: str) -> None:
-    """Remove the entrance of a cluster. A missing one is no error."""
+    """Remove the proxy of a cluster. A missing proxy is no error."""
     for container in docker.containers(f"{LABEL}={cluster}"):
         docker.remove_container(container["Id"])

@@ -1,6 +1,6 @@
-"""The user's own containers in a cluster's network, or with one of its volumes.
+"""Find guests: the user's own containers in a cluster's network, or with one of its volumes.
 
-kubedrill never removes them.
+kubedrill never removes a guest.
 """
 
 from __future__ import annotations
@@ -13,69 +13,62 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPS
 
 
-def holder(docker: Docker, cluster: str, address: str) -> str:
-    """Return the name of the user's container that has an address in a cluster's network;
-    '' if none has.
-    """
+def find_by_address(docker: Docker, cluster: str, address: str) -> str:
+    """Return the name of the guest with an address in a cluster's network; '' if there is none."""
     network = docker_labels.network(cluster)
-    found = _of(docker, cluster).items()
-    return next(
-        (
-            name
-            for name, guest in found
-            if _networks(guest).get(network, {}).get("IPAddress") == address
-        ),
-        "",
-    )
+    for name, container in _foreign_containers(docker, cluster).items():
+        endpoint = _networks(container).get(network, {})
+        if endpoint.get("IPAddress") == address:
+            return name
+    return ""
 
 
 def users_of(docker: Docker, cluster: str, volume: str) -> list[str]:
     """Return the names of the user's containers that mount a volume, running or not."""
-    found = _of(docker, cluster).items()
-    return [
-        name
-        for name, guest in found
-        if volume in [mount.get("Name") for mount in guest.get("Mounts") or ()]
-    ]
+    users = []
+    for name, container in _foreign_containers(docker, cluster).items():
+        mounts = container.get("Mounts") or ()
+        if any(mount.get("Name") == volume for mount in mounts):
+            users.append(name)
+    return users
 
 
 def disconnect(docker: Docker, cluster: str) -> list[str]:
-    """Take the user's containers out of a cluster's network, so that it can be removed.
+    """Take the guests out of a cluster's network, so that the network can be removed.
 
-    Return what was removed.
+    Returns:
+        A description of each removed connection, for the user.
     """
-    network, removed = docker_labels.network(cluster), []
-    for name, container in _of(docker, cluster).items():
-        if network in (networks := _networks(container)):
-            docker.act("disconnect_container_from_network", name, net_id=network, force=True)
-            alone = (
-                f", without a network: docker network connect bridge {name}"
-                if len(networks) == 1
-                else ""
-            )
-            removed.append(
-                f"the connection of your container {name} to {network}; the container stays{alone}"
-            )
+    network = docker_labels.network(cluster)
+    removed = []
+    for name, container in _foreign_containers(docker, cluster).items():
+        networks = _networks(container)
+        if network not in networks:
+            continue
+        docker.act("disconnect_container_from_network", name, net_id=network, force=True)
+        description = f"the connection of your container {name} to {network}; the container stays"
+        if len(networks) == 1:
+            description += f", without a network: docker network connect bridge {name}"
+        removed.append(description)
     return removed
 
 
-def _of(docker: Docker, cluster: str) -> dict[str, Mapping[str, Any]]:
+def _foreign_containers(docker: Docker, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return all containers that are no part of a cluster, by name."""
+    containers = {}
+    for container in docker.containers():
+        if container["Names"] and not _is_part_of(cluster, container):
+            # A container that another one links to also has names such as /other/alias.
+            main_name = min(container["Names"], key=lambda name: name.count("/"))
+            containers[main_name.lstrip("/")] = container
+    return containers
 
-    def is_own(container: Mapping[str, Any]) -> bool:
-        labels = container.get("Labels") or {}
-        is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
-        return is_node or BUILDER in labels or cluster in (labels.get(ENTRANCE), labels.get(HELPS))
 
-    found = [
-        container
-        for container in docker.containers()
-        if container["Names"] and not is_own(container)
-    ]
-    # A container that another one links to also has names such as /other/alias.
-    return {
-        min(guest["Names"], key=lambda name: name.count("/")).lstrip("/"): guest for guest in found
-    }
+def _is_part_of(cluster: str, container: Mapping[str, Any]) -> bool:
+    labels = container.get("Labels") or {}
+    is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
+    is_proxy_or_helper = cluster in (labels.get(ENTRANCE), labels.get(HELPS))
+    return is_node or is_proxy_or_helper or BUILDER in labels
 
 
 def _networks(container: Mapping[str, Any]) -> Mapping[str, Mapping[str, Any]]:

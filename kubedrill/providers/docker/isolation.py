@@ -16,27 +16,24 @@ _IN_SYS_ADMIN = ("PERFMON", "BPF", "CHECKPOINT_RESTORE")
 # Additional argument for a build container that downloads something. Other build containers have no
 # network.
 ONLINE: Mapping[str, Any] = {"network_mode": "bridge"}
-# The same in the network of Docker's machine.
+# Arguments for a build container that uses the network of Docker's host instead.
 OF_HOST: Mapping[str, Any] = {"network_mode": "host", "userns_mode": "host"}
-
-
 # Runtimes that run a container as plain processes of this kernel, as a node needs it.
-_RUNTIMES = ("runc", "crun", "io.containerd.runc.v2")
+_PLAIN_RUNTIMES = ("runc", "crun", "io.containerd.runc.v2")
 
 
 def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return arguments of Docker's HostConfig that replace unsuitable defaults of
-    Docker's daemon.json.
+    """Return arguments of HostConfig that replace unsuitable defaults of Docker's daemon.json.
 
     kubedrill reads the logs of containers, which the log drivers 'none', 'syslog' and others do not
     allow. Runtimes such as gVisor's cannot run systemd.
     """
-    replaced: dict[str, Any] = {"log_config": {"type": "json-file", "config": {}}}
-    if info.get("DefaultRuntime", "runc") not in _RUNTIMES and "runc" in (
-        info.get("Runtimes") or ()
-    ):
-        replaced["runtime"] = "runc"
-    return replaced
+    arguments: dict[str, Any] = {"log_config": {"type": "json-file", "config": {}}}
+    default_runtime = info.get("DefaultRuntime", "runc")
+    runtimes = info.get("Runtimes") or ()
+    if default_runtime not in _PLAIN_RUNTIMES and "runc" in runtimes:
+        arguments["runtime"] = "runc"
+    return arguments
 
 
 def network(
@@ -56,22 +53,22 @@ def network(
         return {**host, "network_mode": "none"}, {}
     if not proxy.is_local():
         return host, proxy.variables()
+
+    # The proxy listens on a loopback address, which only the host's own network has.
+    in_host_network = {**host, **OF_HOST}
     info = docker_info()
-    same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
-    if (
-        facts.is_linux()
-        and same_kernel
-        and "Docker Desktop" not in str(info.get("OperatingSystem"))
-    ):
-        # Only the host's own network has the loopback address of the proxy.
-        return {**host, **OF_HOST}, proxy.variables()
+    has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
+    is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
+    if facts.is_linux() and has_same_kernel and not is_desktop:
+        return in_host_network, proxy.variables()
+
     # Docker is in a VM or on another host. colima gives dockerd the address under which the VM
-    # reaches the proxy.
-    # Docker Desktop passes containers' traffic to the proxy by itself.
-    its_own = proxy.of_docker(info)
-    return ({**host, **OF_HOST} if proxy.is_loopback(its_own) else host), proxy.as_variables(
-        its_own
-    )
+    # reaches the proxy. Docker Desktop passes containers' traffic to the proxy by itself.
+    dockers_proxy = proxy.of_docker(info)
+    environment = proxy.as_variables(dockers_proxy)
+    if proxy.is_loopback(dockers_proxy):
+        return in_host_network, environment
+    return host, environment
 
 
 def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
@@ -90,20 +87,18 @@ def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
     common: dict[str, Any] = {"cgroupns": "private", "userns_mode": "host"}
     # daemon.json may forbid new privileges, which pods with setuid programs or file capabilities
     # need.
-    allowed = "no-new-privileges=false"
+    allow_new_privileges = "no-new-privileges=false"
     if not missing:
-        return {**common, "privileged": True, "security_opt": [allowed]}
+        return {**common, "privileged": True, "security_opt": [allow_new_privileges]}
+    unusable = {*missing, *_IN_SYS_ADMIN}
+    capabilities = [name for name in kernel_capabilities(proc=proc) if name not in unusable]
     return {
         **common,
         # 'ALL' without the missing ones would not do: Docker 28 refuses to drop what it cannot
         # give, and Docker 20.10 tries to give what it lacks.
         "cap_drop": ["ALL"],
-        "cap_add": [
-            name
-            for name in kernel_capabilities(proc=proc)
-            if name not in {*missing, *_IN_SYS_ADMIN}
-        ],
-        "security_opt": ["seccomp=unconfined", "apparmor=unconfined", allowed],
+        "cap_add": capabilities,
+        "security_opt": ["seccomp=unconfined", "apparmor=unconfined", allow_new_privileges],
         # The docker command calls this systempaths=unconfined.
         "MaskedPaths": [],
         "ReadonlyPaths": [],

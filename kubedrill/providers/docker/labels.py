@@ -17,13 +17,12 @@ from kubedrill.providers.docker.docker_client import Docker
 
 # Label with the number of a change.
 CHANGE = "kubedrill.change"
-
-
 CLUSTER = "kubedrill.cluster"
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
 # Label of a node that has an IPv6 address, too: that address.
 ADDRESS6 = "kubedrill.address6"
+# Prefix of the labels that hold a cluster's metadata.
 META = "kubedrill.meta."
 # Label with the name of the checkpoint that a volume or image belongs to.
 CHECKPOINT = "kubedrill.checkpoint"
@@ -41,67 +40,65 @@ ENTRANCE = "kubedrill.entrance"
 @old_parameters(engine="docker")
 def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     """Return a cluster's network with its metadata, or None if the network is missing."""
-    for found in docker.networks(f"{CLUSTER}={cluster}"):
-        changes = _changes(docker, cluster)
-        labels = changes[max(changes)] if changes else found["Labels"]
-        metadata = {
-            key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)
-        }
-        # Docker lists the subnets of a network with IPv6 in any order.
-        return NetworkSpec(
-            next(
-                config["Subnet"]
-                for config in found["IPAM"]["Config"]
-                if ":" not in config["Subnet"]
-            ),
-            metadata,
-        )
-    return None
+    networks = docker.networks(f"{CLUSTER}={cluster}")
+    if not networks:
+        return None
+    docker_network = networks[0]
+    changes = _read_changes(docker, cluster)
+    labels = changes[max(changes)] if changes else docker_network["Labels"]
+    metadata = {
+        key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)
+    }
+    # Docker lists the subnets of a network with IPv6 in any order.
+    subnets = (pool["Subnet"] for pool in docker_network["IPAM"]["Config"])
+    ipv4_subnet = next(subnet for subnet in subnets if ":" not in subnet)
+    return NetworkSpec(ipv4_subnet, metadata)
 
 
 @old_parameters(engine="docker")
 def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
     """Replace all metadata of a cluster."""
-    there = read(docker, cluster)
-    if there is None:
+    current = read(docker, cluster)
+    if current is None:
         raise NotFound(f"there is no cluster '{cluster}'", todo=["see: invoke status"])
-    if dict(there.metadata) == dict(metadata):
+    if dict(current.metadata) == dict(metadata):
         return
-    changes = _changes(docker, cluster)
+    changes = _read_changes(docker, cluster)
     number = max(changes, default=0) + 1
     labels = {META + key: value for key, value in metadata.items()}
-    docker.create_volume(_name(cluster, number), {CLUSTER: cluster, CHANGE: str(number), **labels})
+    labels = {CLUSTER: cluster, CHANGE: str(number), **labels}
+    docker.create_volume(_change_volume(cluster, number), labels)
     for older in changes:
-        docker.remove_volume(_name(cluster, older))
+        docker.remove_volume(_change_volume(cluster, older))
 
 
-def _changes(docker: Docker, cluster: str) -> dict[int, Mapping[str, str]]:
-    volumes = docker.volumes(f"{CLUSTER}={cluster}")
-    return {
-        int(volume["Labels"][CHANGE]): volume["Labels"]
-        for volume in volumes
-        if CHANGE in (volume["Labels"] or {})
-    }
+def _read_changes(docker: Docker, cluster: str) -> dict[int, Mapping[str, str]]:
+    """Return the labels of the volumes that record changes, by the number of the change."""
+    changes = {}
+    for volume in docker.volumes(f"{CLUSTER}={cluster}"):
+        labels = volume["Labels"] or {}
+        if CHANGE in labels:
+            changes[int(labels[CHANGE])] = labels
+    return changes
 
 
-def _name(cluster: str, number: int) -> str:
+def _change_volume(cluster: str, number: int) -> str:
     # The names of nodes have no dots, so this volume cannot be mistaken for the disk of a node.
     return f"kubedrill-{cluster}.change-{number}"
 
 
 def is_node(container: Mapping[str, Any]) -> bool:
-    """Return whether a container with a cluster's label has a node's disk.
+    """Return whether a container with a cluster's label is a node, that is, has a node's disk.
 
-    The user's container has that label too, if its image was committed from a node.
+    A container of the user has that label too, if its image was committed from a node.
     """
     if "Mounts" not in container:
         return True
-    names = [
-        mount.get("Name") or ""
-        for mount in container["Mounts"] or ()
-        if mount["Destination"] == "/var"
-    ]
-    return any(name.startswith("kubedrill-") for name in names)
+    for mount in container["Mounts"] or ():
+        volume = mount.get("Name") or ""
+        if mount["Destination"] == "/var" and volume.startswith("kubedrill-"):
+            return True
+    return False
 
 
 def nodes(docker: Docker, cluster: str) -> dict[str, Mapping[str, Any]]:
@@ -128,8 +125,17 @@ def loaded_images(cluster: str) -> str:
     return f"kubedrill-{cluster}.images"
 
 
+def volume_names(docker: Docker, cluster: str) -> list[str]:
+    """Return the names of all volumes of a cluster."""
+    return [volume["Name"] for volume in docker.volumes(f"{CLUSTER}={cluster}")]
+
+
 def disks(docker: Docker, cluster: str) -> list[str]:
     """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
-    others = {CHECKPOINT, CHANGE, LOST, IMAGES}
+    labels_of_other_volumes = {CHECKPOINT, CHANGE, LOST, IMAGES}
     volumes = docker.volumes(f"{CLUSTER}={cluster}")
-    return [volume["Name"] for volume in volumes if others.isdisjoint(volume["Labels"] or {})]
+    return [
+        volume["Name"]
+        for volume in volumes
+        if labels_of_other_volumes.isdisjoint(volume["Labels"] or {})
+    ]

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+_MEBIBYTE = 2**20
+
 
 @dataclass(frozen=True)
 class Limits:
@@ -14,32 +16,38 @@ class Limits:
     memory: int = 0
     cpus: float = 0
 
-    def on(self, info: Mapping[str, Any]) -> Limits:
-        """Return the limits on a host, given `docker info`.
+    def capped_to_host(self, info: Mapping[str, Any]) -> Limits:
+        """Return the limits, reduced to what Docker's host has according to `docker info`.
 
         Files of minikube may come from a larger machine.
         """
-        return Limits(min(self.memory, info["MemTotal"] >> 20), min(self.cpus, info["NCPU"]))
+        host_memory = info["MemTotal"] // _MEBIBYTE
+        return Limits(min(self.memory, host_memory), min(self.cpus, info["NCPU"]))
 
     def unenforced(self, info: Mapping[str, Any]) -> list[str]:
-        """Return the keys of the limits that Docker would ignore,
-        since its kernel lacks their cgroup controller.
-        """
-        wanted = {"memory": (self.memory, "MemoryLimit"), "cpus": (self.cpus, "CpuCfsQuota")}
-        return [
-            key for key, (limit, feature) in wanted.items() if limit and not info.get(feature, True)
-        ]
+        """Return the limits that Docker would ignore, since its kernel lacks their controller."""
+        ignored = []
+        if self.memory and not info.get("MemoryLimit", True):
+            ignored.append("memory")
+        if self.cpus and not info.get("CpuCfsQuota", True):
+            ignored.append("cpus")
+        return ignored
 
-    def host(self) -> dict[str, Any]:
-        """Return arguments of Docker's HostConfig. Swap would hide that a node's memory is full."""
-        memory = (
-            dict.fromkeys(("mem_limit", "memswap_limit"), self.memory << 20) if self.memory else {}
-        )
-        return {**memory, **({"nano_cpus": round(self.cpus * 1e9)} if self.cpus else {})}
+    def host_config(self) -> dict[str, Any]:
+        """Return the limits as arguments of Docker's HostConfig."""
+        arguments = {}
+        if self.memory:
+            arguments["mem_limit"] = self.memory * _MEBIBYTE
+            # Allow no swap, which would hide that a node's memory is full.
+            arguments["memswap_limit"] = arguments["mem_limit"]
+        if self.cpus:
+            arguments["nano_cpus"] = round(self.cpus * 1e9)
+        return arguments
 
     def environment(self) -> dict[str, str]:
-        """Return the variables by which the kubelet gets the same size
-        (images/files/usr/local/sbin/kubedrill-size).
+        """Return the variables that tell the node's kubelet about the limits.
+
+        images/files/usr/local/sbin/kubedrill-size reads them.
         """
         sizes = {"KUBEDRILL_MEMORY": self.memory, "KUBEDRILL_MILLICORES": round(self.cpus * 1000)}
         return {name: str(size) for name, size in sizes.items() if size}

@@ -29,9 +29,10 @@ from kubedrill.system.shell import Result, pasteable
 
 # Seconds. A busy node needs a while to shut down in order. After this time Docker kills it.
 _STOP_SECONDS = 40
-# The kernel closes the sockets of killed processes, and would tell their peers. If kubedrill itself
-# is killed before the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5)
-# makes systemd reboot it.
+# Script that takes a node's network down before the node is killed. Otherwise the kernel would
+# close the sockets of the killed processes, and tell their peers. If kubedrill itself is killed
+# before the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5) makes systemd
+# reboot it.
 _UNPLUG = (
     "setsid --fork sh -c 'sleep 20; kill -39 1' </dev/null >/dev/null 2>&1; "
     'cd /sys/class/net && for link in eth*; do ip link set "$link" down || exit; done'
@@ -51,7 +52,8 @@ class DockerNode(NamedNode):
         address: str,
         observer: Observer,
     ) -> None:
-        self._docker, self._shells = docker, shells
+        self._docker = docker
+        self._shells = shells
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
@@ -73,7 +75,8 @@ class DockerNode(NamedNode):
         """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
-        command, began_at = limited(argv, timeout), time.monotonic()
+        command = limited(argv, timeout)
+        began_at = time.monotonic()
         input_bytes = None if stdin is None else stdin.encode()
         result = self._run_in_open_shell(command, input_bytes)
         if result is None:
@@ -151,17 +154,21 @@ class DockerNode(NamedNode):
     def _may_write(self, path: str, *, is_needed: bool) -> bool:
         """Return whether a path is outside the user's mounts.
 
-        If it is not, and the file is needed, raise.
+        Raises:
+            KubedrillError: the path is inside a mount, and the file is needed.
         """
         for host_path, node_path, _ in self._mounts:
-            if node_paths.is_within(path, node_path) and is_needed:
+            if not node_paths.is_within(path, node_path):
+                continue
+            if is_needed:
                 raise KubedrillError(
                     f"kubedrill needs {path} on {self._name}, "
                     "and never writes into a mount of yours",
                     evidence=[f"{host_path} is mounted at {node_path}, and was not changed"],
                     todo=["choose another nodePath for that mount"],
                 )
-        return not any(node_paths.is_within(path, node_path) for _, node_path, _ in self._mounts)
+            return False
+        return True
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too."""
@@ -177,9 +184,8 @@ class DockerNode(NamedNode):
         container = self._docker.inspect_container(self._name)
         host = {"binds": [f"{docker_labels.disk(self._name)}:/var:ro"]}
         labels = {BUILDER: "journal", docker_labels.HELPS: container["Config"]["Labels"][CLUSTER]}
-        return self._docker.run_once(container["Image"], command, host=host, labels=labels)[
-            0
-        ].stdout
+        result, _ = self._docker.run_once(container["Image"], command, host=host, labels=labels)
+        return result.stdout
 
     def console(self) -> str:
         """Return what the node's first process printed."""
@@ -211,16 +217,15 @@ class DockerNode(NamedNode):
         except (NotFound, DaemonUnavailable):
             raise
         except KubedrillError as error:
-            cluster, what = (
-                container["Config"]["Labels"][CLUSTER],
-                f"the node {self._name} could not be started",
-            )
-            raise refusals.explained(self._docker, cluster, self._address, what, error) from error
+            cluster = container["Config"]["Labels"][CLUSTER]
+            headline = f"the node {self._name} could not be started"
+            raise refusals.explain(self._docker, cluster, self._address, headline, error) from error
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would: it sends no more packets,
-        not even to close a connection.
+        """Stop the node at once, as a power cut would.
+
+        The node sends no more packets, not even to close a connection.
         """
         if self.state() == "paused":
             self.resume()
@@ -248,17 +253,13 @@ class DockerNode(NamedNode):
         self._docker.remove_volume(docker_labels.disk(self._name))
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs
-        `command` there.
-        """
+        """Return the local command that runs `command` in the node, with a terminal."""
         settings = [f"--env={key}={value}" for key, value in self._environment().items()]
         return ["docker", "exec", "--interactive", "--tty", *settings, self._name, *command]
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams,
-        and return its exit status.
-        """
+        """Run a command in the node on this process's standard streams. Return its exit status."""
         return attached.run(
             docker_socket.local_socket(),
             self._name,
@@ -278,10 +279,10 @@ class DockerNode(NamedNode):
         )
 
     def _environment(self) -> Mapping[str, str]:
-        kubeconfig = (
-            {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self._role == "control-plane" else {}
-        )
-        return {"HOME": "/root", **kubeconfig}
+        environment = {"HOME": "/root"}
+        if self._role == "control-plane":
+            environment["KUBECONFIG"] = "/etc/kubernetes/admin.conf"
+        return environment
 
     def _pasteable(self, argv: Sequence[str]) -> str:
         return pasteable(["docker", "exec", self._name, *argv])

@@ -40,6 +40,7 @@ from kubedrill.providers.nodes import in_order
 from kubedrill.providers.record import PROXY
 from kubedrill.system.wait import until
 
+# Directory in a node under which the image stores are mounted.
 STORES = "/opt/kubedrill/stores"
 # Metadata key of clusters that were created on a slow host: how many times slower than real
 # hardware it is.
@@ -56,14 +57,18 @@ _REMOVE_SECONDS = 60
 
 
 class DockerProvider:
-    """Provider of clusters of containers."""
+    """Provider of clusters of containers.
+
+    Args:
+        missing: capabilities that Docker lacks, and so cannot give to a node.
+    """
 
     @old_parameters(engine="docker")
     def __init__(
         self, docker: Docker, missing: frozenset[str], observer: Observer = lambda *_: None
     ) -> None:
         self._docker = docker
-        self._missing = missing
+        self._missing_capabilities = missing
         self._observer = observer
         self._checkpoints = DockerCheckpoints(docker, missing)
         self._disks = DockerDisks(docker, self._checkpoints.copy)
@@ -71,16 +76,15 @@ class DockerProvider:
             lambda name, environment: docker.open_stream(name, SHELL, environment)
         )
         self._slowness: dict[str, float] = {}
-        self._turn = threading.Lock()
+        self._proxy_lock = threading.Lock()
 
     def check(self) -> None:
-        """Raise if Docker does not answer, or is rootless.
+        """Raise if Docker does not respond, or is rootless.
 
-        A kubelet may not set the limits that it needs there.
+        In rootless Docker, a kubelet may not set the limits that it needs.
         """
-        if any(
-            "rootless" in str(option) for option in self._docker.info().get("SecurityOptions") or ()
-        ):
+        security_options = self._docker.info().get("SecurityOptions") or ()
+        if any("rootless" in str(option) for option in security_options):
             raise DaemonUnavailable(
                 "nodes need a Docker daemon that runs as root, and this one is rootless",
                 evidence=[f"DOCKER_HOST={os.environ.get('DOCKER_HOST') or 'not set'}"],
@@ -89,53 +93,42 @@ class DockerProvider:
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if a mount of a node that has yet to be created cannot be used."""
-        wanted = {
-            f"{spec.name}-{key}": [
+        mounts_by_node = {}
+        for key in spec.node_keys():
+            mounts_by_node[f"{spec.name}-{key}"] = [
                 (mount.host_path, mount.node_path, mount.read_only)
                 for mount in spec.settings(key).mounts
             ]
-            for key in spec.node_keys()
-        }
-        if any(wanted.values()):
-            there = {node.name for node in self.nodes(spec.name)}
-            new = {name: its for name, its in wanted.items() if name not in there}
-            mounts.require_usable(self._docker, new, "nothing was created")
+        if not any(mounts_by_node.values()):
+            return
+        for existing_node in self.nodes(spec.name):
+            mounts_by_node.pop(existing_node.name, None)
+        mounts.require_usable(self._docker, mounts_by_node, "nothing was created")
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return whether the network has IPv6,
-        and the URL of a proxy if this machine needs one to reach nodes.
-        """
-        place, family = (
-            daemon_host.locate(self._docker),
-            {} if spec.ip_family == "ipv4" else {IPV6: "yes"},
-        )
-        return (
-            {PROXY: entrance.url(place), **ports.settings(spec, place), **family}
-            if place.why
-            else family
-        )
+        """Return the metadata of a new cluster: IPv6, and a proxy if this machine needs one."""
+        metadata = {}
+        location = daemon_host.locate(self._docker)
+        if location.why:  # there is a reason why nodes cannot be reached directly
+            metadata[PROXY] = entrance.url(location)
+            metadata |= ports.settings(spec, location)
+        if spec.ip_family != "ipv4":
+            metadata[IPV6] = "yes"
+        return metadata
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes with image stores that a cluster's nodes mount."""
-        names = docker_labels.nodes(self._docker, cluster)
-        return {
-            version: volume
-            for name in names
-            for version, volume in stores_of(self._docker, name).items()
-        }
+        stores: dict[str, str] = {}
+        for name in docker_labels.nodes(self._docker, cluster):
+            stores |= stores_of(self._docker, name)
+        return stores
 
     def clusters(self) -> Sequence[str]:
         """Return the names of all clusters of which any part exists."""
-        labelled = [
-            *(network["Labels"] for network in self._docker.networks(CLUSTER)),
-            *(
-                container["Labels"]
-                for container in self._docker.containers(CLUSTER)
-                if docker_labels.is_node(container)
-            ),
-            *(volume["Labels"] for volume in self._docker.volumes(CLUSTER)),
-        ]
-        return sorted({labels[CLUSTER] for labels in labelled})
+        parts = list(self._docker.networks(CLUSTER))
+        parts += filter(docker_labels.is_node, self._docker.containers(CLUSTER))
+        parts += self._docker.volumes(CLUSTER)
+        return sorted({part["Labels"][CLUSTER] for part in parts})
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the cluster's network.
@@ -143,9 +136,12 @@ class DockerProvider:
         Its labels hold the cluster's metadata, and how slow this host is.
         """
         host = daemon_host.of(self._docker)
-        slow = self._slowness[cluster] = speed.of(host)
-        metadata = {**network.metadata, **({SLOWNESS: str(slow)} if slow > 1 else {})}
-        labels = {CLUSTER: cluster, **{META + key: value for key, value in metadata.items()}}
+        slowdown = speed.of(host)
+        self._slowness[cluster] = slowdown
+        metadata = dict(network.metadata)
+        if slowdown > 1:
+            metadata[SLOWNESS] = str(slowdown)
+        labels = {CLUSTER: cluster} | {META + key: value for key, value in metadata.items()}
         gateway = network.subnet.rpartition(".")[0] + ".1"
         options = bridges.options(self._docker.bridges(), host.mtu())
         subnet6 = str(ipv6.subnet(network.subnet)) if IPV6 in metadata else ""
@@ -168,24 +164,23 @@ class DockerProvider:
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing.
 
-        If there is an entrance, it is open.
+        If the cluster has a proxy, this also starts the proxy and forwards its port.
         """
-        found = docker_labels.read(self._docker, cluster)
-        if found and PROXY in found.metadata:
+        network = docker_labels.read(self._docker, cluster)
+        if network is None:
+            return None
+        if PROXY in network.metadata:
             entrance.reopen(self._docker, cluster)
-            ports.forward(daemon_host.locate(self._docker), cluster, found.metadata)
-        if found:
-            self._slowness[cluster] = float(found.metadata.get(SLOWNESS, 1))
-        return found
+            ports.forward(daemon_host.locate(self._docker), cluster, network.metadata)
+        self._slowness[cluster] = float(network.metadata.get(SLOWNESS, 1))
+        return network
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a cluster."""
         docker_labels.change(self._docker, cluster, metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware this host was when it
-        created the cluster.
-        """
+        """Return the slowdown that this host had when it created the cluster."""
         if cluster not in self._slowness:
             self.network(cluster)
         return self._slowness.get(cluster, 1.0)
@@ -200,86 +195,94 @@ class DockerProvider:
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a container and start it."""
-        labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
-        labels |= {ADDRESS6: ipv6.address(spec.address)} if spec.ipv6 else {}
-        limits = (
-            Limits(spec.memory, spec.cpus).on(self._docker.info())
-            if spec.memory or spec.cpus
-            else Limits()
-        )
+        limits = Limits()
+        if spec.memory or spec.cpus:
+            limits = Limits(spec.memory, spec.cpus).capped_to_host(self._docker.info())
         self._shells.forget(spec.name)  # shells of an earlier node with this name
         mounts.require_usable(self._docker, {spec.name: spec.mounts}, "the node was not created")
-        metadata = self._open(cluster, spec.image)
-        disk = docker_labels.disk(spec.name)
+        metadata = self._ensure_proxy(cluster, spec.image)
+
         # An existing disk may hold data that somebody needs. If the node cannot be created, only a
         # new disk is removed.
-        new = disk not in {
-            volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")
-        }
+        disk = docker_labels.disk(spec.name)
+        is_new_disk = disk not in docker_labels.volume_names(self._docker, cluster)
         self._docker.create_volume(disk, {CLUSTER: cluster})
-        host = self._host(spec, metadata) | limits.host()
+
+        host_config = self._host_config(spec, metadata) | limits.host_config()
         if spec.role in KUBERNETES and spec.stores:
-            shared = docker_labels.loaded_images(cluster)
-            self._docker.create_volume(shared, {CLUSTER: cluster, docker_labels.IMAGES: "yes"})
-            host["binds"].append(f"{shared}:{node_paths.LOADED_IMAGES}")
-        made = False
-        try:
-            self._docker.create_container(
-                spec.name,
-                spec.image,
-                host=host,
-                network=docker_labels.network(cluster),
-                address=spec.address,
-                address6=labels.get(ADDRESS6, ""),
-                labels=labels,
-                environment={
-                    **spec.environment,
-                    **limits.environment(),
-                    "KUBEDRILL_ROLE": spec.role,
-                    "KUBEDRILL_STORE": next(iter(spec.stores), ""),
-                },
-                ports=[(port, protocol) for port, protocol in spec.publish],
+            shared_volume = docker_labels.loaded_images(cluster)
+            self._docker.create_volume(
+                shared_volume, {CLUSTER: cluster, docker_labels.IMAGES: "yes"}
             )
-            made = True
+            host_config["binds"].append(f"{shared_volume}:{node_paths.LOADED_IMAGES}")
+
+        is_created = False
+        try:
+            self._create_container(cluster, spec, host_config, limits)
+            is_created = True
             self._docker.act("start", spec.name)
         except KubedrillError as error:
             # A container that existed before belongs to somebody else, and so does its disk, which
             # is then in use.
-            if made:
+            if is_created:
                 self._docker.remove_container(spec.name)
-            with contextlib.suppress(KubedrillError):
-                if new:
+            if is_new_disk:
+                with contextlib.suppress(KubedrillError):
                     self._docker.remove_volume(disk)
-            what = f"the node {spec.name} could not be created"
-            raise refusals.explained(self._docker, cluster, spec.address, what, error) from error
-        return DockerNode(
-            self._docker, self._shells, spec.name, spec.role, spec.address, self._observer
+            headline = f"the node {spec.name} could not be created"
+            raise refusals.explain(self._docker, cluster, spec.address, headline, error) from error
+        return self._node(spec.name, spec.role, spec.address)
+
+    def _create_container(
+        self, cluster: str, spec: NodeSpec, host_config: Mapping[str, Any], limits: Limits
+    ) -> None:
+        labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
+        if spec.ipv6:
+            labels[ADDRESS6] = ipv6.address(spec.address)
+        environment = {
+            **spec.environment,
+            **limits.environment(),
+            "KUBEDRILL_ROLE": spec.role,
+            "KUBEDRILL_STORE": next(iter(spec.stores), ""),
+        }
+        self._docker.create_container(
+            spec.name,
+            spec.image,
+            host=host_config,
+            network=docker_labels.network(cluster),
+            address=spec.address,
+            address6=labels.get(ADDRESS6, ""),
+            labels=labels,
+            environment=environment,
+            ports=list(spec.publish),
         )
 
-    def _open(self, cluster: str, image: str) -> Mapping[str, str]:
-        """Start the cluster's proxy if it needs one that is missing.
+    def _node(self, name: str, role: Role, address: str) -> DockerNode:
+        return DockerNode(self._docker, self._shells, name, role, address, self._observer)
 
-        Return the metadata of a cluster with a proxy.
+    def _ensure_proxy(self, cluster: str, image: str) -> Mapping[str, str]:
+        """Start the cluster's proxy if it needs one.
+
+        Returns:
+            The cluster's metadata; nothing if this machine reaches containers directly.
         """
-        with self._turn:  # nodes are created at the same time
+        with self._proxy_lock:  # nodes are created at the same time
             network = self.network(cluster) if daemon_host.is_away(self._docker) else None
-            if network and PROXY in network.metadata:
-                place = ports.locate_cluster(daemon_host.locate(self._docker), network.metadata)
-                entrance.ensure(
-                    self._docker, cluster, network.subnet, network.metadata[PROXY], image, place
-                )
-            return network.metadata if network else {}
+            if network is None:
+                return {}
+            if PROXY in network.metadata:
+                location = ports.locate_cluster(daemon_host.locate(self._docker), network.metadata)
+                proxy = network.metadata[PROXY]
+                entrance.ensure(self._docker, cluster, network.subnet, proxy, image, location)
+            return network.metadata
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the cluster's nodes, running or not, in the order of their roles and numbers."""
-        found = []
+        nodes = []
         for name, container in docker_labels.nodes(self._docker, cluster).items():
             labels = container["Labels"]
-            role = cast(Role, labels[ROLE])
-            found.append(
-                DockerNode(self._docker, self._shells, name, role, labels[ADDRESS], self._observer)
-            )
-        return in_order(found)
+            nodes.append(self._node(name, cast(Role, labels[ROLE]), labels[ADDRESS]))
+        return in_order(nodes)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove everything with the cluster's label: containers, volumes, checkpoints and network.
@@ -295,26 +298,23 @@ class DockerProvider:
         # keeps its volume and its network in use until the next round removes the container.
         until(
             lambda: self._remove_all(cluster, removed),
-            lambda left: (not left, "; ".join(left)),
+            lambda failures: (not failures, "; ".join(failures)),
             within=_REMOVE_SECONDS,
             every=0.3,
             what=f"the removal of {cluster}",
         )
         if ssh := daemon_host.locate(self._docker).ssh:
             ssh_ports.end(ssh, cluster)
-        volumes = [volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")]
-        if used := {
-            name: users
-            for name in volumes
-            if (users := guests.users_of(self._docker, cluster, name))
-        }:
-            raise DisksInUse(cluster, removed, used)
+        users_by_volume = {}
+        for volume in docker_labels.volume_names(self._docker, cluster):
+            if users := guests.users_of(self._docker, cluster, volume):
+                users_by_volume[volume] = users
+        if users_by_volume:
+            raise DisksInUse(cluster, removed, users_by_volume)
         return removed
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes of nodes that had joined and whose containers are missing,
-        by host name.
-        """
+        """Return the volumes of nodes that had joined but lost their containers, by host name."""
         return self._disks.lost(cluster)
 
     def set_aside(self, cluster: str, node: str) -> str:
@@ -338,70 +338,74 @@ class DockerProvider:
         return self._checkpoints.forget(cluster, checkpoint)
 
     def _remove_all(self, cluster: str, removed: list[str]) -> list[str]:
-        """Try once to remove everything with a cluster's label,
-        and return what could not be removed.
+        """Try once to remove everything with a cluster's label, and return the failures.
+
+        Args:
+            removed: receives a description of each removed part.
         """
-        docker, left = self._docker, list[str]()
-        label = f"{CLUSTER}={cluster}"
+        docker = self._docker
+        failures: list[str] = []
         self._checkpoints.drop_helpers(cluster)
         entrance.remove(docker, cluster)
 
-        def remove(kind: str, name: str, work: Callable[[], None]) -> None:
+        def try_to_remove(kind: str, name: str, remove: Callable[[], None]) -> None:
             try:
-                work()
+                remove()
             except KubedrillError as error:
-                left.append(f"{kind} {name}: {' '.join(error.evidence) or error.what}")
+                failures.append(f"{kind} {name}: {' '.join(error.evidence) or error.what}")
             else:
                 removed.append(f"{kind} {name}")
 
+        def remove_node(name: str) -> None:
+            try_to_remove("node", name, lambda: docker.remove_container(name))
+
+        def remove_volume(name: str) -> None:
+            try_to_remove("volume", name, lambda: docker.remove_volume(name))
+
         with ThreadPoolExecutor(max_workers=8) as pool:
-            names = docker_labels.nodes(docker, cluster)
-            list(
-                pool.map(
-                    lambda name: remove("node", name, lambda: docker.remove_container(name)), names
-                )
-            )
-            disks = [
-                volume["Name"]
-                for volume in docker.volumes(label)
-                if not guests.users_of(docker, cluster, volume["Name"])
+            # list() waits for all calls.
+            list(pool.map(remove_node, docker_labels.nodes(docker, cluster)))
+            volumes = docker_labels.volume_names(docker, cluster)
+            unused_volumes = [
+                name for name in volumes if not guests.users_of(docker, cluster, name)
             ]
-            list(
-                pool.map(
-                    lambda name: remove("volume", name, lambda: docker.remove_volume(name)), disks
-                )
-            )
+            list(pool.map(remove_volume, unused_volumes))
         # After the nodes: a restored node uses such an image.
         for image in images_of(docker, cluster):
             # By its name: Docker then keeps the layers if an image of the user is based on them.
-            for name in [tag for tag in image["RepoTags"] or () if "<none>" not in tag] or [
-                image["Id"]
-            ]:
-                remove("checkpoint", name, functools.partial(docker.remove_image, name))
-        for found in docker.networks(label):
-            # The network's removal then says what is in the way.
+            tags = [tag for tag in image["RepoTags"] or () if "<none>" not in tag]
+            for name in tags or [image["Id"]]:
+                try_to_remove("checkpoint", name, functools.partial(docker.remove_image, name))
+        for network in docker.networks(f"{CLUSTER}={cluster}"):
+            # If this fails, the network's removal says what is in the way.
             with contextlib.suppress(KubedrillError):
                 removed += guests.disconnect(docker, cluster)
-            remove("network", found["Name"], functools.partial(docker.remove_network, found["Id"]))
-        return left
+            remove_network = functools.partial(docker.remove_network, network["Id"])
+            try_to_remove("network", network["Name"], remove_network)
+        return failures
 
-    def _host(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
-        binds = [f"{docker_labels.disk(spec.name)}:/var"]
-        binds += [f"{volume}:{STORES}/{version}:ro" for version, volume in spec.stores.items()]
+    def _host_config(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
+        """Return the arguments of Docker's HostConfig for a node."""
         docker_host = daemon_host.of(self._docker)
-        taken = {node_paths.normal(node) for _, node, _ in spec.mounts}
-        binds += [
-            f"{path}:{path}:ro"
-            for path in mounts.OF_EVERY_NODE
-            if docker_host.has(path) and path not in taken
-        ]
-        place = daemon_host.locate(self._docker)
-        return {
-            **daemon_host.rights(self._docker, self._missing),
+        binds = [f"{docker_labels.disk(spec.name)}:/var"]
+        for version, volume in spec.stores.items():
+            binds.append(f"{volume}:{STORES}/{version}:ro")
+        mounted_by_user = {node_paths.normal(node_path) for _, node_path, _ in spec.mounts}
+        for path in mounts.OF_EVERY_NODE:
+            if docker_host.has(path) and path not in mounted_by_user:
+                binds.append(f"{path}:{path}:ro")
+
+        location = daemon_host.locate(self._docker)
+        port_bindings = {}
+        for (node_port, protocol), host_port in spec.publish.items():
+            host_address = ports.address(location, metadata, host_port, protocol)
+            port_bindings[f"{node_port}/{protocol}"] = (host_address, host_port)
+
+        config = {
+            **daemon_host.rights(self._docker, self._missing_capabilities),
             # If Docker's settings ask for an init of its own, systemd would not be the first
             # process.
             "init": False,
-            **({"sysctls": _IPV6_SYSCTLS} if spec.ipv6 else {}),
             "binds": binds,
             "Mounts": mounts.for_docker(spec.mounts),
             # /tmp is on the container's own disk, and so in a checkpoint: pods store data there.
@@ -409,14 +413,14 @@ class DockerProvider:
             # The kubelet needs a kernel log. If the host has none, the entrypoint provides a
             # substitute.
             "devices": ["/dev/kmsg"] if docker_host.has("/dev/kmsg") else [],
-            "port_bindings": {
-                f"{port}/{protocol}": (ports.address(place, metadata, host, protocol), host)
-                for (port, protocol), host in spec.publish.items()
-            },
+            "port_bindings": port_bindings,
             # Docker starts containers again after a restart of Docker or the host, but not after
             # `stop` or `kill`.
             "restart_policy": {"Name": "unless-stopped"},
         }
+        if spec.ipv6:
+            config["sysctls"] = _IPV6_SYSCTLS
+        return config
 
 
 @old_parameters(engine="docker")

@@ -11,7 +11,7 @@ from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import Docker
 
 _AGAIN = "then run the command again"
-# Words of Docker and runc, and the advice for them.
+# Patterns in the messages of Docker and runc, and the advice for each.
 _ADVICE = {
     r"port is already allocated|bind: address already in use|ports are not available": (
         "another process or container has this port of the host: "
@@ -38,36 +38,46 @@ class Refused(KubedrillError):
     """Container that Docker does not create or start."""
 
 
-def explained(
-    docker: Docker, cluster: str, address: str, what: str, error: KubedrillError
+def explain(
+    docker: Docker, cluster: str, address: str, headline: str, error: KubedrillError
 ) -> KubedrillError:
-    """Return an error with Docker's words, and the advice that fits them.
+    """Return an error with Docker's message, and the advice that fits it.
 
     Args:
         address: the container's fixed address.
-        what: the error's first line.
+        headline: the first line of the new error.
     """
-    said = list(error.evidence) or [error.what]
     if error.todo:
-        return Refused(what, evidence=[error.what, *error.evidence], todo=error.todo)
-    text = " ".join(said).lower()
-    if "address already in use" in text and (name := guests.holder(docker, cluster, address)):
-        network = docker_labels.network(cluster)
-        free = IPv4Network(bridges.free_range(f"{address}/24"))
-        spare = next(
-            (str(subnet) for subnet in free if not guests.holder(docker, cluster, str(subnet))),
-            "ADDRESS",
-        )
-        move = (
-            f"docker network disconnect {network} {name} && docker network connect --ip {spare} "
-            f"{network} {name}"
-        )
-        return Refused(
-            f"{what}: your container {name} has its address, {address}",
-            todo=[f"give {name} an address that no node needs: {move}", _AGAIN],
-        )
-    advice = next(
-        (advice for words, advice in _ADVICE.items() if re.search(words, text)),
-        "run: invoke doctor",
+        return Refused(headline, evidence=[error.what, *error.evidence], todo=error.todo)
+    evidence = list(error.evidence) or [error.what]
+    message = " ".join(evidence).lower()
+    if "address already in use" in message:
+        guest = guests.find_by_address(docker, cluster, address)
+        if guest:
+            command = _build_move_command(docker, cluster, guest, address)
+            return Refused(
+                f"{headline}: your container {guest} has its address, {address}",
+                todo=[f"give {guest} an address that no node needs: {command}", _AGAIN],
+            )
+    return Refused(headline, evidence=evidence, todo=[_choose_advice(message)])
+
+
+def _build_move_command(docker: Docker, cluster: str, guest: str, address: str) -> str:
+    """Return the command that moves a container of the user from a node's address to a free one."""
+    network = docker_labels.network(cluster)
+    free_address = "ADDRESS"
+    for candidate in IPv4Network(bridges.free_range(f"{address}/24")):
+        if not guests.find_by_address(docker, cluster, str(candidate)):
+            free_address = str(candidate)
+            break
+    return (
+        f"docker network disconnect {network} {guest} && "
+        f"docker network connect --ip {free_address} {network} {guest}"
     )
-    return Refused(what, evidence=said, todo=[advice])
+
+
+def _choose_advice(message: str) -> str:
+    for pattern, advice in _ADVICE.items():
+        if re.search(pattern, message):
+            return advice
+    return "run: invoke doctor"

@@ -1,6 +1,6 @@
-"""Try whether Docker starts a container with the rights of a node.
+"""Test whether Docker starts a container with the privileges or the mounts of a node.
 
-A Docker daemon that answers may still refuse it.
+A Docker daemon that responds may still refuse such a container.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import dry_run
 
 _IMAGE = "kubedrill/trial:empty"
-# The image has no files. Docker looks for the program when the container is ready otherwise.
+# The image lacks this program. Docker looks for it last, so an error about the program means that
+# Docker accepted everything else.
 _PROGRAM = "/kubedrill-trial"
 
 
 @old_parameters(engine="docker")
 def refusal(docker: Docker, missing: frozenset[str]) -> str:
-    """Return why Docker does not start containers with the rights of a node. Empty if it does.
+    """Return why Docker refuses containers with the privileges of a node; '' if it starts them.
 
-    Policies of a company, and programs that pass on only some requests to Docker's socket, can be
-    the reason.
+    The reason may be a company's policy, or a proxy that filters the requests to Docker's socket.
     """
     try:
-        return _refusal(docker, daemon_host.rights(docker, missing))
+        return _try_container(docker, daemon_host.rights(docker, missing))
     except DaemonUnavailable:
         raise
     except KubedrillError as error:  # Docker refuses the container that examines its host, too
@@ -42,23 +42,30 @@ def mount_refusal(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
 
     Empty if it accepts them, or refuses something else.
     """
-    said = _refusal(docker, {"Mounts": list(mounts)})
-    return said if any(mount["Source"] in said for mount in mounts) else ""
+    reason = _try_container(docker, {"Mounts": list(mounts)})
+    return reason if any(mount["Source"] in reason for mount in mounts) else ""
 
 
-def _refusal(docker: Docker, host: Mapping[str, Any]) -> str:
+def _try_container(docker: Docker, host_config: Mapping[str, Any]) -> str:
+    """Return why Docker refuses a container with this HostConfig; '' if it does not."""
     try:
         if not docker.has_image(_IMAGE):
             if dry_run.is_on():
                 return ""  # the image would stay
-            with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-                with tarfile.open(Path(directory, "empty.tar"), "w") as tar:
-                    tar.addfile(tarfile.TarInfo("empty"))
-                docker.import_image(Path(directory, "empty.tar"), _IMAGE)
-        docker.run_once(_IMAGE, [_PROGRAM], host=host, labels={BUILDER: "trial"})
+            _import_empty_image(docker)
+        docker.run_once(_IMAGE, [_PROGRAM], host=host_config, labels={BUILDER: "trial"})
     except DaemonUnavailable:
         raise
     except KubedrillError as error:
-        text = " ".join(error.evidence) or error.what
-        return "" if _PROGRAM in text and "no such file" in text else text
+        reason = " ".join(error.evidence) or error.what
+        lacks_only_the_program = _PROGRAM in reason and "no such file" in reason
+        return "" if lacks_only_the_program else reason
     return ""
+
+
+def _import_empty_image(docker: Docker) -> None:
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+        archive = Path(directory, "empty.tar")
+        with tarfile.open(archive, "w") as tar:
+            tar.addfile(tarfile.TarInfo("empty"))
+        docker.import_image(archive, _IMAGE)

@@ -111,11 +111,15 @@ def test_only_a_node_with_a_size_evicts_for_memory() -> None:
 
 def test_limits_have_no_swap_and_end_at_the_size_of_the_host() -> None:
     info = {"MemTotal": 4 << 30, "NCPU": 2, "MemoryLimit": False}
-    limits = Limits(8192, 4).on(info)
-    assert limits.host() == {"mem_limit": 4 << 30, "memswap_limit": 4 << 30, "nano_cpus": 2 * 10**9}
+    limits = Limits(8192, 4).capped_to_host(info)
+    assert limits.host_config() == {
+        "mem_limit": 4 << 30,
+        "memswap_limit": 4 << 30,
+        "nano_cpus": 2 * 10**9,
+    }
     assert limits.environment() == {"KUBEDRILL_MEMORY": "4096", "KUBEDRILL_MILLICORES": "2000"}
     assert (limits.unenforced(info), Limits(cpus=1).unenforced(info)) == (["memory"], [])
-    assert Limits().host() == Limits().environment() == {}
+    assert Limits().host_config() == Limits().environment() == {}
 
 
 @pytest.mark.parametrize(

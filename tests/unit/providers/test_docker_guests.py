@@ -52,7 +52,7 @@ def test_their_range_has_no_address_of_the_largest_cluster() -> None:
 
 def test_the_container_with_a_nodes_address_is_named() -> None:
     refused = KubedrillError("refused", evidence=["Address already in use"])
-    error = refusals.explained(engine_with(), "lab", "172.28.0.2", "no start", refused)
+    error = refusals.explain(engine_with(), "lab", "172.28.0.2", "no start", refused)
     assert error.what == "no start: your container db has its address, 172.28.0.2"
     assert f"docker network connect --ip 172.28.0.64 {NETWORK} db" in error.todo[0]
 
@@ -72,7 +72,7 @@ def test_the_container_with_a_nodes_address_is_named() -> None:
     ],
 )
 def test_each_refusal_has_its_own_advice(said: str, advice: str) -> None:
-    error = refusals.explained(
+    error = refusals.explain(
         engine_with(), "lab", "172.28.0.11", "no", KubedrillError("refused", evidence=[said])
     )
     assert error.evidence == (said,)

@@ -56,7 +56,7 @@ def test_with_tcp_the_real_address_is_told(
         "0.0.0.0",
         "127.0.0.1",
     ]
-    wide, kept, _, proxy = ports.told(place, metadata, asked)
+    wide, kept, _, proxy = ports.describe(place, metadata, asked)
     assert "big:8080, open to everybody" in wide
     assert "127.0.0.1:8081 of Docker's host, which this machine does not reach" in kept
     assert "unencrypted" in proxy
@@ -78,7 +78,7 @@ def test_with_ssh_ports_stay_on_loopback(
         == ports.address(place, metadata, 8080, "tcp")
         == "127.0.0.1"
     )
-    assert ["through ssh" in line for line in ports.told(place, metadata, asked)] == [
+    assert ["through ssh" in line for line in ports.describe(place, metadata, asked)] == [
         True,
         True,
         False,
@@ -93,7 +93,7 @@ def test_an_older_cluster_behind_ssh_is_reached_as_before(
     monkeypatch.setattr(ssh_ports, "ensure", ensure := Mock())
     ports.forward(place, "lab", metadata)
     ensure.assert_not_called()
-    assert "big:8080, open to everybody" in ports.told(place, metadata, asked)[0]
+    assert "big:8080, open to everybody" in ports.describe(place, metadata, asked)[0]
 
 
 def test_ssh_listens_on_loopback_and_its_failure_is_told(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,12 +1,13 @@
 """Run a command in a container on this process's standard streams, as `docker exec` does.
 
-Needs no program `docker`.
+This module uses Docker's API, so the `docker` command need not be installed.
 """
 
 from __future__ import annotations
 
 import contextlib
 import errno
+import json
 import os
 import secrets
 import select
@@ -29,23 +30,24 @@ from kubedrill.system import connection_errors
 from kubedrill.system.shell import may_read
 from kubedrill.system.wait import until
 
-_PIECE = 1 << 16
+_READ_SIZE = 1 << 16
 _TIMEOUT = 60.0
 # Seconds between the end of a command's output and its exit status in Docker.
-_STATUS = 10
+_STATUS_SECONDS = 10
 # Seconds that a command has to end after SIGTERM, or after the terminal was closed.
-_PATIENCE = 10.0
+_GRACE_SECONDS = 10.0
 # Docker has no call that sends a signal to a command. This variable marks the processes of one
 # command.
 _MARK = "KUBEDRILL_COMMAND"
-_SIGNAL = """
+# Script that sends the signal $2 to all processes with the variable $1.
+_SEND_SIGNAL = """
 grep --files-with-matches --null-data --no-messages --line-regexp "$1" /proc/[0-9]*/environ |
     cut --delimiter=/ --fields=3 | xargs --no-run-if-empty kill -s "$2"
 """
-_SIZED = 'stty rows "$1" cols "$2" 2>/dev/null; shift 2; exec "$@"'
-# Docker takes a sequence of keys for the wish to detach: Ctrl-P Ctrl-Q, unless it is told another.
-# It holds the first key back until the next one. Hardly anybody types this one.
-_DETACH = ",".join(["ctrl-@"] * 8)
+_SET_SIZE_AND_RUN = 'stty rows "$1" cols "$2" 2>/dev/null; shift 2; exec "$@"'
+# Docker detaches at a sequence of keys, Ctrl-P Ctrl-Q by default, and holds the first key back
+# until the next one is typed. So we choose a sequence that hardly anybody types.
+_DETACH_KEYS = ",".join(["ctrl-@"] * 8)
 
 
 class OutputLost(Exception):
@@ -53,10 +55,11 @@ class OutputLost(Exception):
 
 
 class Relay:
-    """Copy of this process's standard streams to and from a command.
+    """Copies this process's standard streams to and from a command.
 
     Args:
-        sinks: file descriptors for the command's STDOUT and STDERR; None for what nobody wants.
+        source: file descriptor of the command's input; None for no input.
+        sinks: file descriptors for the command's STDOUT and STDERR; None to discard a stream.
         framed: whether the output comes in Docker's frames. On a terminal it does not, and all is
             STDOUT.
     """
@@ -69,8 +72,12 @@ class Relay:
         *,
         framed: bool,
     ) -> None:
-        self._stream, self._source, self._sinks, self._framed = stream, source, sinks, framed
-        self._unsent, self._left = b"", b""
+        self._stream = stream
+        self._source = source
+        self._sinks = sinks
+        self._framed = framed
+        self._unsent = b""
+        self._unparsed = b""
         self._ends_by = float("inf")
 
     def end_within(self, seconds: float) -> None:
@@ -93,11 +100,10 @@ class Relay:
             reads = [self._stream.fileno()]
             if self._source is not None and not self._unsent and may_read(self._source):
                 reads.append(self._source)
-            # A signal handler may have called `end_within`, or this process may have come to the
-            # foreground.
-            readable, writable, _ = select.select(
-                reads, [self._stream] if self._unsent else [], [], 1.0
-            )
+            writes = [self._stream] if self._unsent else []
+            # Wake up each second: a signal handler may have called `end_within`, or this process
+            # may have come to the foreground.
+            readable, writable, _ = select.select(reads, writes, [], 1.0)
             if self._stream.fileno() in readable and not self._receive():
                 return True
             if self._source in readable:
@@ -107,24 +113,25 @@ class Relay:
         return False
 
     def _receive(self) -> bool:
+        """Copy the command's next output to the sinks. Return whether more may follow."""
         try:
-            piece = self._stream.recv(_PIECE)
+            piece = self._stream.recv(_READ_SIZE)
         except BlockingIOError:
             return True
         except OSError:
             return False
         if self._framed:
-            found, self._left = frames(self._left + piece)
+            chunks, self._unparsed = frames(self._unparsed + piece)
         else:
-            found = [(STDOUT, piece)]
-        for which, text in found:
-            _write(self._sinks[which], text)
+            chunks = [(STDOUT, piece)]
+        for stream_number, chunk in chunks:
+            _write(self._sinks[stream_number], chunk)
         return bool(piece)
 
     def _read(self) -> None:
         assert self._source is not None
         try:
-            self._unsent = os.read(self._source, _PIECE)
+            self._unsent = os.read(self._source, _READ_SIZE)
         except OSError:  # the terminal is closed
             self._unsent = b""
         if not self._unsent:
@@ -132,11 +139,14 @@ class Relay:
 
     def _send(self) -> None:
         try:
-            self._unsent = self._unsent[self._stream.send(self._unsent) :]
+            sent = self._stream.send(self._unsent)
         except BlockingIOError:
             return
         except OSError:  # the command no longer reads
-            self._unsent, self._source = b"", None
+            self._unsent = b""
+            self._source = None
+        else:
+            self._unsent = self._unsent[sent:]
 
     def _end_input(self) -> None:
         self._source = None
@@ -158,65 +168,66 @@ def run(
     Signals to this process reach the command. If nobody reads the output any more, the command is
     hung up.
 
+    Args:
+        docker: the path of Docker's socket.
+
     Raises:
         KubedrillError: Docker refuses, or the output cannot be written.
     """
     mark = f"{_MARK}={secrets.token_hex(8)}"
-    settings = {"Env": [*(f"{key}={value}" for key, value in environment.items()), mark]}
+    variables = [f"{key}={value}" for key, value in environment.items()]
     if terminal:
         columns, lines = os.get_terminal_size(0)
-        argv = ["sh", "-c", _SIZED, "sh", str(lines), str(columns), *argv]
-    made = _made(
-        docker,
-        container,
-        {
-            "Cmd": list(argv),
-            "AttachStdin": True,
-            "Tty": terminal,
-            "DetachKeys": _DETACH,
-            **settings,
-        },
-    )
-    start = f'{{"Detach": false, "Tty": {str(terminal).lower()}}}'
-    stream = docker_socket.take_over(docker, f"/exec/{made}/start", start, _TIMEOUT)
+        argv = ["sh", "-c", _SET_SIZE_AND_RUN, "sh", str(lines), str(columns), *argv]
+    settings = {
+        "Cmd": list(argv),
+        "AttachStdin": True,
+        "Tty": terminal,
+        "DetachKeys": _DETACH_KEYS,
+        "Env": [*variables, mark],
+    }
+    exec_id = _create_exec(docker, container, settings)
+    body = json.dumps({"Detach": False, "Tty": terminal})
+    stream = docker_socket.take_over(docker, f"/exec/{exec_id}/start", body, _TIMEOUT)
     if stream is None:
         raise KubedrillError(
             f"Docker did not start the command in {container}", todo=["see: invoke status"]
         )
 
-    def tell(name: str) -> None:
+    def send_signal(name: str) -> None:
+        argv = ["sh", "-c", _SEND_SIGNAL, "sh", mark, name]
         with contextlib.suppress(KubedrillError, OSError):
-            script = _made(docker, container, {"Cmd": ["sh", "-c", _SIGNAL, "sh", mark, name]})
-            docker_socket.call(docker, "POST", f"/exec/{script}/start", {"Detach": True})
+            sender_id = _create_exec(docker, container, {"Cmd": argv})
+            docker_socket.call(docker, "POST", f"/exec/{sender_id}/start", {"Detach": True})
 
     def resize() -> None:
         with contextlib.suppress(OSError):
             columns, lines = os.get_terminal_size(0)
-            docker_socket.call(docker, "POST", f"/exec/{made}/resize?h={lines}&w={columns}")
+            docker_socket.call(docker, "POST", f"/exec/{exec_id}/resize?h={lines}&w={columns}")
 
-    sinks = {STDOUT: _number(sys.stdout, 1), STDERR: _number(sys.stderr, 2)}
-    relay = Relay(stream, _number(sys.stdin, 0), sinks, framed=not terminal)
+    sinks = {STDOUT: _file_descriptor(sys.stdout, 1), STDERR: _file_descriptor(sys.stderr, 2)}
+    relay = Relay(stream, _file_descriptor(sys.stdin, 0), sinks, framed=not terminal)
     try:
         with (
             stream,
-            _signals(relay, tell, resize if terminal else None),
-            _raw() if terminal else _as_it_is(),
+            _forwarding_signals(relay, send_signal, resize if terminal else None),
+            _raw_terminal() if terminal else contextlib.nullcontext(),
         ):
-            ended = relay.run()
+            has_ended = relay.run()
     except OutputLost as error:
-        tell("HUP")
+        send_signal("HUP")
         cause = error.__cause__
         if isinstance(cause, OSError) and cause.errno not in (errno.EPIPE, errno.EIO):
             raise KubedrillError("the output cannot be written", evidence=[str(cause)]) from cause
         return 128 + signal.SIGPIPE
-    return _status(docker, made) if ended else 128 + signal.SIGTERM
+    return _await_status(docker, exec_id) if has_ended else 128 + signal.SIGTERM
 
 
-def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
-    """Prepare a command, and return Docker's name for it."""
-    asked = {"AttachStdout": True, "AttachStderr": True, **settings}
+def _create_exec(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
+    """Register a command with Docker without starting it, and return its ID."""
+    body = {"AttachStdout": True, "AttachStderr": True, **settings}
     try:
-        status, answer = docker_socket.call(docker, "POST", f"/containers/{container}/exec", asked)
+        status, response = docker_socket.call(docker, "POST", f"/containers/{container}/exec", body)
     except OSError as error:
         raise DaemonUnavailable(
             "Docker does not respond",
@@ -225,27 +236,34 @@ def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
         ) from error
     if status != 201:
         raise KubedrillError(
-            "Docker refused the request", evidence=[str(answer.get("message", status))]
+            "Docker refused the request", evidence=[str(response.get("message", status))]
         )
-    return str(answer["Id"])
+    return str(response["Id"])
 
 
-def _status(docker: Path, made: str) -> int:
+def _await_status(docker: Path, exec_id: str) -> int:
+    """Return the exit status of a command whose output has ended."""
+
+    def inspect() -> Any:
+        _, state = docker_socket.call(docker, "GET", f"/exec/{exec_id}/json")
+        return state
+
     try:
-        _, ended = until(
-            lambda: docker_socket.call(docker, "GET", f"/exec/{made}/json"),
-            lambda seen: (not seen[1].get("Running"), "it is running"),
-            within=_STATUS,
+        final_state = until(
+            inspect,
+            lambda state: (not state.get("Running"), "it is running"),
+            within=_STATUS_SECONDS,
             every=0.05,
             what="the end of the command",
             transient=(OSError,),
         )
     except TimedOut:  # the command has closed its output, and goes on
         return KILLED
-    return KILLED if ended.get("ExitCode") is None else int(ended["ExitCode"])
+    exit_code = final_state.get("ExitCode")
+    return KILLED if exit_code is None else int(exit_code)
 
 
-def _number(stream: TextIO | None, usual: int) -> int | None:
+def _file_descriptor(stream: TextIO | None, usual: int) -> int | None:
     """Return the file descriptor of a standard stream. None if the stream is closed (`<&-`)."""
     try:
         return None if stream is None else stream.fileno()
@@ -255,10 +273,11 @@ def _number(stream: TextIO | None, usual: int) -> int | None:
 
 
 def _write(sink: int | None, text: bytes) -> None:
-    left = memoryview(text)
-    while left and sink is not None:
+    unwritten = memoryview(text)
+    while unwritten and sink is not None:
         try:
-            left = left[os.write(sink, left) :]
+            written = os.write(sink, unwritten)
+            unwritten = unwritten[written:]
         except BlockingIOError:  # another program has made the terminal or pipe non-blocking
             select.select([], [sink], [])
         except OSError as error:
@@ -266,41 +285,43 @@ def _write(sink: int | None, text: bytes) -> None:
 
 
 @contextlib.contextmanager
-def _signals(
-    relay: Relay, tell: Callable[[str], None], resize: Callable[[], None] | None
+def _forwarding_signals(
+    relay: Relay, send_signal: Callable[[str], None], resize: Callable[[], None] | None
 ) -> Iterator[None]:
     """Pass signals on to the command, and the size of the terminal.
 
     A second Ctrl-C stops waiting for the command.
     """
-    pressed = False
+    follows_ctrl_c = False
 
-    def told(number: int, frame: FrameType | None) -> None:
-        nonlocal pressed
-        if number == signal.SIGINT and pressed:
+    def forward(number: int, frame: FrameType | None) -> None:
+        nonlocal follows_ctrl_c
+        if number == signal.SIGINT and follows_ctrl_c:
             signal.default_int_handler(number, frame)
-        pressed = number == signal.SIGINT
+        follows_ctrl_c = number == signal.SIGINT
         if number != signal.SIGINT:
-            relay.end_within(_PATIENCE)
-        tell(signal.Signals(number).name.removeprefix("SIG"))
+            relay.end_within(_GRACE_SECONDS)
+        send_signal(signal.Signals(number).name.removeprefix("SIG"))
 
     handlers: dict[int, Callable[[int, FrameType | None], None]] = {
-        number: told
+        number: forward
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
         if signal.getsignal(number) != signal.SIG_IGN
     }
     if resize is not None:
         handlers[signal.SIGWINCH] = lambda *_: resize()
-    before = {number: signal.signal(number, handler) for number, handler in handlers.items()}
+    previous_handlers = {
+        number: signal.signal(number, handler) for number, handler in handlers.items()
+    }
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 
 
 @contextlib.contextmanager
-def _raw() -> Iterator[None]:
+def _raw_terminal() -> Iterator[None]:
     """Pass each key on as it is typed, Ctrl-C too."""
     before = termios.tcgetattr(0)
     tty.setraw(0)
@@ -309,6 +330,3 @@ def _raw() -> Iterator[None]:
     finally:
         with contextlib.suppress(termios.error):  # the terminal is closed
             termios.tcsetattr(0, termios.TCSADRAIN, before)
-
-
-_as_it_is = contextlib.nullcontext

@@ -16,14 +16,14 @@ import socket
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, frames
+from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, decode_result, frames
 from kubedrill.system.shell import Result
 
 # bash reads its commands byte by byte, and so leaves a command's standard input to `head`.
 SHELL = ("bash", "--norc", "--noprofile")
 # File for a command's standard input. /run is in memory. Each shell runs one command at a time.
 _STDIN = "/run/kubedrill-stdin-$$"
-_PIECE = 1 << 16
+_READ_SIZE = 1 << 16
 # Seconds without output after which a waiting caller checks whether the node is still running.
 _SILENCE = 60.0
 
@@ -38,9 +38,7 @@ class Shell:
         self._is_usable = True
 
     def idle(self) -> bool:
-        """Return whether the shell can take a command: it is still open,
-        and has no output left to read.
-        """
+        """Return whether the shell can take a command: it is open, and has no unread output."""
         if not self._is_usable or self._unparsed:
             return False
         try:
@@ -88,40 +86,43 @@ class Shell:
             self._stream.shutdown(socket.SHUT_RDWR)
         self._stream.close()
 
-    def _read_result(self, mark: bytes, look: Callable[[], object]) -> Result | None:
-        """Return the result of a command: what both streams contain between the marks."""
-        pattern = re.compile(rb"%b<(.*)%b>(\d+);(.*)" % (mark, mark), flags=re.DOTALL)
-        texts = {STDOUT: bytearray(), STDERR: bytearray()}
+    def _read_result(self, mark: bytes, on_silence: Callable[[], object]) -> Result | None:
+        """Read until a command has ended, and return its result.
+
+        On both streams, the shell prints the command's output as `MARK<output MARK>status;`.
+        """
+        pattern = re.compile(
+            rb"%b<(?P<output>.*)%b>(?P<status>\d+);(?P<extra>.*)" % (mark, mark), flags=re.DOTALL
+        )
+        end_mark = mark + b">"
+        received = {STDOUT: bytearray(), STDERR: bytearray()}
         ended_streams: set[int] = set()
-        while piece := self._receive(look):
+        while piece := self._receive(on_silence):
             new_frames, self._unparsed = frames(self._unparsed + piece)
             for stream, chunk in new_frames:
-                texts[stream] += chunk
-                if mark + b">" in texts[stream][-len(chunk) - len(mark) - 1 :]:
+                received[stream] += chunk
+                # The mark may begin in an earlier chunk.
+                tail = received[stream][-len(chunk) - len(end_mark) :]
+                if end_mark in tail:
                     ended_streams.add(stream)
-            if len(ended_streams) == len(texts) and all(
-                ends := [pattern.search(text) for text in texts.values()]
-            ):
-                (out, status, more_out), (err, _, more_err) = (end.groups() for end in ends if end)
-                # This output is from a process that the command left behind. The process may print
-                # more.
-                self._is_usable = not (more_out or more_err)
-                return _decode_result(int(status), out, err)
+            if ended_streams != {STDOUT, STDERR}:
+                continue
+            stdout = pattern.search(received[STDOUT])
+            stderr = pattern.search(received[STDERR])
+            if stdout and stderr:
+                # Extra output is from a process that the command left behind. The process may
+                # print more.
+                self._is_usable = not (stdout["extra"] or stderr["extra"])
+                return decode_result(int(stdout["status"]), stdout["output"], stderr["output"])
         self._is_usable = False
-        parts = [text.partition(mark + b"<") for text in texts.values()]
-        if not any(middle for _, middle, _ in parts):
-            return None
-        out, err = (text.partition(mark + b">")[0] for _, _, text in parts)
-        return _decode_result(
-            KILLED, out, err.rstrip(b"\n") + b"\nthe connection to its shell was lost\n"
-        )
+        return _interrupted_result(received[STDOUT], received[STDERR], mark)
 
-    def _receive(self, look: Callable[[], object]) -> bytes:
+    def _receive(self, on_silence: Callable[[], object]) -> bytes:
         while True:
             try:
-                return self._stream.recv(_PIECE)
+                return self._stream.recv(_READ_SIZE)
             except TimeoutError:
-                look()
+                on_silence()
             except OSError:
                 return b""
 
@@ -166,8 +167,9 @@ class Shells:
                 self._booted.add(name)
 
     def forget(self, name: str) -> None:
-        """Close the idle shells of a container that is about to stop,
-        and open none until it has booted again.
+        """Close the idle shells of a container that is about to stop.
+
+        No new shell is opened until the container has booted again.
         """
         with self._lock:
             self._booted.discard(name)
@@ -196,7 +198,8 @@ class Shells:
         try:
             result = shell.run(argv, stdin, look)
             with self._lock:
-                if is_kept := name in self._booted and shell.idle():
+                is_kept = name in self._booted and shell.idle()
+                if is_kept:
                     self._idle.setdefault(name, []).append(shell)
         finally:
             if not is_kept:
@@ -207,15 +210,14 @@ class Shells:
         return result
 
     def _take_shell(self, name: str, environment: Mapping[str, str]) -> Shell | None:
-        """Return an idle shell of a container, or else a new one;
-        None before the container has booted.
-        """
+        """Return an idle shell of a container, or a new one. Return None before it has booted."""
         with self._lock:
             if name not in self._booted:
                 return None
             idle = self._idle.get(name, [])
             while idle:
-                if (shell := idle.pop()).idle():
+                shell = idle.pop()
+                if shell.idle():
                     return shell
                 shell.close()
         stream = self._open_shell(name, environment)
@@ -250,5 +252,16 @@ def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
     return f"{{ printf '%s<' {mark}; printf '%s<' {mark} >&2; {body}; }}\n".encode()
 
 
-def _decode_result(status: int, out: bytes | bytearray, err: bytes | bytearray) -> Result:
-    return Result(status, out.decode(errors="replace"), err.decode(errors="replace"))
+def _interrupted_result(stdout: bytearray, stderr: bytearray, mark: bytes) -> Result | None:
+    """Return the result of a command whose shell has ended; None if the command never began."""
+    begin_mark = mark + b"<"
+    if begin_mark not in stdout and begin_mark not in stderr:
+        return None
+
+    def output_in(received: bytearray) -> bytearray:
+        _, _, after_begin = received.partition(begin_mark)
+        output, _, _ = after_begin.partition(mark + b">")
+        return output
+
+    errors = output_in(stderr).rstrip(b"\n") + b"\nthe connection to its shell was lost\n"
+    return decode_result(KILLED, output_in(stdout), errors)

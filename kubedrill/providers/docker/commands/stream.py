@@ -5,8 +5,10 @@ from __future__ import annotations
 import struct
 
 from kubedrill.errors import KubedrillError
+from kubedrill.system.shell import Result
 
-STDOUT, STDERR = 1, 2
+STDOUT = 1
+STDERR = 2
 # Exit status of a command whose container ended meanwhile. Docker reports none.
 KILLED = 137
 _HEADER = struct.Struct(">BxxxL")
@@ -14,16 +16,15 @@ _HEADER = struct.Struct(">BxxxL")
 
 def split(data: bytes) -> tuple[bytes, bytes]:
     """Return standard output and standard error of a multiplexed stream that has ended."""
-    found, left = frames(data)
-    if left:
+    complete_frames, rest = frames(data)
+    if rest:
         raise KubedrillError(
             "the output of a command in a node was cut off",
-            evidence=[f"{len(left)} bytes of an incomplete frame"],
+            evidence=[f"{len(rest)} bytes of an incomplete frame"],
         )
-    out, err = (
-        b"".join(text for stream, text in found if stream == wanted) for wanted in (STDOUT, STDERR)
-    )
-    return out, err
+    stdout = b"".join(content for stream, content in complete_frames if stream == STDOUT)
+    stderr = b"".join(content for stream, content in complete_frames if stream == STDERR)
+    return stdout, stderr
 
 
 def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
@@ -33,11 +34,12 @@ def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
     content.
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Container/operation/ContainerAttach
     """
-    found: list[tuple[int, bytes]] = []
-    at = 0
-    while at + _HEADER.size <= len(data):
-        stream, length = _HEADER.unpack_from(data, at)
-        begin, end = at + _HEADER.size, at + _HEADER.size + length
+    complete_frames: list[tuple[int, bytes]] = []
+    offset = 0
+    while offset + _HEADER.size <= len(data):
+        stream, length = _HEADER.unpack_from(data, offset)
+        begin = offset + _HEADER.size
+        end = begin + length
         if stream not in (STDOUT, STDERR):
             raise KubedrillError(
                 "the output of a command in a node was cut off",
@@ -47,6 +49,11 @@ def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
             )
         if end > len(data):
             break
-        found.append((stream, data[begin:end]))
-        at = end
-    return found, data[at:]
+        complete_frames.append((stream, data[begin:end]))
+        offset = end
+    return complete_frames, data[offset:]
+
+
+def decode_result(status: int, stdout: bytes | bytearray, stderr: bytes | bytearray) -> Result:
+    """Return the result of a command from its raw output."""
+    return Result(status, stdout.decode(errors="replace"), stderr.decode(errors="replace"))

@@ -18,7 +18,7 @@ from kubedrill.system import dry_run
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a
 # dead Docker daemon.
 CALL_TIMEOUT = 300
-_EXEC = re.compile(r"/containers/[^/]+/exec$|/exec/[^/]+/start$")
+_EXEC_URL = re.compile(r"/containers/[^/]+/exec$|/exec/[^/]+/start$")
 
 
 class Connection:
@@ -30,11 +30,13 @@ class Connection:
     @property
     def _client(self) -> docker.DockerClient:
         if self._connected is None:
-            # The library needs another one for ssh:// addresses, and does not know the docker
-            # command's contexts.
-            where = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
+            # The library always gets a local socket. By itself it needs a further package for
+            # ssh:// addresses, and does not know the contexts of the docker command.
+            environment = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
             try:
-                client = docker.from_env(timeout=CALL_TIMEOUT, max_pool_size=64, environment=where)
+                client = docker.from_env(
+                    timeout=CALL_TIMEOUT, max_pool_size=64, environment=environment
+                )
                 # No proxy applies to a socket, and the search for one takes a third of each call's
                 # processor time.
                 client.api.trust_env = False
@@ -43,7 +45,7 @@ class Connection:
                 raise logins.unreadable(error) from error
             except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
                 raise unavailable(error) from error
-            logins.withhold(client.api)
+            logins.disable_library_logins(client.api)
             _forbid_changes_in_dry_runs(client.api)
             self._connected = client
         return self._connected
@@ -68,7 +70,7 @@ def _forbid_changes_in_dry_runs(api: Any) -> None:
     send = api.request
 
     def request(method: str, url: str, **options: Any) -> Any:
-        if method not in ("GET", "HEAD") and not _EXEC.search(url):
+        if method not in ("GET", "HEAD") and not _EXEC_URL.search(url):
             dry_run.require_real_run(f"Docker's {method} {url}")
         return send(method, url, **options)
 

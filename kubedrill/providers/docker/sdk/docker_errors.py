@@ -18,6 +18,7 @@ from kubedrill.system import connection_errors
 
 @contextlib.contextmanager
 def stopped_is_not_found() -> Iterator[None]:
+    """Raise Docker's error about a stopped or restarting container as NotFound."""
     try:
         yield
     except KubedrillError as error:
@@ -49,21 +50,19 @@ def _explanation(error: Any) -> str:
 
 
 def unavailable(error: Exception) -> DaemonUnavailable:
-    text = connection_errors.plain(error)
+    """Return the error for a failed connection to Docker, with advice."""
+    reason = connection_errors.plain(error)
     if "Permission denied" in str(error) or "PermissionError" in str(error):
         return DaemonUnavailable(
             "Docker belongs to another user",
-            evidence=[text],
+            evidence=[reason],
             todo=[
                 "join its group (sudo usermod -aG docker $USER, then log in again), or become root"
             ],
         )
-    where = os.environ.get("DOCKER_HOST", "")
+    evidence = list(docker_socket.failure() or [reason])
+    if docker_host := os.environ.get("DOCKER_HOST"):
+        evidence.append(f"DOCKER_HOST={docker_host}")
     return DaemonUnavailable(
-        "Docker does not respond",
-        evidence=[
-            *(docker_socket.failure() or [text]),
-            *([f"DOCKER_HOST={where}"] if where else []),
-        ],
-        todo=docker_check.remedies(),
+        "Docker does not respond", evidence=evidence, todo=docker_check.remedies()
     )

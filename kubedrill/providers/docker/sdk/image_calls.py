@@ -18,12 +18,15 @@ from kubedrill.providers.docker.sdk import logins
 from kubedrill.providers.docker.sdk.connection import Connection
 from kubedrill.providers.docker.sdk.docker_errors import translated
 
-# A registry does not tell a missing repository from one that the user must not read.
+# Errors that mean "no such image". A registry does not tell a missing repository from one that the
+# user must not read.
 ABSENT = re.compile(
     r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE
 )
 
 _PROGRESS = re.compile(r" ---> |Removing intermediate container")
+_COLOR_CODE = re.compile(r"\x1b\[[0-9;]*m")
+_DIGEST = re.compile(r"[Dd]igest: (sha256:[0-9a-f]{64})")
 
 
 class ImageCalls(Connection):
@@ -80,11 +83,8 @@ class ImageCalls(Connection):
         login = logins.find(tag)
         try:
             with translated():
-                return str(
-                    self._api.inspect_distribution(tag, dict(login.credentials))["Descriptor"][
-                        "digest"
-                    ]
-                )
+                distribution = self._api.inspect_distribution(tag, dict(login.credentials))
+                return str(distribution["Descriptor"]["digest"])
         except DaemonUnavailable:
             raise
         except KubedrillError as error:
@@ -125,36 +125,35 @@ class ImageCalls(Connection):
             NotFound: the image lacks the path.
         """
         with translated():
-            made = self._api.create_container(
+            container = self._api.create_container(
                 tag, entrypoint=["/none"], labels=dict(labels), use_config_proxy=False
             )
             try:
-                with contextlib.closing(self._api.get_archive(made, path)[0]) as pieces:
+                pieces = self._api.get_archive(container, path)[0]
+                with contextlib.closing(pieces):
                     sink.writelines(pieces)
             finally:
-                self._api.remove_container(made, force=True, v=True)
+                self._api.remove_container(container, force=True, v=True)
 
     def import_configured(self, tar: Path, tag: str, changes: Sequence[str]) -> None:
         """Create an image from a tar of files, and lines of a Dockerfile such as 'LABEL a=b'."""
         repository, _, version = tag.rpartition(":")
         with translated():
-            told = self._api.import_image(
+            messages = self._api.import_image(
                 src=str(tar), repository=repository, tag=version, changes=list(changes)
             )
         if not self.has_image(tag):  # the failure is one of the messages
             raise KubedrillError(
                 f"Docker could not import {tag}",
-                evidence=str(told).splitlines()[-3:],
+                evidence=str(messages).splitlines()[-3:],
                 todo=["check that there is free disk space: docker system df"],
             )
 
     def load_image(self, archive: Iterator[bytes]) -> None:
-        """Create the images of an archive, with the names that it gives them,
-        as `docker load` does.
-        """
+        """Create the images of an archive under their names, as `docker load` does."""
         with translated():
             for message in self._api.load_image(archive):
-                if error := _error(message):
+                if error := _error_in(message):
                     todo = ["check that there is free disk space: docker system df"]
                     raise KubedrillError(
                         "Docker could not load an image", evidence=[error], todo=todo
@@ -179,12 +178,11 @@ class ImageCalls(Connection):
             # Once the transfer has begun, the response has the status 200, and a failure is one of
             # its messages.
             for message in messages:
-                if error := _error(message):
+                if error := _error_in(message):
                     raise KubedrillError(f"Docker could not {action} {tag}", evidence=[error])
-                if found := re.search(
-                    r"[Dd]igest: (sha256:[0-9a-f]{64})", str(message.get("status", ""))
-                ):
-                    digest = found[1]
+                status = str(message.get("status", ""))
+                if match := _DIGEST.search(status):
+                    digest = match[1]
         return digest
 
     def import_image(self, tar: Path, tag: str) -> None:
@@ -195,9 +193,7 @@ class ImageCalls(Connection):
     def build_image(
         self, context: bytes | IO[bytes], tag: str, arguments: Mapping[str, str]
     ) -> None:
-        """Build an image from a context: a tar with a Dockerfile,
-        or an open file with such a tar.
-        """
+        """Build an image from a tar with a Dockerfile, given as bytes or as an open file."""
         lines: list[str] = []
         with translated():
             stream = self._api.build(
@@ -211,12 +207,13 @@ class ImageCalls(Connection):
                 network_mode="none",
             )
             for message in stream:
-                lines += re.sub(r"\x1b\[[0-9;]*m", "", str(message.get("stream", ""))).splitlines()
-                if error := _error(message):
+                output = str(message.get("stream", ""))
+                lines += _COLOR_CODE.sub("", output).splitlines()
+                if error := _error_in(message):
                     self._remove_unfinished(lines)
                     raise BuildFailed(
                         f"building the image {tag} failed",
-                        evidence=_cause(lines, error),
+                        evidence=_build_evidence(lines, error),
                         todo=["see images/Dockerfile and images/files/"],
                     )
 
@@ -244,9 +241,7 @@ class ImageCalls(Connection):
             return list(self._api.images(filters={"label": label} if label else None))
 
     def commit(self, name: str, tag: str, labels: Mapping[str, str]) -> None:
-        """Create an image from a container, with all files that the container has changed,
-        but without volumes.
-        """
+        """Create an image from a container, with its changed files but without its volumes."""
         repository, _, version = tag.rpartition(":")
         changes = [f"LABEL {key}={json.dumps(value)}" for key, value in labels.items()]
         with translated():
@@ -263,14 +258,14 @@ class ImageCalls(Connection):
             return dict(self._api.inspect_image(tag)["Config"].get("Labels") or {})
 
 
-def _cause(lines: Sequence[str], error: str) -> list[str]:
+def _build_evidence(lines: Sequence[str], error: str) -> list[str]:
     """Return the evidence of a failed build, with the cause in its last line."""
-    said = [line for line in lines if line.strip() and not _PROGRESS.match(line)]
+    output = [line for line in lines if line.strip() and not _PROGRESS.match(line)]
     if "returned a non-zero code" in error:  # this only repeats the whole RUN command
-        return said[-15:]
-    return [*said[-15:], error]
+        return output[-15:]
+    return [*output[-15:], error]
 
 
-def _error(message: Mapping[str, Any]) -> str:
+def _error_in(message: Mapping[str, Any]) -> str:
     """Return the error in one message of a build, pull or push; '' if it has none."""
     return str(message.get("errorDetail", {}).get("message") or message.get("error") or "")

@@ -1,8 +1,7 @@
-"""Read the user's logins to registries, from Docker's config.json and the credential helpers
-that it names.
+"""Read the user's logins to registries from Docker's config.json and its credential helpers.
 
-Helpers often fail: gcloud's login has expired, or Docker Desktop is gone and its `credsStore` is
-not. So only the helper of the one registry in question runs, and its failure counts as no login.
+Helpers often fail: gcloud's login has expired, or Docker Desktop is gone but its `credsStore` is
+still set. So only the helper of the registry in question runs, and its failure counts as no login.
 """
 
 from __future__ import annotations
@@ -32,7 +31,9 @@ class RegistryLogin:
 
     def added_to(self, error: KubedrillError) -> KubedrillError:
         """Return the error of a pull or push, with the reason why it had no login."""
-        evidence = [*error.evidence, *([self.problem] if self.problem else [])]
+        evidence = list(error.evidence)
+        if self.problem:
+            evidence.append(self.problem)
         return type(error)(error.what, evidence=evidence, todo=error.todo)
 
 
@@ -43,18 +44,13 @@ def find(image: str) -> RegistryLogin:
         logins = docker.auth.load_config()
         helper = logins.get_credential_store(registry)
         if helper and not shutil.which(f"docker-credential-{helper}"):
-            return RegistryLogin(
-                problem=(
-                    f"no login was used: {_file()} names docker-credential-{helper}, "
-                    "which is missing"
-                )
-            )
+            reason = f"{_config_file()} names docker-credential-{helper}, which is missing"
+            return RegistryLogin(problem=f"no login was used: {reason}")
         return RegistryLogin(logins.resolve_authconfig(registry) or {})
     except (docker.errors.DockerException, ValueError, KeyError) as error:
-        # The last two: a helper printed nonsense.
-        return RegistryLogin(
-            problem=f"no login was used: a credential helper in {_file()} failed: {error}"
-        )
+        # ValueError and KeyError mean that a helper printed nonsense.
+        reason = f"a credential helper in {_config_file()} failed: {error}"
+        return RegistryLogin(problem=f"no login was used: {reason}")
 
 
 def advice(image: str) -> list[str]:
@@ -68,10 +64,10 @@ def advice(image: str) -> list[str]:
     ]
 
 
-def withhold(api: Any) -> None:
+def disable_library_logins(api: Any) -> None:
     """Keep the library from reading logins by itself.
 
-    For each build it would run all helpers, and fail with any.
+    For each build the library would run all credential helpers, and fail if any of them does.
     """
     # The library reads config.json again if it has no login at all, hence the empty one.
     api._auth_configs = docker.auth.AuthConfig({"auths": {"registry.invalid": {}}})
@@ -80,11 +76,11 @@ def withhold(api: Any) -> None:
 def unreadable(error: Exception) -> KubedrillError:
     """Return the error for a config.json whose logins the library refuses when it connects."""
     return KubedrillError(
-        f"a login in {_file()} is malformed",
+        f"a login in {_config_file()} is malformed",
         evidence=[str(error)],
         todo=['remove that entry of "auths" from the file, then run `docker login` if you need it'],
     )
 
 
-def _file() -> str:
+def _config_file() -> str:
     return str(docker.utils.config.find_config_file() or "Docker's config.json")

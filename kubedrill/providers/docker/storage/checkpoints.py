@@ -3,8 +3,10 @@
 Two parts of a node are permanent: the volume at /var (etcd, containerd, the kubelet, logs), and
 what the container has changed of its image (/etc with certificates, manifests and enabled units). A
 helper container copies the volume. The changes are committed as an image, from which a restore
-creates the node again. A last volume completes the checkpoint. Its labels say which nodes there
-were, and how they were created. Without this volume, the checkpoint does not exist.
+creates the node again.
+
+A last, empty volume is the index. Its label lists the nodes, each with its "recipe": the settings
+with which its container was created. Without the index, the checkpoint does not exist.
 """
 
 from __future__ import annotations
@@ -30,10 +32,10 @@ from kubedrill.providers.record import RESTORING
 
 # Label of the volume that completes a checkpoint.
 INDEX = "kubedrill.checkpoint.index"
-_IMAGES = "kubedrill/checkpoint:"
+_IMAGE_PREFIX = "kubedrill/checkpoint:"
 # This script copies everything as it is: owners, hard links, and the attributes and devices by
 # which overlayfs marks deleted files. Unlike `cp --archive`, it fails if that is impossible.
-_COPY = """\
+_COPY_SCRIPT = """\
 set -eu
 for from in /from/*; do
     cp --recursive --no-dereference --preserve=all --reflink=auto "$from/." "/to/${from##*/}/"
@@ -42,20 +44,24 @@ du --summarize --block-size=1M /to | cut -f 1
 """
 
 
+# The output of `docker inspect`, by the name of the node.
+_Containers = Mapping[str, Mapping[str, Any]]
+
+
 class DockerCheckpoints:
     """Checkpoints of all clusters of a Docker daemon."""
 
     @old_parameters(engine="docker")
     def __init__(self, docker: Docker, missing: frozenset[str]) -> None:
         self._docker = docker
-        self._missing = missing
+        self._missing_capabilities = missing
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         """Save the disks of a stopped cluster."""
         nodes = docker_labels.nodes(self._docker, cluster)
         if not nodes:
             raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: invoke status"])
-        if self._index(cluster, checkpoint) is not None:
+        if self._read_index(cluster, checkpoint) is not None:
             raise KubedrillError(
                 f"{cluster} already has a checkpoint '{checkpoint}'; nothing was changed",
                 todo=[
@@ -63,110 +69,115 @@ class DockerCheckpoints:
                     f"or remove it: invoke checkpoint --remove {checkpoint} --name {cluster}",
                 ],
             )
-        made = {name: self._docker.inspect_container(name) for name in sorted(nodes)}
-        moving = [
-            name
-            for name, found in made.items()
-            if found["State"]["Running"] or found["State"]["Paused"]
-        ]
-        if moving:
-            raise KubedrillError(
-                f"{cluster} cannot be saved while nodes are running",
-                evidence=moving,
-                todo=[f"run: invoke stop --name {cluster}"],
-            )
+        containers = {name: self._docker.inspect_container(name) for name in sorted(nodes)}
+        _require_stopped(cluster, containers)
         self.forget(cluster, checkpoint)  # the remains of a killed run
-        labels = {CLUSTER: cluster, CHECKPOINT: checkpoint}
         try:
-            for name in made:
-                self._docker.create_volume(_copy(cluster, checkpoint, name), labels)
-            with ThreadPoolExecutor(max_workers=8) as pool:
-                copying = pool.submit(
-                    self.copy,
-                    cluster,
-                    _image_of(made),
-                    {disk(name): _copy(cluster, checkpoint, name) for name in made},
-                )
-                _each(
-                    pool,
-                    made,
-                    lambda name: self._docker.commit(
-                        name, _image(cluster, checkpoint, name), labels
-                    ),
-                )
-                size = copying.result()
-            there = docker_labels.read(self._docker, cluster)
-            saved = Checkpoint(checkpoint, time.time(), tuple(made), size, there)
-            content = {
-                "taken": saved.taken,
-                "mebibytes": size,
-                "metadata": dict(there.metadata) if there else {},
-                "nodes": {name: _recipe(found) for name, found in made.items()},
-            }
-            self._docker.create_volume(
-                _copy(cluster, checkpoint, ""),
-                {**labels, INDEX: json.dumps(content, separators=(",", ":"))},
-            )
+            mebibytes = self._save_nodes(cluster, checkpoint, containers)
+            return self._write_index(cluster, checkpoint, containers, mebibytes)
         except BaseException:
             with contextlib.suppress(KubedrillError):
                 self.forget(cluster, checkpoint)
             raise
+
+    def _save_nodes(self, cluster: str, checkpoint: str, containers: _Containers) -> int:
+        """Copy the nodes' volumes and commit their containers. Return the volumes' size in MiB."""
+        labels = {CLUSTER: cluster, CHECKPOINT: checkpoint}
+        copies = {disk(name): _copy_volume(cluster, checkpoint, name) for name in containers}
+        for volume in copies.values():
+            self._docker.create_volume(volume, labels)
+
+        def commit(name: str) -> None:
+            self._docker.commit(name, _checkpoint_image(cluster, checkpoint, name), labels)
+
+        any_container = next(iter(containers.values()))
+        with ThreadPoolExecutor(max_workers=8) as pool:
+            copying = pool.submit(self.copy, cluster, str(any_container["Image"]), copies)
+            _run_for_each(pool, containers, commit)
+            return copying.result()
+
+    def _write_index(
+        self, cluster: str, checkpoint: str, containers: _Containers, mebibytes: int
+    ) -> Checkpoint:
+        """Create the volume that completes a checkpoint."""
+        network_spec = docker_labels.read(self._docker, cluster)
+        saved = Checkpoint(checkpoint, time.time(), tuple(containers), mebibytes, network_spec)
+        index = {
+            "taken": saved.taken,
+            "mebibytes": mebibytes,
+            "metadata": dict(network_spec.metadata) if network_spec else {},
+            "nodes": {name: _recipe(container) for name, container in containers.items()},
+        }
+        labels = {
+            CLUSTER: cluster,
+            CHECKPOINT: checkpoint,
+            INDEX: json.dumps(index, separators=(",", ":")),
+        }
+        self._docker.create_volume(_index_volume(cluster, checkpoint), labels)
         return saved
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Replace all nodes of a cluster by those of a checkpoint."""
-        index = self._index(cluster, checkpoint)
+        """Restore a checkpoint: replace all nodes of a cluster by those of the checkpoint."""
+        index = self._read_index(cluster, checkpoint)
         if index is None:
-            known = ", ".join(checkpoint.name for checkpoint in self.saved(cluster)) or "none"
+            names = ", ".join(saved.name for saved in self.saved(cluster)) or "none"
             raise NotFound(
                 f"there is no checkpoint '{checkpoint}' of {cluster}",
-                evidence=[f"checkpoints: {known}"],
+                evidence=[f"checkpoints: {names}"],
                 todo=[f"create it: invoke checkpoint {checkpoint} --name {cluster}"],
             )
         recipes: Mapping[str, Any] = index["nodes"]
         self.drop_helpers(cluster)
         self._require_complete(cluster, checkpoint, recipes)
-        self._need_volumes(cluster, checkpoint, recipes)
+        self._require_mounted_volumes(cluster, checkpoint, recipes)
         mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
         mounts.require_usable(self._docker, mounted, "nothing was restored")
         self._require_unused_disks(cluster)
-        found = docker_labels.read(self._docker, cluster)
-        docker_labels.change(
-            self._docker, cluster, {**(found.metadata if found else {}), RESTORING: checkpoint}
-        )
+
+        network_spec = docker_labels.read(self._docker, cluster)
+        metadata = network_spec.metadata if network_spec else {}
+        docker_labels.change(self._docker, cluster, {**metadata, RESTORING: checkpoint})
+        self._replace_nodes(cluster, checkpoint, recipes)
+        # The checkpoint's metadata lack RESTORING, so this marks the restore as finished.
+        docker_labels.change(self._docker, cluster, index["metadata"])
+        self._remove_unused_images(cluster)
+
+    def _replace_nodes(self, cluster: str, checkpoint: str, recipes: Mapping[str, Any]) -> None:
+        def create_node(name: str) -> None:
+            self._create_node(cluster, checkpoint, name, recipes[name])
+
         with ThreadPoolExecutor(max_workers=8) as pool:
-            _each(pool, docker_labels.nodes(self._docker, cluster), self._docker.remove_container)
+            old_nodes = docker_labels.nodes(self._docker, cluster)
+            _run_for_each(pool, old_nodes, self._docker.remove_container)
             # The disks of missing nodes are removed too. Otherwise a new node of the same name
             # would find the old data later.
-            _each(pool, docker_labels.disks(self._docker, cluster), self._docker.remove_volume)
+            old_disks = docker_labels.disks(self._docker, cluster)
+            _run_for_each(pool, old_disks, self._docker.remove_volume)
             for name in recipes:
                 self._docker.create_volume(disk(name), {CLUSTER: cluster})
-            image = _image(cluster, checkpoint, next(iter(recipes)))
-            self.copy(
-                cluster, image, {_copy(cluster, checkpoint, name): disk(name) for name in recipes}
-            )
-            _each(pool, recipes, lambda name: self._make(cluster, checkpoint, name, recipes[name]))
-        # The old metadata, without RESTORING.
-        docker_labels.change(self._docker, cluster, index["metadata"])
-        self._sweep(cluster)
+            any_image = _checkpoint_image(cluster, checkpoint, next(iter(recipes)))
+            copies = {_copy_volume(cluster, checkpoint, name): disk(name) for name in recipes}
+            self.copy(cluster, any_image, copies)
+            _run_for_each(pool, recipes, create_node)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
         """Return the checkpoints of a cluster, oldest first."""
-        found = []
+        checkpoints = []
         for volume in self._docker.volumes(f"{CLUSTER}={cluster}"):
             labels = volume["Labels"] or {}
-            if INDEX in labels:
-                index = json.loads(labels[INDEX])
-                made = (
-                    labels[CHECKPOINT],
-                    index["taken"],
-                    tuple(index["nodes"]),
-                    index["mebibytes"],
+            if INDEX not in labels:
+                continue
+            index = json.loads(labels[INDEX])
+            checkpoints.append(
+                Checkpoint(
+                    name=labels[CHECKPOINT],
+                    taken=index["taken"],
+                    nodes=tuple(index["nodes"]),
+                    mebibytes=index["mebibytes"],
+                    network=NetworkSpec(_subnet(index["nodes"]), index["metadata"]),
                 )
-                found.append(
-                    Checkpoint(*made, NetworkSpec(_subnet(index["nodes"]), index["metadata"]))
-                )
-        return sorted(found, key=lambda checkpoint: checkpoint.taken)
+            )
+        return sorted(checkpoints, key=lambda checkpoint: checkpoint.taken)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
         """Remove a checkpoint, or what is left of an incomplete one.
@@ -175,20 +186,20 @@ class DockerCheckpoints:
             KubedrillError: an interrupted restore needs the checkpoint, which then has the only
                 copy of the cluster.
         """
-        found = docker_labels.read(self._docker, cluster)
-        if found and found.metadata.get(RESTORING) == checkpoint:
+        network_spec = docker_labels.read(self._docker, cluster)
+        if network_spec and network_spec.metadata.get(RESTORING) == checkpoint:
             require_no_unfinished_restore(cluster, checkpoint)
         self.drop_helpers(cluster)
         # The index is removed first, so that what an interrupted removal leaves is not a
         # checkpoint.
-        index = _copy(cluster, checkpoint, "")
+        index = _index_volume(cluster, checkpoint)
         volumes = self._docker.volumes(f"{CHECKPOINT}={checkpoint}")
         names = [
             volume["Name"] for volume in volumes if (volume["Labels"] or {}).get(CLUSTER) == cluster
         ]
         for name in sorted(names, key=lambda name: name != index):
             self._docker.remove_volume(name)
-        self._sweep(cluster)
+        self._remove_unused_images(cluster)
         return bool(names)
 
     def drop_helpers(self, cluster: str) -> None:
@@ -199,18 +210,19 @@ class DockerCheckpoints:
         for container in self._docker.containers(f"{HELPS}={cluster}"):
             self._docker.remove_container(container["Id"])
 
-    def _sweep(self, cluster: str) -> None:
+    def _remove_unused_images(self, cluster: str) -> None:
         """Remove images that belong to no checkpoint any more, except the images of existing nodes.
 
         Docker would remove the image of an existing node too, and could then not save that node in
         a checkpoint.
         """
-        label = f"{CLUSTER}={cluster}"
-        used = {found["ImageID"] for found in self._docker.containers(label)}
-        whole = {checkpoint.name for checkpoint in self.saved(cluster)}
+        containers = self._docker.containers(f"{CLUSTER}={cluster}")
+        used_images = {container["ImageID"] for container in containers}
+        checkpoints = {checkpoint.name for checkpoint in self.saved(cluster)}
         for image in images_of(self._docker, cluster):
-            named = any("<none>" not in tag for tag in image["RepoTags"] or [])
-            if image["Id"] not in used and not (named and image["Labels"].get(CHECKPOINT) in whole):
+            has_name = any("<none>" not in tag for tag in image["RepoTags"] or [])
+            is_in_checkpoint = has_name and image["Labels"].get(CHECKPOINT) in checkpoints
+            if image["Id"] not in used_images and not is_in_checkpoint:
                 # Docker refuses to remove an image while another image is based on it.
                 with contextlib.suppress(KubedrillError):
                     self._docker.remove_image(image["Id"])
@@ -220,19 +232,16 @@ class DockerCheckpoints:
 
         The restore would remove nodes that it cannot replace.
         """
-        volumes = {volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")}
-        gone = [
-            f"no volume {copy}"
-            for node in nodes
-            if (copy := _copy(cluster, checkpoint, node)) not in volumes
-        ]
-        images = [_image(cluster, checkpoint, node) for node in nodes]
-        gone += [f"no image {image}" for image in images if not self._docker.has_image(image)]
-        if gone:
+        volumes = docker_labels.volume_names(self._docker, cluster)
+        copies = [_copy_volume(cluster, checkpoint, node) for node in nodes]
+        missing = [f"no volume {copy}" for copy in copies if copy not in volumes]
+        images = [_checkpoint_image(cluster, checkpoint, node) for node in nodes]
+        missing += [f"no image {image}" for image in images if not self._docker.has_image(image)]
+        if missing:
             raise KubedrillError(
                 f"parts of the checkpoint '{checkpoint}' were removed, perhaps by docker's prune; "
                 "nothing was restored",
-                evidence=gone,
+                evidence=missing,
                 todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],
             )
 
@@ -241,18 +250,16 @@ class DockerCheckpoints:
 
         The restore would fail when the nodes are gone.
         """
-        disks = docker_labels.disks(self._docker, cluster)
-        users = {
-            name: volume
-            for volume in disks
-            for name in guests.users_of(self._docker, cluster, volume)
-        }
-        if users:
+        volume_by_guest = {}
+        for volume in docker_labels.disks(self._docker, cluster):
+            for name in guests.users_of(self._docker, cluster, volume):
+                volume_by_guest[name] = volume
+        if volume_by_guest:
             raise KubedrillError(
                 f"disks of {cluster} are in use; nothing was restored",
                 evidence=[
                     f"your container {name} mounts the volume {volume}"
-                    for name, volume in users.items()
+                    for name, volume in volume_by_guest.items()
                 ],
                 todo=[
                     "remove these containers when you no longer need them, "
@@ -260,26 +267,26 @@ class DockerCheckpoints:
                 ],
             )
 
-    def _index(self, cluster: str, checkpoint: str) -> Mapping[str, Any] | None:
+    def _read_index(self, cluster: str, checkpoint: str) -> Mapping[str, Any] | None:
         for volume in self._docker.volumes(f"{CHECKPOINT}={checkpoint}"):
             labels = volume["Labels"] or {}
             if labels.get(CLUSTER) == cluster and INDEX in labels:
-                found: Mapping[str, Any] = json.loads(labels[INDEX])
-                return found
+                index: Mapping[str, Any] = json.loads(labels[INDEX])
+                return index
         return None
 
     def copy(self, cluster: str, image: str, volumes: Mapping[str, str]) -> int:
         """Copy volumes, given as {from: to}, and return their total size in MiB."""
-        binds = [
-            bind
-            for number, (source, target) in enumerate(volumes.items())
-            for bind in (f"{source}:/from/{number}:ro", f"{target}:/to/{number}")
-        ]
-        # Copying the marks of overlayfs needs the right to create devices and to set trusted
+        binds = []
+        for number, (source, target) in enumerate(volumes.items()):
+            binds += [f"{source}:/from/{number}:ro", f"{target}:/to/{number}"]
+        # Copying the marks of overlayfs needs permission to create devices and to set trusted
         # attributes.
-        host = {**daemon_host.rights(self._docker, self._missing), "binds": binds}
+        host = {**daemon_host.rights(self._docker, self._missing_capabilities), "binds": binds}
         labels = {BUILDER: "checkpoint", HELPS: cluster}
-        result, _ = self._docker.run_once(image, ["sh", "-c", _COPY], host=host, labels=labels)
+        result, _ = self._docker.run_once(
+            image, ["sh", "-c", _COPY_SCRIPT], host=host, labels=labels
+        )
         if result.status != 0:
             raise KubedrillError(
                 "copying disks failed",
@@ -288,14 +295,16 @@ class DockerCheckpoints:
             )
         return int(result.stdout)
 
-    def _make(self, cluster: str, checkpoint: str, name: str, recipe: Mapping[str, Any]) -> None:
-        ports = [
-            (int(port), protocol)
-            for port, _, protocol in (port.partition("/") for port in recipe["ports"])
-        ]
+    def _create_node(
+        self, cluster: str, checkpoint: str, name: str, recipe: Mapping[str, Any]
+    ) -> None:
+        ports = []
+        for port in recipe["ports"]:
+            number, _, protocol = port.partition("/")
+            ports.append((int(number), protocol))
         self._docker.create_container(
             name,
-            _image(cluster, checkpoint, name),
+            _checkpoint_image(cluster, checkpoint, name),
             host=recipe["host"],
             network=network(cluster),
             address=recipe["labels"][ADDRESS],
@@ -305,26 +314,27 @@ class DockerCheckpoints:
             ports=ports,
         )
 
-    def _need_volumes(self, cluster: str, checkpoint: str, recipes: Mapping[str, Any]) -> None:
+    def _require_mounted_volumes(
+        self, cluster: str, checkpoint: str, recipes: Mapping[str, Any]
+    ) -> None:
         """Raise if a volume that the nodes mount is missing, such as an image store.
 
         Docker would silently create an empty volume instead.
         """
-        there = {volume["Name"] for volume in self._docker.volumes()}
-        own = {disk(name) for name in recipes}
-        sources = {
-            bind.partition(":")[0]
-            for recipe in recipes.values()
-            for bind in recipe["host"]["Binds"]
-        }
-        gone = sorted(
-            source for source in sources - own if not source.startswith("/") and source not in there
-        )
-        if gone:
+        existing = {volume["Name"] for volume in self._docker.volumes()}
+        mounted = set()
+        for recipe in recipes.values():
+            for bind in recipe["host"]["Binds"]:
+                source, _, _ = bind.partition(":")
+                if not source.startswith("/"):  # a volume, and not a path of the host
+                    mounted.add(source)
+        restored_disks = {disk(name) for name in recipes}
+        missing = sorted(mounted - restored_disks - existing)
+        if missing:
             raise KubedrillError(
                 f"the checkpoint '{checkpoint}' of {cluster} cannot be restored: "
                 "volumes of its nodes are missing",
-                evidence=[f"no volume {item}" for item in gone],
+                evidence=[f"no volume {volume}" for volume in missing],
                 todo=[
                     "run: invoke build",
                     "if another revision of kubedrill created the checkpoint, run it there",
@@ -338,12 +348,13 @@ def images_of(docker: Docker, cluster: str) -> list[Mapping[str, Any]]:
     An image that the user has committed from a node has the cluster's label too, but a name of the
     user's.
     """
-    return [
-        image
-        for image in docker.images(f"{CLUSTER}={cluster}")
-        if CHECKPOINT in image["Labels"]
-        and all(tag.startswith((_IMAGES, "<none>")) for tag in image["RepoTags"] or ())
-    ]
+    images = []
+    for image in docker.images(f"{CLUSTER}={cluster}"):
+        tags = image["RepoTags"] or ()
+        has_only_our_names = all(tag.startswith((_IMAGE_PREFIX, "<none>")) for tag in tags)
+        if CHECKPOINT in image["Labels"] and has_only_our_names:
+            images.append(image)
+    return images
 
 
 def _subnet(recipes: Mapping[str, Any]) -> str:
@@ -352,36 +363,53 @@ def _subnet(recipes: Mapping[str, Any]) -> str:
     return str(IPv4Network(f"{address}/24", strict=False))
 
 
-def _copy(cluster: str, checkpoint: str, node: str) -> str:
-    """Return the volume with the copy of a node's disk,
-    or without a node the volume that completes the checkpoint.
-    """
+def _index_volume(cluster: str, checkpoint: str) -> str:
+    """Return the name of the volume that completes a checkpoint."""
+    return f"kubedrill-checkpoint-{cluster}.{checkpoint}"
+
+
+def _copy_volume(cluster: str, checkpoint: str, node: str) -> str:
+    """Return the name of the volume with the copy of a node's disk."""
     # The names of clusters, checkpoints and nodes have no dots, so two different copies never get
     # the same name.
-    return f"kubedrill-checkpoint-{cluster}.{checkpoint}{'.' if node else ''}{node.removeprefix(f'{cluster}-')}"  # noqa: E501
+    short_name = node.removeprefix(f"{cluster}-")
+    return f"{_index_volume(cluster, checkpoint)}.{short_name}"
 
 
-def _image(cluster: str, checkpoint: str, node: str) -> str:
-    return f"{_IMAGES}{cluster}.{checkpoint}.{node.removeprefix(f'{cluster}-')}"
+def _checkpoint_image(cluster: str, checkpoint: str, node: str) -> str:
+    short_name = node.removeprefix(f"{cluster}-")
+    return f"{_IMAGE_PREFIX}{cluster}.{checkpoint}.{short_name}"
 
 
-def _image_of(made: Mapping[str, Mapping[str, Any]]) -> str:
-    return str(next(iter(made.values()))["Image"])
+def _require_stopped(cluster: str, containers: _Containers) -> None:
+    running = [
+        name
+        for name, container in containers.items()
+        if container["State"]["Running"] or container["State"]["Paused"]
+    ]
+    if running:
+        raise KubedrillError(
+            f"{cluster} cannot be saved while nodes are running",
+            evidence=running,
+            todo=[f"run: invoke stop --name {cluster}"],
+        )
 
 
-def _recipe(found: Mapping[str, Any]) -> dict[str, Any]:
+def _recipe(container: Mapping[str, Any]) -> dict[str, Any]:
     """Return the arguments of `create_container` that create a container like this one."""
-    config = found["Config"]
+    config = container["Config"]
     labels = {key: value for key, value in config["Labels"].items() if key != CHECKPOINT}
     return {
-        "host": {key: value for key, value in found["HostConfig"].items() if value is not None},
+        "host": {key: value for key, value in container["HostConfig"].items() if value is not None},
         "environment": config["Env"],
         "labels": labels,
         "ports": sorted(config.get("ExposedPorts") or {}),
     }
 
 
-def _each(pool: ThreadPoolExecutor, names: Iterable[str], do: Callable[[str], None]) -> None:
+def _run_for_each(
+    pool: ThreadPoolExecutor, names: Iterable[str], function: Callable[[str], None]
+) -> None:
     """Call a function for all names at the same time, and raise an error of any call."""
-    for done in [pool.submit(do, name) for name in names]:
-        done.result()
+    for future in [pool.submit(function, name) for name in names]:
+        future.result()

@@ -30,68 +30,70 @@ class DockerDisks:
 
     @old_parameters(engine="docker")
     def __init__(self, docker: Docker, copy: Copy) -> None:
-        self._docker, self._copy = docker, copy
+        self._docker = docker
+        self._copy = copy
 
     def lost(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes of nodes that had joined and whose containers are missing,
-        by host name.
-        """
-        containers = {
-            found["Names"][0].lstrip("/")
-            for found in self._docker.containers(f"{CLUSTER}={cluster}")
+        """Return the volumes of nodes that had joined but lost their containers, by host name."""
+        containers = self._docker.containers(f"{CLUSTER}={cluster}")
+        existing_nodes = {container["Names"][0].lstrip("/") for container in containers}
+        volume_by_node = {
+            volume.removeprefix("kubedrill-").removesuffix("-var"): volume
+            for volume in docker_labels.disks(self._docker, cluster)
         }
-        volumes = docker_labels.disks(self._docker, cluster)
-        nodes = {name.removeprefix("kubedrill-").removesuffix("-var"): name for name in volumes}
-        orphans = {node: name for node, name in sorted(nodes.items()) if node not in containers}
-        return {node: name for node, name in orphans.items() if self._held_a_node(cluster, name)}
+        return {
+            node: volume
+            for node, volume in sorted(volume_by_node.items())
+            if node not in existing_nodes and self._had_joined(cluster, volume)
+        }
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Copy the volume of a lost node to a volume with another name,
-        then remove the first one.
-        """
-        there = {volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")}
-        if disk(node) not in there:
+        """Move the data of a lost node to a volume with another name, and say where they are."""
+        volumes = docker_labels.volume_names(self._docker, cluster)
+        if disk(node) not in volumes:
             raise NotFound(f"{node} has left no disk")
-        image = self._image(cluster)
+        image = self._find_image(cluster)
         if image is None:
             raise KubedrillError(
                 "copying a disk needs a node image, and there is none", todo=["run: invoke build"]
             )
         # The names of nodes have no dots, so this volume cannot be mistaken for the disk of a node.
-        numbered = (
-            f"kubedrill-{cluster}.lost-{node.removeprefix(f'{cluster}-')}-{number}"
-            for number in range(1, 1000)
-        )
-        aside = next(name for name in numbered if name not in there)
-        self._docker.create_volume(aside, {CLUSTER: cluster, LOST: node})
+        short_name = node.removeprefix(f"{cluster}-")
+        prefix = f"kubedrill-{cluster}.lost-{short_name}"
+        candidates = (f"{prefix}-{number}" for number in range(1, 1000))
+        new_volume = next(name for name in candidates if name not in volumes)
+        self._docker.create_volume(new_volume, {CLUSTER: cluster, LOST: node})
         try:
-            self._copy(cluster, image, {disk(node): aside})
+            self._copy(cluster, image, {disk(node): new_volume})
         except BaseException:
-            self._docker.remove_volume(aside)
+            self._docker.remove_volume(new_volume)
             raise
         self._docker.remove_volume(disk(node))
-        return f"the volume {aside}"
+        return f"the volume {new_volume}"
 
-    def _held_a_node(self, cluster: str, volume: str) -> bool:
-        """Return whether a node with this disk had joined.
+    def _had_joined(self, cluster: str, volume: str) -> bool:
+        """Return whether the node with this disk had joined.
 
-        Assume so if no image is left to look with.
+        Assume so if no image is left for a container that could read the disk.
         """
-        image = self._image(cluster)
+        image = self._find_image(cluster)
         if image is None:
             return True
-        labels = {BUILDER: "look", HELPS: cluster}
-        look = ["test", "-e", f"/disk/{_JOINED}"]
-        return (
-            self._docker.run_once(
-                image, look, host={"binds": [f"{volume}:/disk:ro"]}, labels=labels
-            )[0].status
-            == 0
+        result, _ = self._docker.run_once(
+            image,
+            ["test", "-e", f"/disk/{_JOINED}"],
+            host={"binds": [f"{volume}:/disk:ro"]},
+            labels={BUILDER: "look", HELPS: cluster},
         )
+        return result.status == 0
 
-    def _image(self, cluster: str) -> str | None:
+    def _find_image(self, cluster: str) -> str | None:
         """Return the image of one of the cluster's nodes, or else any node image."""
-        for container in self._docker.containers(f"{CLUSTER}={cluster}"):
-            return str(container["ImageID"])
-        tags = [tag for image in self._docker.images() for tag in image["RepoTags"] or []]
-        return next((tag for tag in tags if tag.startswith("kubedrill/node:")), None)
+        containers = self._docker.containers(f"{CLUSTER}={cluster}")
+        if containers:
+            return str(containers[0]["ImageID"])
+        for image in self._docker.images():
+            for tag in image["RepoTags"] or []:
+                if tag.startswith("kubedrill/node:"):
+                    return str(tag)
+        return None

@@ -1,6 +1,6 @@
 """Give nodes the user's mounts, and check their host paths first.
 
-Docker would create a missing one, as root.
+Without the check, Docker would create a missing host path, as root.
 """
 
 from __future__ import annotations
@@ -41,125 +41,126 @@ def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
 
     Released versions wrote them as Binds.
     """
-    binds = [bind.split(":") for bind in host_config.get("Binds") or () if bind.startswith("/")]
-    return [
-        *((host, node, mode == ["ro"]) for host, node, *mode in binds if host not in OF_EVERY_NODE),
-        *(
-            (mount["Source"], mount["Target"], bool(mount.get("ReadOnly")))
-            for mount in host_config.get("Mounts") or ()
-        ),
-    ]
+    mounts = []
+    for bind in host_config.get("Binds") or ():
+        if not bind.startswith("/"):  # a volume
+            continue
+        host_path, node_path, *mode = bind.split(":")
+        if host_path not in OF_EVERY_NODE:
+            mounts.append((host_path, node_path, mode == ["ro"]))
+    for mount in host_config.get("Mounts") or ():
+        mounts.append((mount["Source"], mount["Target"], bool(mount.get("ReadOnly"))))
+    return mounts
 
 
 def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcome: str) -> None:
-    """Raise if the host path of a mount is missing on Docker's host,
-    or cannot be mounted at its node path.
+    """Raise if a host path is missing on Docker's host, or cannot be mounted at its node path.
 
     Args:
         mounts: by node.
         outcome: ends the error's first line: 'nothing was created'.
     """
-    nodes: dict[str, list[str]] = {}
-    missing: dict[str, str] = {}
-    for node, its in mounts.items():
-        for mount in its:
-            host = mount[0]
-            if host not in missing:
-                missing[host] = _missing(docker, host)
-            if (
-                why := missing[host]
-                or _wrong_kind(docker, mount)
-                or _without_mount_point(docker, mount, its)
-            ):
-                nodes.setdefault(why, []).append(node)
-    if not nodes:
+    nodes_by_problem: dict[str, list[str]] = {}
+    # For each host path: why it is missing, or '' if it exists. The check may start a container.
+    absences: dict[str, str] = {}
+    for node, node_mounts in mounts.items():
+        for mount in node_mounts:
+            host_path, _, _ = mount
+            if host_path not in absences:
+                absences[host_path] = _describe_missing_path(docker, host_path)
+            problem = (
+                absences[host_path]
+                or _describe_wrong_kind(docker, mount)
+                or _describe_missing_mount_point(docker, mount, node_mounts)
+            )
+            if problem:
+                nodes_by_problem.setdefault(problem, []).append(node)
+    if not nodes_by_problem:
         return
-    create = [shlex.quote(host) for host, why in missing.items() if why]
+
+    todo = [
+        "correct the hostPath (for an existing node: "
+        "bring that path back), then run the command again"
+    ]
+    missing_paths = [path for path, absence in absences.items() if absence]
     where = " on Docker's host" if daemon_host.is_away(docker) else ""
-    raise InvalidSpec(
-        f"a mount cannot be used; {outcome}",
-        evidence=[f"{', '.join(names)}: {why}" for why, names in nodes.items()],
-        todo=[
-            (
-                "correct the hostPath (for an existing node: "
-                "bring that path back), then run the command again"
-            ),
-            *(
-                [f"or, for a new and empty directory{where}: mkdir -p {' '.join(create)}"]
-                if create
-                else []
-            ),
-        ],
-    )
+    if missing_paths:
+        todo.append(
+            f"or, for a new and empty directory{where}: mkdir -p {shlex.join(missing_paths)}"
+        )
+    evidence = [f"{', '.join(nodes)}: {problem}" for problem, nodes in nodes_by_problem.items()]
+    raise InvalidSpec(f"a mount cannot be used; {outcome}", evidence=evidence, todo=todo)
 
 
 def nearest(path: Path) -> Path | None:
     """Return an existing path that is spelt nearly like a missing one."""
-    found = Path("/")
+    existing = Path("/")
     with contextlib.suppress(OSError):
         for part in path.parts[1:]:
-            if not (found / part).exists():
+            if not (existing / part).exists():
                 names = {
-                    child.name.lower(): child.name for child in found.iterdir() if child.exists()
+                    child.name.lower(): child.name for child in existing.iterdir() if child.exists()
                 }
-                close = difflib.get_close_matches(part.lower(), names, n=1, cutoff=0.7)
-                if not close:
+                matches = difflib.get_close_matches(part.lower(), names, n=1, cutoff=0.7)
+                if not matches:
                     return None
-                part = names[close[0]]
-            found /= part
-        return found
+                part = names[matches[0]]
+            existing /= part
+        return existing
     return None
 
 
-def _missing(docker: Docker, host: str) -> str:
-    """Return a sentence if Docker's host lacks a path."""
-    is_here = _kind(host) != "missing"
-    away = daemon_host.is_away(docker)
-    meant = None if is_here else nearest(Path(host))
-    hint = f"; did you mean {meant}?" if meant else ""
-    if not away:
-        return "" if is_here else f"{host} does not exist{hint}"
-    if not (said := trial.mount_refusal(docker, for_docker([(host, "/mount", True)]))):
+def _describe_missing_path(docker: Docker, path: str) -> str:
+    """Return a sentence if Docker's host lacks a path; otherwise ''."""
+    exists_here = _kind(path) != "missing"
+    is_remote = daemon_host.is_away(docker)
+    similar_path = None if exists_here else nearest(Path(path))
+    hint = f"; did you mean {similar_path}?" if similar_path else ""
+    if not is_remote:
+        return "" if exists_here else f"{path} does not exist{hint}"
+    refusal = trial.mount_refusal(docker, for_docker([(path, "/mount", True)]))
+    if not refusal:
         return ""
-    but = ", only on this machine" if is_here else ""
-    return (
-        f"{host} is not available on Docker's host{but} ({daemon_host.locate(docker).why}): "
-        f"{said}{hint}"
-    )
+    only_here = ", only on this machine" if exists_here else ""
+    why_remote = daemon_host.locate(docker).why
+    return f"{path} is not available on Docker's host{only_here} ({why_remote}): {refusal}{hint}"
 
 
-def _wrong_kind(docker: Docker, mount: Mount) -> str:
-    host, node, _ = mount
-    kind = "unknown" if daemon_host.is_away(docker) else _kind(host)
-    other = (
-        node_paths.mismatch(node, directory=kind == "directory")
-        if kind in ("file", "directory")
-        else ""
-    )
-    return f"{host} is a {kind}, but {node} is a {other} in the node" if other else ""
+def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
+    """Return a sentence if a file would be mounted on a directory, or the reverse; otherwise ''."""
+    host_path, node_path, _ = mount
+    if daemon_host.is_away(docker):
+        return ""
+    host_kind = _kind(host_path)
+    if host_kind not in ("file", "directory"):
+        return ""
+    node_kind = node_paths.mismatch(node_path, directory=host_kind == "directory")
+    if not node_kind:
+        return ""
+    return f"{host_path} is a {host_kind}, but {node_path} is a {node_kind} in the node"
 
 
-def _without_mount_point(docker: Docker, mount: Mount, mounts: Sequence[Mount]) -> str:
-    """Return a sentence if a mount lies in another one that lacks the path.
+def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence[Mount]) -> str:
+    """Return a sentence if a mount lies inside another one that lacks its path; otherwise ''.
 
-    Docker would create it on the host.
+    Docker would create the mount point on the host.
     """
-    inner = node_paths.normal(mount[1])
-    outer = {
-        node_paths.normal(node): host
-        for host, node, _ in mounts
-        if node_paths.is_within(inner, node)
+    _, node_path, _ = mount
+    inner_path = node_paths.normal(node_path)
+    # The host paths of the mounts around this one, by their node paths.
+    outer_mounts = {
+        node_paths.normal(other_node_path): other_host_path
+        for other_host_path, other_node_path, _ in mounts
+        if node_paths.is_within(inner_path, other_node_path)
     }
-    del outer[inner]
-    if not outer:
+    del outer_mounts[inner_path]
+    if not outer_mounts:
         return ""
-    closest = max(outer, key=len)
-    point = str(outer[closest] / PurePosixPath(inner).relative_to(closest))
-    return (
-        f"{inner} is inside the mount at {closest}, so {point} must exist"
-        if _missing(docker, point)
-        else ""
-    )
+    closest = max(outer_mounts, key=len)
+    mount_point = str(outer_mounts[closest] / PurePosixPath(inner_path).relative_to(closest))
+    if not _describe_missing_path(docker, mount_point):
+        return ""
+    return f"{inner_path} is inside the mount at {closest}, so {mount_point} must exist"
 
 
 def _kind(path: str) -> str:

@@ -25,28 +25,24 @@ done"""
 
 
 def kept_disks(docker: Docker, cluster: str) -> dict[str, str]:
-    """Return the Docker volume that was last set aside for each lost node of a cluster,
-    by host name.
-    """
-    kept = [
-        volume
-        for volume in docker.volumes(f"{CLUSTER}={cluster}")
-        if LOST in (volume["Labels"] or {})
-    ]
-    return {
-        volume["Labels"][LOST]: volume["Name"]
-        for volume in sorted(kept, key=lambda item: (len(item["Name"]), item["Name"]))
-    }
+    """Return the volume that was last set aside for each lost node of a cluster, by host name."""
+    volumes = docker.volumes(f"{CLUSTER}={cluster}")
+    set_aside = [volume for volume in volumes if LOST in (volume["Labels"] or {})]
+    # Names end in a number. Sort so that -10 follows -9, and the newest volume of a node wins.
+    set_aside.sort(key=lambda volume: (len(volume["Name"]), volume["Name"]))
+    return {volume["Labels"][LOST]: volume["Name"] for volume in set_aside}
 
 
 def copy_back(
     docker: Docker, cluster: str, node: str, kept: str, paths: Sequence[str]
 ) -> list[str]:
-    """Copy directories below /var from a kept disk to a node that lacks them,
-    and return those that were copied.
+    """Copy directories below /var from the volume `kept` to a node that lacks them.
+
+    Returns:
+        The directories that were copied.
 
     Raises:
-        KubedrillError: the copy failed. The kept disk still has the data.
+        KubedrillError: the copy failed. The volume still has the data.
     """
     result, _ = docker.run_once(
         docker.inspect_container(node)["Image"],
