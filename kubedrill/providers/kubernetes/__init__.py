@@ -1,7 +1,8 @@
-"""Nodes as pods of a Kubernetes cluster that exists already,
-for labs that are larger than one host.
+"""Create nodes as pods of an existing cluster, for clusters that are larger than one machine.
 
-Each node is a privileged pod. images/pod/computer.sh makes a host of it, which can be killed,
-frozen and started again in its pod. The pods have a network of their own, in which nodes have the
-same addresses as anywhere else. Users reach the nodes through an HTTP proxy, the pod `entrance`.
+The existing cluster is the "host cluster". The cluster whose nodes are its pods is a "lab".
+
+Each node is a privileged pod. images/pod/computer.sh boots a machine inside the pod, which can be
+killed, frozen and started again. The pods have a network of their own, in which nodes have the same
+addresses as with other providers. Users reach the nodes through an HTTP proxy, the pod `entrance`.
 """

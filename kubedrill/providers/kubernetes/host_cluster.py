@@ -1,7 +1,8 @@
-"""The cluster that runs a lab's nodes as pods: which one it is, and the way to it."""
+"""Run kubectl in the host cluster: the existing cluster whose pods are the nodes of a "lab"."""
 
 from __future__ import annotations
 
+import itertools
 import json
 import random
 import secrets
@@ -20,10 +21,10 @@ from kubedrill.system.shell import Result
 
 # Port of every kubelet. A node that answers there, or refuses, can probably be reached at its node
 # ports, too.
-_KUBELET = 10250
-_SECONDS = 2.0
+_KUBELET_PORT = 10250
+_CONNECT_SECONDS = 2.0
 # Seconds until a namespace is gone.
-_REMOVED = 120
+_REMOVE_SECONDS = 120
 # For pods on hosts that are lost: nobody confirms their end.
 _FORCE = ("--force", "--grace-period=0")
 # The ports that Kubernetes gives to Services on all nodes, unless an administrator has changed
@@ -36,7 +37,8 @@ class HostCluster:
     """Access to the cluster that runs a lab.
 
     Args:
-        files: these kubeconfigs, in kubectl's order.
+        files: the kubeconfigs, in kubectl's order.
+        image: the image of the lab's nodes.
     """
 
     context: str
@@ -45,26 +47,22 @@ class HostCluster:
 
     def to_json(self) -> str:
         """Return a text that `from_json` can read. It holds no secret."""
-        return json.dumps(
-            {
-                "context": self.context,
-                "files": [str(file) for file in self.files],
-                "image": self.image,
-            }
-        )
+        files = [str(file) for file in self.files]
+        return json.dumps({"context": self.context, "files": files, "image": self.image})
 
     @classmethod
     def from_json(cls, text: str) -> HostCluster:
         """Return what `to_json` wrote."""
-        kept = json.loads(text)
-        return cls(kept["context"], tuple(Path(file) for file in kept["files"]), kept["image"])
+        stored = json.loads(text)
+        files = tuple(Path(file) for file in stored["files"])
+        return cls(stored["context"], files, stored["image"])
 
     def argv(self, *arguments: str) -> list[str]:
         """Return the command that runs kubectl with the user's login."""
         return [kubectl.program(), f"--context={self.context}", *arguments]
 
     def environment(self) -> Mapping[str, str]:
-        """Return the environment of that command."""
+        """Return the environment that kubectl needs to find the kubeconfigs."""
         return kubectl.environment(self.files)
 
     def kubectl(
@@ -81,14 +79,14 @@ class HostCluster:
 
     def get(self, *arguments: str) -> list[dict[str, Any]]:
         """Return objects that `kubectl get` finds. Missing ones are no error."""
-        said = self.kubectl("get", *arguments, "--ignore-not-found", "--output=json").stdout
-        if not said:
+        output = self.kubectl("get", *arguments, "--ignore-not-found", "--output=json").stdout
+        if not output:
             return []
-        found: dict[str, Any] = json.loads(said)
-        return list(found["items"]) if found["kind"] == "List" else [found]
+        response: dict[str, Any] = json.loads(output)
+        return list(response["items"]) if response["kind"] == "List" else [response]
 
     def entrance(self) -> str:
-        """Choose where this host will reach the entrance of a new lab.
+        """Choose the URL at which this machine will reach the proxy of a new lab.
 
         Returns:
             The URL of a port that is probably free, at a node that answers if any does. It has a
@@ -108,40 +106,40 @@ class HostCluster:
 
 def addresses_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
     """Return the IPv4 addresses of nodes that are Ready."""
-    found = []
+    addresses = []
     for node in nodes:
-        status = node["status"]
-        ready = any(
-            condition["type"] == "Ready" and condition["status"] == "True"
-            for condition in status.get("conditions", [])
-        )
-        found += [
-            address["address"]
-            for address in status.get("addresses", [])
-            if ready
-            and address["type"] in ("InternalIP", "ExternalIP")
-            and ":" not in address["address"]
-        ]
-    return found
+        if not _is_ready(node):
+            continue
+        for entry in node["status"].get("addresses", []):
+            is_ip = entry["type"] in ("InternalIP", "ExternalIP")
+            if is_ip and ":" not in entry["address"]:
+                addresses.append(entry["address"])
+    return addresses
+
+
+def _is_ready(node: Mapping[str, Any]) -> bool:
+    return any(
+        condition["type"] == "Ready" and condition["status"] == "True"
+        for condition in node["status"].get("conditions", [])
+    )
 
 
 def reachable(addresses: Iterable[str]) -> list[str]:
-    """Return the addresses that answer, in the given order. A refusal is an answer."""
-
-    def answers(address: str) -> bool:
-        try:
-            socket.create_connection((address, _KUBELET), timeout=_SECONDS).close()
-        except ConnectionRefusedError:
-            return True
-        except OSError:
-            return False
-        return True
-
-    listed = list(addresses)
+    """Return the addresses that respond, in the given order. A refused connection counts."""
+    candidates = list(addresses)
     with ThreadPoolExecutor(max_workers=32) as pool:
-        return [
-            address for address, yes in zip(listed, pool.map(answers, listed), strict=True) if yes
-        ]
+        has_responded = pool.map(_responds, candidates)
+        return list(itertools.compress(candidates, has_responded))
+
+
+def _responds(address: str) -> bool:
+    try:
+        socket.create_connection((address, _KUBELET_PORT), timeout=_CONNECT_SECONDS).close()
+    except ConnectionRefusedError:
+        return True
+    except OSError:
+        return False
+    return True
 
 
 @dataclass(frozen=True)
@@ -181,49 +179,45 @@ class ClusterLocation:
 
     def remove(self) -> None:
         """Delete the namespace with everything in it."""
-        delete = (
-            "delete",
-            "namespace",
-            self.namespace,
-            "--ignore-not-found",
-            f"--timeout={_REMOVED}s",
-        )
-        if self.host.kubectl(*delete, check=False, timeout=_REMOVED + 30).status != 0:
+        flags = ("--ignore-not-found", f"--timeout={_REMOVE_SECONDS}s")
+        delete = ("delete", "namespace", self.namespace, *flags)
+        timeout = _REMOVE_SECONDS + 30
+        if self.host.kubectl(*delete, check=False, timeout=timeout).status != 0:
             self.kubectl("delete", "pods", "--all", *_FORCE)
-            self.host.kubectl(*delete, timeout=_REMOVED + 30)
+            self.host.kubectl(*delete, timeout=timeout)
 
     def save(self, file: Path) -> None:
-        """Write the file."""
+        """Store the location in a file that `load` reads."""
         file.parent.mkdir(parents=True, exist_ok=True)
-        # Several nodes may measure their speed at once.
-        new = file.with_suffix(f".{secrets.token_hex(4)}")
-        kept = {"namespace": self.namespace, "subnet": self.subnet, "slow": self.slow}
-        new.write_text(json.dumps({"host": self.host.to_json(), **kept}))
-        new.replace(file)
+        stored = {
+            "host": self.host.to_json(),
+            "namespace": self.namespace,
+            "subnet": self.subnet,
+            "slow": self.slow,
+        }
+        # The name is random, because several nodes may store their speed at once.
+        temporary = file.with_suffix(f".{secrets.token_hex(4)}")
+        temporary.write_text(json.dumps(stored))
+        temporary.replace(file)
 
 
 def load(file: Path) -> ClusterLocation:
     """Return where a lab is."""
     try:
-        kept = json.loads(file.read_text())
+        stored = json.loads(file.read_text())
     except FileNotFoundError:
         raise NotFound(f"there is no network of {file.stem}") from None
-    return ClusterLocation(
-        HostCluster.from_json(kept["host"]), kept["namespace"], kept["subnet"], kept["slow"]
-    )
+    host = HostCluster.from_json(stored["host"])
+    return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"])
 
 
 def require_way(proxy: str) -> None:
-    """Raise if this host does not reach the entrance of a lab."""
-    way.require_open(
-        proxy,
-        KubedrillError(
-            "your machine does not reach node ports of the host cluster",
-            todo=[
-                "open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"
-            ],
-        ),
+    """Raise if this machine does not reach the proxy of a lab."""
+    unreachable = KubedrillError(
+        "your machine does not reach node ports of the host cluster",
+        todo=["open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"],
     )
+    way.require_open(proxy, unreachable)
 
 
 # Name of earlier releases.

@@ -1,4 +1,8 @@
-"""Control a node that is a pod."""
+"""Control a node that is a pod.
+
+The node is a machine that images/pod/computer.sh boots inside the pod. So the pod keeps running
+while the node is stopped, and a command runs either in the pod itself or inside the node.
+"""
 
 from __future__ import annotations
 
@@ -18,25 +22,25 @@ from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, pasteable
 
-# Exit status of computer.sh if the host is in another state than the command needs.
+# Exit status of computer.sh if the node is in another state than the command needs.
 _WRONG_STATE = 213
-_MACHINE = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
-# The host's network namespace outlives it, and its kernel would close connections and refuse new
-# ones. Each boot makes a new card. This is not in computer.sh, since a cluster keeps the script
-# with which it was created.
+_COMPUTER_SH = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
+# Script that takes the node's network card down. The network namespace outlives the node, and the
+# kernel would close its connections and refuse new ones. Each boot creates a new card. This is not
+# in computer.sh, since a cluster keeps the script with which it was created.
 _UNPLUG = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
 # Seconds. A busy node needs a while to shut down in order; computer.sh then kills it.
-_ACTION = 120
+_ACTION_SECONDS = 120
 # What kubectl says of a pod that is gone, and of one whose container does not run.
-_GONE = (
+_POD_IS_GONE = (
     'pods "{}" not found',
     "namespaces ",
     "cannot exec into a deleted pod",
     "does not have a host assigned",
 )
-_DOWN = ("container not found", "completed pod", "is not running")
+_POD_IS_DOWN = ("container not found", "completed pod", "is not running")
 # The line that kubectl adds if the command failed, and not kubectl itself.
-_ENDED = "command terminated with exit code {}\n"
+_EXIT_CODE_LINE = "command terminated with exit code {}\n"
 
 
 class PodNode(NamedNode):
@@ -54,7 +58,7 @@ class PodNode(NamedNode):
         A node whose pod does not run is stopped.
         """
         try:
-            return cast(State, self._exec([*_MACHINE, "state"]).stdout.strip())
+            return cast(State, self._run_in_pod([*_COMPUTER_SH, "state"]).stdout.strip())
         except NoAnswer:
             return "stopped"
 
@@ -71,13 +75,14 @@ class PodNode(NamedNode):
         if show:
             self._observer(self._name, argv, stdin)
         began = time.monotonic()
-        result = self._exec(self._inside(limited(argv, timeout)), stdin=stdin, check=False)
+        command = self._inside_node(limited(argv, timeout))
+        result = self._run_in_pod(command, stdin=stdin, check=False)
         if result.status == _WRONG_STATE and result.stderr.startswith("computer: "):
             raise self._build_state_error(result.stderr.split()[-1])
-        late = ran_out(result.status, timeout, began)
-        if late or (check and result.status != 0):
-            line = pasteable(["kubectl", "exec", self._name, "--", *argv])
-            raise CommandFailed(line, None if late else result.status, result.output, self._name)
+        if ran_out(result.status, timeout, began):
+            raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
+        if check and result.status != 0:
+            raise CommandFailed(self._pasteable(argv), result.status, result.output, self._name)
         return result
 
     @dry_run.forbidden
@@ -90,31 +95,25 @@ class PodNode(NamedNode):
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
-        take = [
-            "sh",
-            "-c",
-            'mkdir -p "$1" && cat >"$2"',
-            "sh",
-            str(PurePosixPath(path).parent),
-            path,
-        ]
-        self._pipe(self._inside(take), source=source)
+        directory = str(PurePosixPath(path).parent)
+        receive = ["sh", "-c", 'mkdir -p "$1" && cat >"$2"', "sh", directory, path]
+        self._pipe(self._inside_node(receive), source=source)
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too."""
-        read = [
+        command = [
             "journalctl",
             "--no-pager",
             "--output=short-precise",
             "--directory=/var/log/journal",
         ]
-        return self._exec(read, check=False).stdout
+        return self._run_in_pod(command, check=False).stdout
 
     def console(self) -> str:
         """Return what the node printed before its journal began."""
         result = self._lab.kubectl("logs", self._name, check=False)
         if result.status != 0:
-            raise self._failed(result)
+            raise self._build_kubectl_error(result)
         return result.stdout
 
     def read_tree(self, path: str) -> bytes:
@@ -123,10 +122,10 @@ class PodNode(NamedNode):
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
         """Yield the tar of `read_tree` in pieces."""
-        where = PurePosixPath(path)
+        tree = PurePosixPath(path)
         # After a restart of the pod's container, the disk is missing for a moment.
-        look = 'mountpoint --quiet /var || exit 9; test -e "$1"'
-        status = self._exec(["sh", "-c", look, "sh", path], check=False).status
+        test_path = 'mountpoint --quiet /var || exit 9; test -e "$1"'
+        status = self._run_in_pod(["sh", "-c", test_path, "sh", path], check=False).status
         if status == 9:
             raise NoAnswer(f"{self._name} is starting", todo=["see: invoke status"])
         if status != 0:
@@ -134,8 +133,8 @@ class PodNode(NamedNode):
         with tempfile.NamedTemporaryFile(prefix="kubedrill-") as sink:
             # tar ends with status 1 if a file changed while it was read, as logs do.
             pack = 'tar --create --directory "$1" "$2" || [ $? = 1 ]'
-            read = ["sh", "-c", pack, "sh", str(where.parent), where.name]
-            self._pipe(read, sink=Path(sink.name))
+            command = ["sh", "-c", pack, "sh", str(tree.parent), tree.name]
+            self._pipe(command, sink=Path(sink.name))
             yield from read_pieces(Path(sink.name))
 
     @dry_run.forbidden
@@ -150,8 +149,9 @@ class PodNode(NamedNode):
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would: it sends no more packets,
-        not even to close a connection.
+        """Stop the node at once, as a power cut would.
+
+        The node sends no more packets, not even to close a connection.
         """
         self._act("kill", f'{_UNPLUG} && "$@"')
 
@@ -171,36 +171,33 @@ class PodNode(NamedNode):
         self._lab.delete_pod(self._name)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs
-        `command` there.
-        """
-        return self._kubectl_exec(["--stdin", "--tty"], self._inside(command))
+        """Return the local command that runs `command` in the node, with a terminal."""
+        return self._exec_argv(["--stdin", "--tty"], self._inside_node(command))
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams,
-        and return its exit status.
-        """
+        """Run a command in the node on this process's standard streams. Return its exit status."""
         if terminal:
             return shell.attached(self.shell_argv(command))
-        return shell.attached(self._kubectl_exec(["--stdin"], self._inside(command)), added=_ENDED)
+        argv = self._exec_argv(["--stdin"], self._inside_node(command))
+        return shell.attached(argv, added=_EXIT_CODE_LINE)
 
-    def _kubectl_exec(self, flags: Sequence[str], command: Sequence[str]) -> list[str]:
+    def _exec_argv(self, flags: Sequence[str], command: Sequence[str]) -> list[str]:
         settings = [f"{key}={value}" for key, value in self._lab.host.environment().items()]
-        return ["env", *settings, *self._argv("exec", *flags, self._name, "--", *command)]
+        return ["env", *settings, *self._kubectl_argv("exec", *flags, self._name, "--", *command)]
 
-    def _inside(self, command: Sequence[str]) -> list[str]:
-        kubeconfig = (
-            ["env", "KUBECONFIG=/etc/kubernetes/admin.conf"]
-            if self._role == "control-plane"
-            else []
-        )
-        return [*_MACHINE, "run", *kubeconfig, *command]
+    def _inside_node(self, command: Sequence[str]) -> list[str]:
+        """Wrap a command so that the pod runs it inside the node."""
+        if self._role == "control-plane":
+            command = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf", *command]
+        return [*_COMPUTER_SH, "run", *command]
 
     def _act(self, action: str, script: str = "") -> None:
-        """Run an action of computer.sh. A script gets that command as its arguments."""
-        around = ["sh", "-c", script, "sh"] if script else []
-        result = self._exec([*around, *_MACHINE, action], check=False, timeout=_ACTION)
+        """Run an action of computer.sh. If there is a script, it runs the action as "$@"."""
+        wrapper = ["sh", "-c", script, "sh"] if script else []
+        result = self._run_in_pod(
+            [*wrapper, *_COMPUTER_SH, action], check=False, timeout=_ACTION_SECONDS
+        )
         if result.status == _WRONG_STATE:
             raise self._build_state_error(result.stderr.split()[-1])
         if result.status != 0:
@@ -210,10 +207,13 @@ class PodNode(NamedNode):
                 todo=["see: invoke status"],
             )
 
-    def _argv(self, *arguments: str) -> list[str]:
+    def _kubectl_argv(self, *arguments: str) -> list[str]:
         return self._lab.host.argv(f"--namespace={self._lab.namespace}", *arguments)
 
-    def _exec(
+    def _pasteable(self, argv: Sequence[str]) -> str:
+        return pasteable(["kubectl", "exec", self._name, "--", *argv])
+
+    def _run_in_pod(
         self,
         command: Sequence[str],
         *,
@@ -222,14 +222,14 @@ class PodNode(NamedNode):
         timeout: float | None = None,
     ) -> Result:
         """Run a command in the node's pod."""
-        told = ["--stdin"] if stdin is not None else []
+        flags = ["--stdin"] if stdin is not None else []
         result = self._lab.kubectl(
-            "exec", *told, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout
+            "exec", *flags, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout
         )
-        ending = _ENDED.format(result.status)
-        if result.status != 0 and not result.stderr.endswith(ending):
-            raise self._failed(result)
-        result = Result(result.status, result.stdout, result.stderr.removesuffix(ending))
+        exit_code_line = _EXIT_CODE_LINE.format(result.status)
+        if result.status != 0 and not result.stderr.endswith(exit_code_line):
+            raise self._build_kubectl_error(result)
+        result = Result(result.status, result.stdout, result.stderr.removesuffix(exit_code_line))
         if check and result.status != 0:
             raise CommandFailed(pasteable(command), result.status, result.output, self._name)
         return result
@@ -237,25 +237,28 @@ class PodNode(NamedNode):
     def _pipe(
         self, command: Sequence[str], *, source: Path | None = None, sink: Path | None = None
     ) -> None:
-        told = ["--stdin"] if source else []
-        result = shell.pipe(self._kubectl_exec(told, command), source=source, sink=sink)
-        if result.stderr.endswith(_ENDED.format(result.status)):
+        flags = ["--stdin"] if source else []
+        result = shell.pipe(self._exec_argv(flags, command), source=source, sink=sink)
+        if result.stderr.endswith(_EXIT_CODE_LINE.format(result.status)):
             raise CommandFailed(pasteable(command), result.status, result.stderr, self._name)
         if result.status != 0:
-            raise self._failed(result)
+            raise self._build_kubectl_error(result)
 
-    def _failed(self, result: Result) -> KubedrillError:
-        if any(words.format(self._name) in result.stderr for words in _GONE):
+    def _build_kubectl_error(self, result: Result) -> KubedrillError:
+        """Return the error for a failure of kubectl itself."""
+        if any(words.format(self._name) in result.stderr for words in _POD_IS_GONE):
             return NotFound(f"the node {self._name} is gone", todo=["see: invoke status"])
         evidence = result.output.splitlines()[-5:]
-        if any(words in result.stderr for words in _DOWN):
+        if any(words in result.stderr for words in _POD_IS_DOWN):
             return NoAnswer(
                 f"the pod of {self._name} does not run",
                 evidence=evidence,
                 todo=["see: invoke status"],
             )
+        _, *arguments = self._kubectl_argv("get", "pods")
+        get_pods = pasteable(["kubectl", *arguments])
         return KubedrillError(
             f"the pod of {self._name} cannot be reached",
             evidence=evidence,
-            todo=[f"see: {pasteable(['kubectl', *self._argv('get', 'pods')[1:]])}"],
+            todo=[f"see: {get_pods}"],
         )

@@ -1,4 +1,7 @@
-"""The objects of a lab in its host cluster. Pure functions."""
+"""Build the Kubernetes objects of a lab: a cluster whose nodes are pods of a host cluster.
+
+Pure functions.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +21,18 @@ from kubedrill.providers.record import PROXY
 Object = dict[str, Any]
 
 # Labels of pods and namespaces.
-CLUSTER, ROLE, ADDRESS = "kubedrill.cluster", "kubedrill.role", "kubedrill.address"
-# Name of the Deployment and Service through which users reach a lab, and its port.
-ENTRANCE, PORT = "entrance", 3128
-# The entrance's number in the lab's subnet. The gateway is 1, the load balancer 2, and nodes begin
-# at 11.
-_ENTRANCE_NUMBER = 3
-# ConfigMaps: the network with its metadata, and the script that makes nodes of pods.
-NETWORK, SCRIPT = "network", "computer"
+CLUSTER = "kubedrill.cluster"
+ROLE = "kubedrill.role"
+ADDRESS = "kubedrill.address"
+# Name of the Deployment and Service of the proxy through which users reach a lab, and its port.
+ENTRANCE = "entrance"
+PORT = 3128
+# Last part of the proxy's address. The gateway is 1, the load balancer 2, and nodes begin at 11.
+_PROXY_HOST_NUMBER = 3
+# Names of ConfigMaps: the network with its metadata, and the script that boots a node in a pod.
+NETWORK = "network"
+SCRIPT = "computer"
+_RBAC = "rbac.authorization.k8s.io"
 # Cores and MiB that a node asks for, so that the scheduler spreads many of them: about what idle
 # nodes use.
 _REQUESTS: Mapping[str, tuple[float, int]] = {
@@ -36,7 +43,7 @@ _REQUESTS: Mapping[str, tuple[float, int]] = {
 }
 # Karpenter and the cluster-autoscaler would move these pods to save a host, and a node's disk ends
 # with its pod.
-_STAY = {
+_DO_NOT_EVICT = {
     "karpenter.sh/do-not-disrupt": "true",
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
 }
@@ -54,14 +61,14 @@ def home(cluster: str, namespace: str) -> Object:
 
 def network_map(network: NetworkSpec) -> Object:
     """Return the ConfigMap that holds a lab's subnet and metadata."""
-    return _config_map(
-        NETWORK, {"subnet": network.subnet, "metadata": json.dumps(dict(network.metadata))}
-    )
+    metadata = json.dumps(dict(network.metadata))
+    return _config_map(NETWORK, {"subnet": network.subnet, "metadata": metadata})
 
 
 def network_of(found: Mapping[str, Any]) -> NetworkSpec:
-    """Return what `network_map` holds."""
-    return NetworkSpec(found["data"]["subnet"], json.loads(found["data"]["metadata"]))
+    """Return the network that a ConfigMap of `network_map` describes."""
+    data = found["data"]
+    return NetworkSpec(data["subnet"], json.loads(data["metadata"]))
 
 
 def namespace_objects(
@@ -76,10 +83,22 @@ def namespace_objects(
     """Return everything that a lab needs besides its nodes.
 
     Args:
-        node_port: port of the entrance on all nodes of the host cluster; None for any.
+        node_port: port of the proxy on all nodes of the host cluster; None for any.
         constraints: whether the host cluster has OpenShift's SecurityContextConstraints. The lab's
-            pods then get the right to use the one that lets them be privileged.
+            pods then get permission to use the one that lets them be privileged.
     """
+    return [
+        network_map(network),
+        _config_map(SCRIPT, {f"{SCRIPT}.sh": script}),
+        *_role_with_binding(namespace, constraints=constraints),
+        _proxy_service(node_port),
+        _proxy_deployment(namespace, network, image),
+    ]
+
+
+def _role_with_binding(namespace: str, *, constraints: bool) -> list[Object]:
+    """Return the objects that let the pods of a lab find each other."""
+    name = "pods"
     rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch"]}]
     if constraints:
         rules.append(
@@ -90,53 +109,54 @@ def namespace_objects(
                 "verbs": ["use"],
             }
         )
-    rbac, name = "rbac.authorization.k8s.io", "pods"
-    port = {"port": PORT, **({"nodePort": node_port} if node_port else {})}
-    container = {
-        **_container(
-            namespace, network.subnet, _address(network.subnet, _ENTRANCE_NUMBER), image, "entrance"
-        ),
-        "readinessProbe": {"tcpSocket": {"port": PORT}, "periodSeconds": 1},
+    role: Object = {
+        "apiVersion": f"{_RBAC}/v1",
+        "kind": "Role",
+        "metadata": {"name": name},
+        "rules": rules,
     }
-    if (proxy := urlsplit(network.metadata.get(PROXY, ""))).password:
-        container["env"].append(
-            {"name": "ENTRANCE_LOGIN", "value": f"{proxy.username}:{proxy.password}"}
-        )
-    return [
-        network_map(network),
-        _config_map(SCRIPT, {f"{SCRIPT}.sh": script}),
-        {
-            "apiVersion": f"{rbac}/v1",
-            "kind": "Role",
-            "metadata": {"name": name},
-            "rules": rules,
-        },
-        {
-            "apiVersion": f"{rbac}/v1",
-            "kind": "RoleBinding",
-            "metadata": {"name": name},
-            "roleRef": {"apiGroup": rbac, "kind": "Role", "name": name},
-            "subjects": [{"kind": "ServiceAccount", "name": "default", "namespace": namespace}],
-        },
-        {
-            "apiVersion": "v1",
-            "kind": "Service",
-            "metadata": {"name": ENTRANCE},
-            "spec": {"type": "NodePort", "selector": {"app": ENTRANCE}, "ports": [port]},
-        },
-        {
-            "apiVersion": "apps/v1",
-            "kind": "Deployment",
-            "metadata": {"name": ENTRANCE},
-            "spec": {
-                "selector": {"matchLabels": {"app": ENTRANCE}},
-                "template": {
-                    "metadata": {"labels": {"app": ENTRANCE}, "annotations": _STAY},
-                    "spec": _pod_spec(container, []),
-                },
+    binding: Object = {
+        "apiVersion": f"{_RBAC}/v1",
+        "kind": "RoleBinding",
+        "metadata": {"name": name},
+        "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": name},
+        "subjects": [{"kind": "ServiceAccount", "name": "default", "namespace": namespace}],
+    }
+    return [role, binding]
+
+
+def _proxy_service(node_port: int | None) -> Object:
+    port = {"port": PORT}
+    if node_port:
+        port["nodePort"] = node_port
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": ENTRANCE},
+        "spec": {"type": "NodePort", "selector": {"app": ENTRANCE}, "ports": [port]},
+    }
+
+
+def _proxy_deployment(namespace: str, network: NetworkSpec, image: str) -> Object:
+    address = _address(network.subnet, _PROXY_HOST_NUMBER)
+    container = _container(namespace, network.subnet, address, image, "entrance")
+    container["readinessProbe"] = {"tcpSocket": {"port": PORT}, "periodSeconds": 1}
+    proxy = urlsplit(network.metadata.get(PROXY, ""))
+    if proxy.password:
+        login = f"{proxy.username}:{proxy.password}"
+        container["env"].append({"name": "ENTRANCE_LOGIN", "value": login})
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": ENTRANCE},
+        "spec": {
+            "selector": {"matchLabels": {"app": ENTRANCE}},
+            "template": {
+                "metadata": {"labels": {"app": ENTRANCE}, "annotations": _DO_NOT_EVICT},
+                "spec": _pod_spec(container, []),
             },
         },
-    ]
+    }
 
 
 def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
@@ -157,8 +177,9 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
         {"name": "modules", "mountPath": "/lib/modules", "readOnly": True},
     ]
     disk = {"name": "disk", "emptyDir": {}}
-    pod = _pod_spec(container, [disk, {"name": "modules", "hostPath": {"path": "/lib/modules"}}])
-    pod["topologySpreadConstraints"] = [
+    modules = {"name": "modules", "hostPath": {"path": "/lib/modules"}}
+    pod_spec = _pod_spec(container, [disk, modules])
+    pod_spec["topologySpreadConstraints"] = [
         {
             "maxSkew": 1,
             "topologyKey": "kubernetes.io/hostname",
@@ -166,22 +187,25 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
             "labelSelector": {"matchLabels": {ROLE: spec.role}},
         }
     ]
-    about = {"name": spec.name, "labels": labels, "annotations": _STAY}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": about, "spec": pod}
+    metadata = {"name": spec.name, "labels": labels, "annotations": _DO_NOT_EVICT}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod_spec}
 
 
 def requests(spec: ClusterSpec) -> tuple[float, float]:
     """Return the cores and GiB that the nodes of a lab ask for."""
-    count = {
+    counts = {
         "control-plane": spec.control_planes,
         "worker": spec.workers,
         "etcd": len(spec.etcd_keys()),
         "load-balancer": int(spec.control_planes > 1),
     }
-    cores, memory = (
-        sum(_REQUESTS[role][index] * many for role, many in count.items()) for index in (0, 1)
-    )
-    return round(cores, 2), memory / 1024
+    cores = 0.0
+    mebibytes = 0
+    for role, count in counts.items():
+        node_cores, node_mebibytes = _REQUESTS[role]
+        cores += count * node_cores
+        mebibytes += count * node_mebibytes
+    return round(cores, 2), mebibytes / 1024
 
 
 def allocatable(node: Mapping[str, Any]) -> tuple[float, float]:
@@ -192,33 +216,30 @@ def allocatable(node: Mapping[str, Any]) -> tuple[float, float]:
 
 def is_lost(pod: Mapping[str, Any]) -> bool:
     """Return whether a pod will never run again: it was evicted, or its host is gone."""
-    return "deletionTimestamp" in pod["metadata"] or pod.get("status", {}).get("phase") in (
-        "Failed",
-        "Succeeded",
-    )
+    phase = pod.get("status", {}).get("phase")
+    return "deletionTimestamp" in pod["metadata"] or phase in ("Failed", "Succeeded")
 
 
 def why_waiting(pod: Mapping[str, Any]) -> str:
     """Return why a pod does not run yet, in Kubernetes' words; '' if it runs."""
     status = pod.get("status", {})
-    waiting = [
-        container.get("state", {}).get("waiting")
-        for container in status.get("containerStatuses", [])
-    ]
-    reasons = [f"{reason['reason']}: {reason.get('message', '')}" for reason in waiting if reason]
-    reasons += [
-        condition.get("message", "")
-        for condition in status.get("conditions", [])
-        if condition.get("reason") == "Unschedulable"
-    ]
-    return "; ".join(reasons) or (
-        "" if status.get("phase") == "Running" else f"the pod is {status.get('phase')}"
-    )
+    reasons = []
+    for container in status.get("containerStatuses", []):
+        if waiting := container.get("state", {}).get("waiting"):
+            reasons.append(f"{waiting['reason']}: {waiting.get('message', '')}")
+    for condition in status.get("conditions", []):
+        if condition.get("reason") == "Unschedulable":
+            reasons.append(condition.get("message", ""))
+    if explanation := "; ".join(reasons):
+        return explanation
+    phase = status.get("phase")
+    return "" if phase == "Running" else f"the pod is {phase}"
 
 
 def lacks(why: str) -> str:
-    """Return what a pod waits for, given the result of `why_waiting`: 'image', 'room' on a host,
-    or '' if unknown.
+    """Classify a result of `why_waiting`: the pod lacks its 'image', or 'room' on a host.
+
+    Returns '' for any other reason.
     """
     if any(word in why for word in ("ImagePull", "ErrImage", "InvalidImageName")):
         return "image"
@@ -231,16 +252,19 @@ def is_local(image: str) -> bool:
 
 
 def _container(namespace: str, subnet: str, address: str, image: str, task: str) -> Object:
-    # The segments of two labs never mix, even if a pod gets the address of another lab's former
-    # pod.
-    wire = int(hashlib.sha256(namespace.encode()).hexdigest()[:6], 16) or 1
-    fixed = {
+    # Each lab's network has an ID of its own. So the traffic of two labs never mixes, even if a pod
+    # gets the address of another lab's former pod.
+    wire_id = int(hashlib.sha256(namespace.encode()).hexdigest()[:6], 16) or 1
+    variables = {
         "ADDRESS": address,
         "SUBNET": subnet,
         "GATEWAY": _address(subnet, 1),
-        "WIRE_ID": str(wire),
+        "WIRE_ID": str(wire_id),
     }
-    fields = {"POD_IP": "status.podIP", "NAMESPACE": "metadata.namespace"}
+    variables_from_pod = {"POD_IP": "status.podIP", "NAMESPACE": "metadata.namespace"}
+    env: list[Object] = [{"name": name, "value": value} for name, value in variables.items()]
+    for name, path in variables_from_pod.items():
+        env.append({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}})
     return {
         "name": "computer",
         "image": image,
@@ -248,13 +272,7 @@ def _container(namespace: str, subnet: str, address: str, image: str, task: str)
         "imagePullPolicy": "Never" if is_local(image) else "IfNotPresent",
         "command": ["/bin/sh", f"/{SCRIPT}/{SCRIPT}.sh", task],
         "securityContext": {"privileged": True},
-        "env": [
-            *({"name": name, "value": value} for name, value in fixed.items()),
-            *(
-                {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
-                for name, path in fields.items()
-            ),
-        ],
+        "env": env,
         "volumeMounts": [{"name": SCRIPT, "mountPath": f"/{SCRIPT}"}],
     }
 

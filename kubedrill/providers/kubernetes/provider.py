@@ -1,4 +1,7 @@
-"""Create and remove nodes that are pods."""
+"""Create and remove nodes that are pods.
+
+A "lab" is a cluster of such nodes. It has a namespace of its own in the host cluster.
+"""
 
 from __future__ import annotations
 
@@ -32,18 +35,21 @@ from kubedrill.system.wait import CheckResult, until
 # Metadata key of a lab: its host cluster, as HostCluster.to_json writes it.
 HOST = "host-cluster"
 # Seconds until a pod runs. The host may have to pull an image of more than a gigabyte.
-_STARTED = 900
-# Seconds for which a registry may fail, and in which a host cluster may get a new node.
-_PULLED = 120
-_ROOM = 300
+_START_SECONDS = 900
+# Seconds for which a registry may fail.
+_PULL_SECONDS = 120
+# Seconds in which a full host cluster may get a new node.
+_ROOM_SECONDS = 300
 # Seconds for which the host cluster may refuse pods, since it completes a new namespace step by
 # step.
-_REFUSED = 60
+_REFUSAL_SECONDS = 60
 _NO_POD = "the pod is not there yet"
-_SEE = "see what the host cluster must allow: invoke doctor --provider kubernetes --context CTX"
+_SEE_DOCTOR = (
+    "see what the host cluster must allow: invoke doctor --provider kubernetes --context CTX"
+)
 # What the API says if the next try may succeed: the controller manager gives a new namespace its
 # ServiceAccount.
-_AGAIN = 'serviceaccount "default" not found'
+_NO_SERVICE_ACCOUNT_YET = 'serviceaccount "default" not found'
 
 
 class _Refused(KubedrillError):
@@ -58,7 +64,9 @@ class KubernetesProvider:
     """Provider of clusters whose nodes are pods of another cluster.
 
     Args:
-        host: the host of labs whose metadata name none.
+        home: the directory with a file for each lab.
+        host: the host cluster of labs whose metadata name none.
+        files: returns the user's kubeconfigs.
     """
 
     def __init__(
@@ -69,7 +77,9 @@ class KubernetesProvider:
         host: HostCluster | None = None,
         files: Callable[[], Sequence[Path]] = list,
     ) -> None:
-        self._observer, self._host, self._files = observer, host, files
+        self._observer = observer
+        self._host = host
+        self._list_kubeconfigs = files
         self._home = home or paths.state() / "kubernetes"
         self._given_up = threading.Event()
 
@@ -81,9 +91,8 @@ class KubernetesProvider:
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return the host cluster, and the URL at which this host will reach the lab."""
-        host = HostCluster(
-            spec.host_cluster.context, tuple(file.absolute() for file in self._files()), image
-        )
+        kubeconfigs = tuple(file.absolute() for file in self._list_kubeconfigs())
+        host = HostCluster(spec.host_cluster.context, kubeconfigs, image)
         return {HOST: host.to_json(), PROXY: host.entrance()}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
@@ -96,41 +105,39 @@ class KubernetesProvider:
         return sorted(file.stem for file in self._home.glob("*.json"))
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the lab's namespace, its entrance, and all that its nodes will need."""
-        host = (
-            HostCluster.from_json(network.metadata[HOST])
-            if HOST in network.metadata
-            else self._host
-        )
+        """Create the lab's namespace, its proxy, and all that its nodes will need."""
+        host = self._host
+        if HOST in network.metadata:
+            host = HostCluster.from_json(network.metadata[HOST])
         if host is None:
             raise KubedrillError(
                 f"no host cluster is named for {cluster}", todo=["name it: --context CTX"]
             )
         if cluster in self.clusters():
             raise KubedrillError(f"the network of {cluster} already exists")
-        wanted = IPv4Network(network.subnet)
-        if taken := [
-            subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))
-        ]:
-            raise KubedrillError(
-                f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses"
-            )
+        new_subnet = IPv4Network(network.subnet)
+        for subnet in self.used_subnets():
+            if new_subnet.overlaps(IPv4Network(subnet)):
+                raise KubedrillError(
+                    f"the network {network.subnet} overlaps {subnet}, which another cluster uses"
+                )
         lab = ClusterLocation(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
         # First, so that `remove_cluster` finds what a killed run leaves.
         lab.save(self._file(cluster))
         port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
-            home = objects.home(cluster, lab.namespace)
-            _create(lab, home)
+            _create(lab, objects.home(cluster, lab.namespace))
             constraints = kubectl.has_constraints(host.kubectl)
-            for each in objects.namespace_objects(
+            manifests = objects.namespace_objects(
                 lab.namespace, network, script, host.image, port, constraints=constraints
-            ):
-                _create(lab, each)
+            )
+            for manifest in manifests:
+                _create(lab, manifest)
         except BaseException as error:
             if isinstance(error, _Refused) and error.kind == "Namespace":
-                self._file(cluster).unlink()  # there is nothing to remove, nor the right to
+                # There is nothing to remove in the host cluster, and no permission to try.
+                self._file(cluster).unlink()
             else:
                 with contextlib.suppress(KubedrillError):  # `down` can try again
                     self.remove_cluster(cluster)
@@ -140,34 +147,30 @@ class KubernetesProvider:
         """Return the lab's network, or None if it is missing."""
         if cluster not in self.clusters():
             return None
-        found = host_cluster.load(self._file(cluster)).get("configmap", objects.NETWORK)
-        return objects.network_of(found[0]) if found else None
+        config_maps = self._load(cluster).get("configmap", objects.NETWORK)
+        return objects.network_of(config_maps[0]) if config_maps else None
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a lab."""
-        found = self.network(cluster)
-        if found is None:
+        network = self.network(cluster)
+        if network is None:
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
-        new = objects.network_map(NetworkSpec(found.subnet, metadata))
-        host_cluster.load(self._file(cluster)).kubectl(
-            "replace", "--filename=-", stdin=json.dumps(new)
-        )
+        config_map = objects.network_map(NetworkSpec(network.subnet, metadata))
+        self._load(cluster).kubectl("replace", "--filename=-", stdin=json.dumps(config_map))
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the nodes are,
-        as measured on the first node.
-        """
-        return (
-            host_cluster.load(self._file(cluster)).slow if cluster in self.clusters() else 0
-        ) or 1.0
+        """Return how many times slower than real hardware the lab's first node was."""
+        if cluster not in self.clusters():
+            return 1.0
+        return self._load(cluster).slow or 1.0
 
     def used_subnets(self) -> Sequence[str]:
         """Return the subnets of all labs."""
-        found = []
+        subnets = []
         for cluster in self.clusters():
             with contextlib.suppress(NotFound):  # removed meanwhile
-                found.append(host_cluster.load(self._file(cluster)).subnet)
-        return found
+                subnets.append(self._load(cluster).subnet)
+        return subnets
 
     @contextlib.contextmanager
     def kept_open(self) -> Iterator[None]:
@@ -176,68 +179,74 @@ class KubernetesProvider:
             yield
         except BaseException:
             self._given_up.set()
-            self._given_up = threading.Event()  # for what begins later
+            self._given_up = threading.Event()  # later waits start afresh
             raise
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
-        """Create a pod, and wait until its host boots."""
-        lab = None
+        """Create a pod, and boot the node in it."""
         try:
-            _refuse(spec)
+            _require_no_ports_or_mounts(spec)
             network = self.network(cluster)
             if network is None:
                 raise KubedrillError(f"there is no network of {cluster}")
-            if IPv4Address(spec.address) not in IPv4Network(network.subnet):
-                raise KubedrillError(f"{spec.address} is not in the network {network.subnet}")
-            if taken := [node.name for node in self.nodes(cluster) if node.address == spec.address]:
-                raise KubedrillError(f"{taken[0]} already has the address {spec.address}")
-            there = host_cluster.load(self._file(cluster))
-            if any(
-                objects.is_lost(pod)
-                for pod in there.get("pods", f"--field-selector=metadata.name={spec.name}")
-            ):
-                there.delete_pod(spec.name)
-            # That of a newer kubedrill lacks images.
-            same = replace(spec, image=there.host.image or spec.image)
-            _create(there, objects.node_pod(there.namespace, network.subnet, same))
-            lab = there
-            _wait_for(lab, f"--field-selector=metadata.name={spec.name}", self._given_up)
-            _wait_for(lab, f"--selector=app={objects.ENTRANCE}", self._given_up)
-            if PROXY in network.metadata:
-                host_cluster.require_way(network.metadata[PROXY])
-            node = PodNode(lab, spec.name, spec.role, spec.address, self._observer)
-            node.start()
-            if not lab.slow:
-                replace(lab, slow=speed.measure_processor(node)).save(self._file(cluster))
-        except KubedrillError as error:
-            if lab:
+            self._require_free_address(cluster, network, spec.address)
+            lab = self._load(cluster)
+            _create_pod(lab, network, spec)
+            try:
+                return self._boot(cluster, lab, network, spec)
+            except KubedrillError:
                 with contextlib.suppress(KubedrillError):  # the first error tells more
                     lab.delete_pod(spec.name)
+                raise
+        except KubedrillError as error:
             raise KubedrillError(
                 f"the node {spec.name} could not be created",
                 evidence=str(error).splitlines(),
                 todo=error.todo,
             ) from error
+
+    def _require_free_address(self, cluster: str, network: NetworkSpec, address: str) -> None:
+        if IPv4Address(address) not in IPv4Network(network.subnet):
+            raise KubedrillError(f"{address} is not in the network {network.subnet}")
+        for node in self.nodes(cluster):
+            if node.address == address:
+                raise KubedrillError(f"{node.name} already has the address {address}")
+
+    def _boot(
+        self, cluster: str, lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec
+    ) -> Node:
+        """Wait for a node's pod and for the lab's proxy, then start the node."""
+        _await_pod(lab, f"--field-selector=metadata.name={spec.name}", self._given_up)
+        _await_pod(lab, f"--selector=app={objects.ENTRANCE}", self._given_up)
+        if PROXY in network.metadata:
+            host_cluster.require_way(network.metadata[PROXY])
+        node = PodNode(lab, spec.name, spec.role, spec.address, self._observer)
+        node.start()
+        if not lab.slow:
+            measured_lab = replace(lab, slow=speed.measure_processor(node))
+            measured_lab.save(self._file(cluster))
         return node
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the nodes, running or not, in the order of their roles and numbers."""
         if cluster not in self.clusters():
             return []
-        lab = host_cluster.load(self._file(cluster))
-        found = []
+        lab = self._load(cluster)
+        nodes = []
         for pod in lab.get("pods", f"--selector={objects.ROLE}"):
-            about = pod["metadata"]
-            role, address = about["labels"][objects.ROLE], about["labels"][objects.ADDRESS]
+            name = pod["metadata"]["name"]
+            role = pod["metadata"]["labels"][objects.ROLE]
+            address = pod["metadata"]["labels"][objects.ADDRESS]
             if not objects.is_lost(pod):
-                found.append(PodNode(lab, about["name"], role, address, self._observer))
-        return in_order(found)
+                nodes.append(PodNode(lab, name, role, address, self._observer))
+        return in_order(nodes)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove the lab's namespace, with everything in it."""
         if cluster not in self.clusters():
             return []
-        lab, file = host_cluster.load(self._file(cluster)), self._file(cluster)
+        file = self._file(cluster)
+        lab = host_cluster.load(file)
         try:
             removed = [f"node {node.name}" for node in self.nodes(cluster)]
             lab.remove()
@@ -256,105 +265,139 @@ class KubernetesProvider:
     def _file(self, cluster: str) -> Path:
         return self._home / f"{cluster}.json"
 
+    def _load(self, cluster: str) -> ClusterLocation:
+        return host_cluster.load(self._file(cluster))
 
-def _create(lab: ClusterLocation, each: Object) -> None:
-    """Create an object in the namespace of a lab."""
-    what = [] if each["kind"] == "Namespace" else [f"--namespace={lab.namespace}"]
+
+def _create_pod(lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec) -> None:
+    """Create the pod of a node. A lost pod of the same name is deleted first."""
+    namesakes = lab.get("pods", f"--field-selector=metadata.name={spec.name}")
+    if any(objects.is_lost(pod) for pod in namesakes):
+        lab.delete_pod(spec.name)
+    # All nodes use the image of the first ones. That of a newer kubedrill lacks container images.
+    spec = replace(spec, image=lab.host.image or spec.image)
+    _create(lab, objects.node_pod(lab.namespace, network.subnet, spec))
+
+
+def _create(lab: ClusterLocation, manifest: Object) -> None:
+    """Create the namespace of a lab, or an object in it."""
+    kind = manifest["kind"]
+    flags = [] if kind == "Namespace" else [f"--namespace={lab.namespace}"]
 
     def create() -> Result:
-        return lab.host.kubectl(
-            *what, "create", "--filename=-", stdin=json.dumps(each), check=False
-        )
+        text = json.dumps(manifest)
+        return lab.host.kubectl(*flags, "create", "--filename=-", stdin=text, check=False)
 
-    made = until(
+    result = until(
         create,
-        lambda said: (_AGAIN not in said.stderr, said.stderr),
+        lambda attempt: (_NO_SERVICE_ACCOUNT_YET not in attempt.stderr, attempt.stderr),
         within=60,
         every=0.2,
         what=f"the namespace {lab.namespace}",
     )
-    if made.status != 0:
-        if "Error from server" not in made.stderr or "imeout" in made.stderr:
-            raise KubedrillError(
-                f"{lab.host.context} does not respond",
-                evidence=made.output.splitlines()[-5:],
-                todo=["see whether kubectl reaches it, then run the command again"],
-            )
-        raise _Refused(
-            each["kind"],
-            f"{lab.host.context} refuses the {each['kind']} {each['metadata']['name']}",
-            evidence=made.output.splitlines()[-5:],
-            todo=[_SEE],
+    if result.status == 0:
+        return
+    evidence = result.output.splitlines()[-5:]
+    timed_out = "imeout" in result.stderr  # "Timeout" or "timeout"
+    if timed_out or "Error from server" not in result.stderr:
+        raise KubedrillError(
+            f"{lab.host.context} does not respond",
+            evidence=evidence,
+            todo=["see whether kubectl reaches it, then run the command again"],
         )
-
-
-def _wait_for(lab: ClusterLocation, which: str, given_up: threading.Event) -> None:
-    """Wait until a pod runs."""
-    lacks, since, last = "", 0.0, ""
-
-    def read() -> list[Object]:
-        if given_up.is_set():
-            raise KubedrillError("given up, since another step failed")
-        return lab.get("pods", which)
-
-    def runs(found: list[Object]) -> CheckResult:
-        nonlocal last
-        last = objects.why_waiting(found[0]) if found else _NO_POD
-        return not last, last
-
-    def why() -> KubedrillError | None:
-        nonlocal lacks, since
-        refusal = _refusal(lab) if last == _NO_POD else ""
-        found = "leave" if refusal else objects.lacks(last)
-        if found != lacks:
-            lacks, since = found, time.monotonic()
-        stood = time.monotonic() - since
-        if not lacks:
-            return None
-        if lacks == "leave":
-            kind = Hopeless if stood >= _REFUSED else KubedrillError
-            return kind(
-                f"{lab.host.context} refuses pods of the cluster", evidence=[refusal], todo=[_SEE]
-            )
-        if lacks == "room":
-            kind = Hopeless if stood >= _ROOM else KubedrillError
-            return kind(
-                f"{lab.host.context} has no room for a node of the cluster",
-                evidence=[last],
-                todo=["make room there, or use fewer nodes: --workers"],
-            )
-        todo = [f"push it: invoke build --pod-image {lab.host.image}"]
-        if own := objects.is_local(lab.host.image):
-            todo = [
-                "invoke build --pod-image node.tar",
-                "then load this file into each host: docs/nodes-as-pods.md",
-            ]
-        # A registry may fail now and then.
-        kind = Hopeless if own or stood >= _PULLED else KubedrillError
-        return kind(f"{lab.host.context} lacks the image of nodes", evidence=[last], todo=todo)
-
-    until(
-        read,
-        runs,
-        within=_STARTED,
-        every=0.3,
-        what="a pod of the cluster",
-        transient=(CommandFailed,),
-        because=why,
+    raise _Refused(
+        kind,
+        f"{lab.host.context} refuses the {kind} {manifest['metadata']['name']}",
+        evidence=evidence,
+        todo=[_SEE_DOCTOR],
     )
 
 
-def _refusal(lab: ClusterLocation) -> str:
-    """Return why a controller could create no pod; '' if nobody says so,
-    or the user may not ask.
+def _await_pod(lab: ClusterLocation, selector: str, given_up: threading.Event) -> None:
+    """Wait until a pod runs. Give up early if the same obstacle lasts too long.
+
+    Args:
+        selector: the flag of kubectl that selects the pod.
     """
+    waiting_reason = ""
+    obstacle = ""
+    obstacle_since = 0.0
+
+    def read_pods() -> list[Object]:
+        if given_up.is_set():
+            raise KubedrillError("given up, since another step failed")
+        return lab.get("pods", selector)
+
+    def is_running(pods: list[Object]) -> CheckResult:
+        nonlocal waiting_reason
+        waiting_reason = objects.why_waiting(pods[0]) if pods else _NO_POD
+        return not waiting_reason, waiting_reason
+
+    def explain_delay() -> KubedrillError | None:
+        nonlocal obstacle, obstacle_since
+        refusal = _find_refusal(lab) if waiting_reason == _NO_POD else ""
+        current_obstacle = "refusal" if refusal else objects.lacks(waiting_reason)
+        if current_obstacle != obstacle:
+            obstacle = current_obstacle
+            obstacle_since = time.monotonic()
+        seconds = time.monotonic() - obstacle_since
+        if not obstacle:
+            return None
+        return _build_obstacle_error(lab.host, obstacle, refusal or waiting_reason, seconds)
+
+    until(
+        read_pods,
+        is_running,
+        within=_START_SECONDS,
+        every=0.3,
+        what="a pod of the cluster",
+        transient=(CommandFailed,),
+        because=explain_delay,
+    )
+
+
+def _build_obstacle_error(
+    host: HostCluster, obstacle: str, reason: str, seconds: float
+) -> KubedrillError:
+    """Return the error for a pod that does not start. A `Hopeless` error ends the wait.
+
+    Args:
+        obstacle: 'refusal', 'room' or 'image'.
+        reason: the message of Kubernetes.
+        seconds: how long the obstacle has lasted.
+    """
+    if obstacle == "refusal":
+        headline = f"{host.context} refuses pods of the cluster"
+        todo = [_SEE_DOCTOR]
+        is_hopeless = seconds >= _REFUSAL_SECONDS
+    elif obstacle == "room":
+        headline = f"{host.context} has no room for a node of the cluster"
+        todo = ["make room there, or use fewer nodes: --workers"]
+        is_hopeless = seconds >= _ROOM_SECONDS
+    elif objects.is_local(host.image):
+        headline = f"{host.context} lacks the image of nodes"
+        todo = [
+            "invoke build --pod-image node.tar",
+            "then load this file into each host: docs/nodes-as-pods.md",
+        ]
+        is_hopeless = True
+    else:
+        headline = f"{host.context} lacks the image of nodes"
+        todo = [f"push it: invoke build --pod-image {host.image}"]
+        is_hopeless = seconds >= _PULL_SECONDS  # a registry may fail now and then
+    error_class = Hopeless if is_hopeless else KubedrillError
+    return error_class(headline, evidence=[reason], todo=todo)
+
+
+def _find_refusal(lab: ClusterLocation) -> str:
+    """Return why a controller could not create a pod; '' if no readable event says so."""
     with contextlib.suppress(CommandFailed):
         for event in lab.get("events", "--field-selector=reason=FailedCreate"):
             return str(event.get("message", ""))
     return ""
 
 
-def _refuse(spec: NodeSpec) -> None:
+def _require_no_ports_or_mounts(spec: NodeSpec) -> None:
     reasons = []
     if spec.publish:
         reasons.append(

@@ -115,7 +115,7 @@ class TestAPodWithoutRoom:
     def test_is_waited_for_while_the_hosts_may_get_another_node(
         self, full: KubernetesProvider, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr("kubedrill.providers.kubernetes.provider._ROOM", 1.0)
+        monkeypatch.setattr("kubedrill.providers.kubernetes.provider._ROOM_SECONDS", 1.0)
         monkeypatch.setattr("kubedrill.system.wait._STANDS", 0.5)
         monkeypatch.setattr("kubedrill.system.wait._SEARCHED", 0.1)
         began = time.monotonic()
@@ -138,7 +138,7 @@ class TestAPodWithoutRoom:
             *" events "*) echo {shlex.quote(event)} ;;
         esac""",
         )
-        monkeypatch.setattr("kubedrill.providers.kubernetes.provider._REFUSED", 0)
+        monkeypatch.setattr("kubedrill.providers.kubernetes.provider._REFUSAL_SECONDS", 0)
         monkeypatch.setattr("kubedrill.system.wait._STANDS", 0.5)
         monkeypatch.setattr("kubedrill.system.wait._SEARCHED", 0.1)
         with pytest.raises(KubedrillError) as caught:
