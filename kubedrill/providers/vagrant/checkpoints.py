@@ -23,7 +23,7 @@ _PREFIX = "checkpoint-"
 
 
 @dataclass(frozen=True)
-class Stored:
+class CheckpointFiles:
     """Files of one checkpoint, which may be missing.
 
     Args:
@@ -53,7 +53,8 @@ class Stored:
 
     def summary(self) -> Checkpoint:
         """Return what users see of the checkpoint."""
-        cluster, index = self.cluster(), json.loads(self.index.read_text())
+        cluster = self.cluster()
+        index = json.loads(self.index.read_text())
         nodes = tuple(sorted(vm.name for vm in cluster.vms))
         network = NetworkSpec(cluster.subnet, cluster.metadata)
         return Checkpoint(self.name, index["taken"], nodes, index["mebibytes"], network)
@@ -70,7 +71,8 @@ class Stored:
                     f"invoke checkpoint --remove {self.name} --name {cluster.name}"
                 ],
             )
-        if running := [vm.name for vm in cluster.vms if hypervisor.state(vm.domain) != "stopped"]:
+        running = [vm.name for vm in cluster.vms if hypervisor.state(vm.domain) != "stopped"]
+        if running:
             raise KubedrillError(
                 f"{cluster.name} cannot be saved while nodes are running",
                 evidence=running,
@@ -87,8 +89,9 @@ class Stored:
                 "taken": time.time(),
                 "mebibytes": facts.mebibytes(self.directory),
             }
-            (self.directory / "index").write_text(json.dumps(index))
-            (self.directory / "index").replace(self.index)
+            temporary = self.directory / "index"
+            temporary.write_text(json.dumps(index))
+            temporary.replace(self.index)
         except BaseException:
             self.remove()
             raise
@@ -101,22 +104,19 @@ class Stored:
         """
         cluster = self.cluster_directory.name
         if not self.index.exists():
-            names = [checkpoint.name for checkpoint in all_of(self.cluster_directory)]
+            names = [checkpoint.name for checkpoint in list_checkpoints(self.cluster_directory)]
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
                 todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
             )
-        needed = {
-            file
-            for vm in self.cluster().vms
-            for file in (
-                self.disk(vm),
-                (self.cluster_directory / f"{vm.box}.box").resolve(),
-                *map(Path, vm.stores.values()),
-            )
-        }
-        if missing := sorted(str(file) for file in needed if not file.exists()):
+        needed = set()
+        for vm in self.cluster().vms:
+            box = (self.cluster_directory / f"{vm.box}.box").resolve()
+            stores = [Path(store) for store in vm.stores.values()]
+            needed.update([self.disk(vm), box, *stores])
+        missing = sorted(str(file) for file in needed if not file.exists())
+        if missing:
             raise KubedrillError(
                 f"files of the checkpoint '{self.name}' are missing; nothing was restored",
                 evidence=missing,
@@ -136,19 +136,17 @@ class Stored:
 
         Return whether there was anything.
         """
-        found = self.index.exists() or self.directory.exists()
+        existed = self.index.exists() or self.directory.exists()
         self.index.unlink(missing_ok=True)
         shutil.rmtree(self.directory, ignore_errors=True)
-        return found
+        return existed
 
 
-def all_of(directory: Path) -> list[Checkpoint]:
+def list_checkpoints(directory: Path) -> list[Checkpoint]:
     """Return the complete checkpoints in a cluster's directory, oldest first."""
     names = [index.stem.removeprefix(_PREFIX) for index in directory.glob(f"{_PREFIX}*.json")]
-    return sorted(
-        (Stored(directory, name).summary() for name in names),
-        key=lambda checkpoint: checkpoint.taken,
-    )
+    checkpoints = [CheckpointFiles(directory, name).summary() for name in names]
+    return sorted(checkpoints, key=lambda checkpoint: checkpoint.taken)
 
 
 def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:

@@ -12,7 +12,7 @@ Verb = Literal["start", "destroy", "suspend", "resume"]
 
 
 class Hypervisor(Protocol):
-    """Hypervisor of this machine."""
+    """Hypervisor of this machine. As in libvirt, a `domain` is the name of a VM."""
 
     def state(self, domain: str) -> State:
         """Return whether a VM is running, paused or stopped.
@@ -43,9 +43,7 @@ class Hypervisor(Protocol):
         ...
 
     def copy_file(self, file: Path, copy: Path) -> None:
-        """Copy a file that the hypervisor has written for a VM,
-        even if this user cannot open it.
-        """
+        """Copy a file that the hypervisor has written, even if this user cannot open it."""
         ...
 
     def release_directory(self, directory: Path) -> None:
@@ -73,5 +71,5 @@ class Hypervisor(Protocol):
         ...
 
     def has_volume(self, beginning: str) -> bool:
-        """Return whether the disk of a box need not be imported before a VM can use it."""
+        """Return whether a box's disk is ready for use, given the start of its volume's name."""
         ...

@@ -28,7 +28,7 @@ from kubedrill.system.wait import until
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
 # gives one service.
 _STOP_SECONDS = 180
-_JOURNAL = ["--no-pager", "--output=short-precise"]
+_JOURNAL_FLAGS = ["--no-pager", "--output=short-precise"]
 # This command sets the clock of a VM after the clock stood still or was set wrong. It reads the
 # hardware clock, which libvirt keeps at UTC.
 RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"'
@@ -39,10 +39,11 @@ class VagrantNode(NamedNode):
 
     def __init__(self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer) -> None:
         super().__init__(vm.name, vm.role, vm.address, observer)
-        self._directory, self._vm, self._hypervisor = folder, vm, hypervisor
-        self._ssh = Ssh(
-            vm.address, [folder / "id_ed25519", folder / "box.key"], folder / f"{vm.name}.known"
-        )
+        self._directory = folder
+        self._vm = vm
+        self._hypervisor = hypervisor
+        keys = [folder / "id_ed25519", folder / "box.key"]
+        self._ssh = Ssh(vm.address, keys, folder / f"{vm.name}.known")
         self._console = SerialConsole(folder, vm.name, hypervisor)
 
     def state(self) -> State:
@@ -61,13 +62,13 @@ class VagrantNode(NamedNode):
         """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self.name, argv, stdin)
-        self._running()
+        self._require_running()
         began = time.monotonic()
         command = limited(argv, timeout)
         # `timeout` enforces the caller's limit in the VM. This second limit is for a VM that stops
         # answering.
         limit = None if timeout is None else timeout + 90
-        with self._answering():
+        with self._explaining_silence():
             result = self._ssh.command(command, self._environment(), stdin=stdin, timeout=limit)
         if ran_out(result.status, timeout, began):
             raise CommandFailed(self._pasteable(argv), None, result.output, self.name)
@@ -77,12 +78,11 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, create missing directories,
-        and sync the files to the disk.
-        """
-        self._running()
+        """Write files that root owns, create missing directories, and sync the disk."""
+        self._require_running()
         with tempfile.NamedTemporaryFile() as archive:
-            archive.write(tar_of({file.path: (file.content.encode(), file.mode) for file in files}))
+            entries = {file.path: (file.content.encode(), file.mode) for file in files}
+            archive.write(tar_of(entries))
             archive.flush()
             unpack = (
                 "tar --extract --file=- --directory=/ --preserve-permissions --no-overwrite-dir "
@@ -93,8 +93,9 @@ class VagrantNode(NamedNode):
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
-        self._running()
-        target, directory = shlex.quote(path), shlex.quote(str(PurePosixPath(path).parent))
+        self._require_running()
+        target = shlex.quote(path)
+        directory = shlex.quote(str(PurePosixPath(path).parent))
         self._copy_in(source, f"mkdir -p {directory} && cat >{target} && sync -f /")
 
     def journal(self) -> str:
@@ -104,16 +105,13 @@ class VagrantNode(NamedNode):
         """
         if self.state() == "running":
             script = 'journalctl --sync; exec journalctl "$@"'
-            return self.run(
-                ["sh", "-c", script, "sh", *_JOURNAL], show=False, check=False, timeout=300
-            ).stdout
-        return self._offline().journal(_JOURNAL)
+            command = ["sh", "-c", script, "sh", *_JOURNAL_FLAGS]
+            return self.run(command, show=False, check=False, timeout=300).stdout
+        return self._offline_disk().journal(_JOURNAL_FLAGS)
 
     def console(self) -> str:
-        """Return what the kernel and the first process wrote on the serial console since the VM
-        was switched on.
-        """
-        self.state()
+        """Return the output on the serial console since the VM was switched on."""
+        self._require_existing()
         return self._console.read()
 
     def read_tree(self, path: str) -> bytes:
@@ -123,11 +121,11 @@ class VagrantNode(NamedNode):
     def stream_tree(self, path: str) -> Iterator[bytes]:
         """Yield the tar of `read_tree` in pieces."""
         if self.state() == "stopped":
-            yield from self._offline().stream_tree(path)
+            yield from self._offline_disk().stream_tree(path)
             return
-        base = PurePosixPath(path)
-        with tempfile.NamedTemporaryFile() as sink, self._answering():
-            pack = ["tar", "--create", "--file=-", "--directory", str(base.parent), "--", base.name]
+        tree = PurePosixPath(path)
+        with tempfile.NamedTemporaryFile() as sink, self._explaining_silence():
+            pack = ["tar", "--create", "--file=-", "--directory", str(tree.parent), "--", tree.name]
             result = self._ssh.copy_out(pack, Path(sink.name), timeout=600)
             if "No such file or directory" in result.stderr or "Cannot open" in result.stderr:
                 raise NotFound(
@@ -142,12 +140,12 @@ class VagrantNode(NamedNode):
         """Shut the node down in order. If it does not end, switch it off."""
         if self.state() == "stopped":
             return
-        self._running()
+        self._require_running()
         with contextlib.suppress(Unreachable, CommandFailed):
             self._ssh.command(["systemctl", "--no-block", "poweroff"], timeout=60)
             until(
                 self.state,
-                lambda now: (now == "stopped", f"it is {now}"),
+                lambda current_state: (current_state == "stopped", f"it is {current_state}"),
                 within=_STOP_SECONDS,
                 every=0.5,
                 what=f"the shutdown of {self.name}",
@@ -159,14 +157,14 @@ class VagrantNode(NamedNode):
     @dry_run.forbidden
     def start(self) -> None:
         """Start the node again after `stop` or `kill`, and wait until it takes commands."""
-        now = self.state()
-        if now == "paused":
+        current_state = self.state()
+        if current_state == "paused":
             raise KubedrillError(
                 f"{self.name} is paused and cannot be started", todo=["see: invoke status"]
             )
-        if now == "stopped":
+        if current_state == "stopped":
             self._ssh.forget()
-            self._offline().forget()
+            self._offline_disk().forget()
             self._console.clear()
             self._hypervisor.start_network(state.load(self._directory).network)
             self._hypervisor.act("start", self._vm.domain)
@@ -175,20 +173,20 @@ class VagrantNode(NamedNode):
     @dry_run.forbidden
     def kill(self) -> None:
         """Stop the node at once, as a power cut would. Data that was not synced is lost."""
-        self.state()
+        self._require_existing()
         self._hypervisor.act("destroy", self._vm.domain)
         self._ssh.forget()
 
     @dry_run.forbidden
     def pause(self) -> None:
         """Freeze the node."""
-        self.state()
+        self._require_existing()
         self._hypervisor.act("suspend", self._vm.domain)
 
     @dry_run.forbidden
     def resume(self) -> None:
         """Let a paused node continue, and set its clock, which stood still meanwhile."""
-        self.state()
+        self._require_existing()
         self._hypervisor.act("resume", self._vm.domain)
         with contextlib.suppress(NotFound):
             self.run(["sh", "-c", RTC], check=False, show=False, timeout=60)
@@ -201,38 +199,31 @@ class VagrantNode(NamedNode):
             # Vagrant may be missing, or may not know the VM any more. The next steps remove what
             # Vagrant leaves.
             with contextlib.suppress(KubedrillError):
-                Machines(self._directory, state.load(self._directory).vagrants_provider).destroy(
-                    self.name
-                )
+                provider = state.load(self._directory).vagrants_provider
+                Machines(self._directory, provider).destroy(self.name)
         self._hypervisor.remove(self._vm.domain)
-        with state.changing(self._directory) as kept:
-            kept.drop(self.name)
+        with state.changing(self._directory) as stored:
+            stored.drop(self.name)
         for suffix in ("console", "known", "offline"):
             (self._directory / f"{self.name}.{suffix}").unlink(missing_ok=True)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs
-        `command` there.
-        """
+        """Return the local command that runs `command` in the node, with a terminal."""
         return self._ssh.terminal(command, self._environment())
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams,
-        and return its exit status.
-        """
+        """Run a command in the node on this process's standard streams. Return its exit status."""
         return shell.attached(self._ssh.attached(command, self._environment(), terminal=terminal))
 
     def become(self, environment: Mapping[str, str]) -> None:
-        """Turn a new VM into this node: set its name, start its services,
-        and replace the box's key.
-        """
+        """Turn a new VM into this node: set its name, start its services, replace the box's key."""
         settings = "".join(f"{key}={shlex.quote(value)}\n" for key, value in environment.items())
-        public = (self._directory / "id_ed25519.pub").read_text()
+        public_key = (self._directory / "id_ed25519.pub").read_text()
         self.write(
             [
                 File("/etc/kubedrill/environment", settings),
-                File("/root/.ssh/authorized_keys", public, 0o600),
+                File("/root/.ssh/authorized_keys", public_key, 0o600),
             ]
         )
         self.run(["kubedrill-become", self.name, self.role], timeout=300, show=False)
@@ -243,22 +234,20 @@ class VagrantNode(NamedNode):
     def _environment(self) -> Mapping[str, str]:
         return {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self.role == "control-plane" else {}
 
-    def _offline(self) -> Offline:
+    def _offline_disk(self) -> Offline:
+        disk = self._hypervisor.disk(self._vm.domain)
         download = partial(self._hypervisor.save_disk, self._vm.domain)
-        return Offline(
-            self._hypervisor.disk(self._vm.domain), self._directory, self.name, download=download
-        )
+        return Offline(disk, self._directory, self.name, download=download)
 
     def _copy_in(self, source: Path, script: str) -> None:
-        with self._answering():
-            result = self._ssh.copy_in(source, ["sh", "-c", script], timeout=900)
+        command = ["sh", "-c", script]
+        with self._explaining_silence():
+            result = self._ssh.copy_in(source, command, timeout=900)
         if result.status != 0:
-            raise CommandFailed(
-                self._pasteable(["sh", "-c", script]), result.status, result.stderr, self.name
-            )
+            raise CommandFailed(self._pasteable(command), result.status, result.stderr, self.name)
 
     def _wait_for_ssh(self) -> None:
-        def answers() -> bool:
+        def try_ssh() -> bool:
             if self.state() != "running":
                 raise KubedrillError(
                     f"{self.name} shut down while it booted", evidence=self._console.last_lines()
@@ -271,8 +260,8 @@ class VagrantNode(NamedNode):
 
         try:
             until(
-                answers,
-                lambda there: (there, "ssh responds" if there else "no ssh yet"),
+                try_ssh,
+                lambda responds: (responds, "ssh responds" if responds else "no ssh yet"),
                 within=BOOT_TIMEOUT,
                 every=1,
                 what=f"the boot of {self.name}",
@@ -283,16 +272,21 @@ class VagrantNode(NamedNode):
                 error.what, evidence=[*error.evidence, *self._console.last_lines()]
             ) from error
 
-    def _running(self) -> None:
-        if (now := self.state()) != "running":
-            raise self._build_state_error(now)
+    def _require_existing(self) -> None:
+        self.state()  # raises NotFound if the VM is missing
+
+    def _require_running(self) -> None:
+        current_state = self.state()
+        if current_state != "running":
+            raise self._build_state_error(current_state)
 
     @contextlib.contextmanager
-    def _answering(self) -> Iterator[None]:
+    def _explaining_silence(self) -> Iterator[None]:
+        """Turn a failure of ssh into an error that says whether the node is running."""
         try:
             yield
         except Unreachable as error:
-            self._running()
+            self._require_running()
             raise NoAnswer(
                 f"the node {self.name} is running but does not respond",
                 evidence=error.evidence,

@@ -40,12 +40,10 @@ class Offline:
         *,
         download: Callable[[Path], None] | None = None,
     ) -> None:
-        self._disk, self._copy, self._name, self._download = (
-            disk,
-            folder / f"{name}.offline",
-            name,
-            download,
-        )
+        self._disk = disk
+        self._copy = folder / f"{name}.offline"
+        self._name = name
+        self._download = download
         self._run = partial(run, env=prerequisites.with_system_path())
 
     def tree(self, path: str) -> bytes:
@@ -56,59 +54,66 @@ class Offline:
         """Yield the tar of `tree` in pieces."""
         name = PurePosixPath(path).name
         # Beside the copy of the disk, because /tmp may be in memory.
-        with tempfile.TemporaryDirectory(prefix=".tree-", dir=self._copy.parent) as place:
-            self._dump(path, Path(place))
-            archive = Path(place, f"{name}.tar")
+        with tempfile.TemporaryDirectory(prefix=".tree-", dir=self._copy.parent) as directory:
+            self._dump(path, Path(directory))
+            archive = Path(directory, f"{name}.tar")
             with tarfile.open(archive, mode="w") as tar:
-                tar.add(Path(place, name), name)
+                tar.add(Path(directory, name), name)
             yield from read_pieces(archive)
 
     def journal(self, options: list[str]) -> str:
         """Return the journal of the VM's services, as journalctl of this machine reads it."""
-        with tempfile.TemporaryDirectory(prefix="kubedrill-") as place:
-            self._dump("/var/log/journal", Path(place))
-            return self._run(
-                ["journalctl", f"--directory={place}/journal", *options], check=False, timeout=120
-            ).stdout
+        with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+            self._dump("/var/log/journal", Path(directory))
+            command = ["journalctl", f"--directory={directory}/journal", *options]
+            return self._run(command, check=False, timeout=120).stdout
 
     def forget(self) -> None:
         """Remove the copy of the file system."""
         self._copy.unlink(missing_ok=True)
 
-    def _dump(self, path: str, place: Path) -> None:
+    def _dump(self, path: str, directory: Path) -> None:
+        """Copy a file or directory of the disk into a directory of this machine."""
         source = self._file_system()
         # debugfs accepts a path in quotes, but has no way to write a quote inside them.
         if '"' in path or "\n" in path:
             raise NotFound(f"{self._name} has no {path}")
-        said = self._run(
-            ["debugfs", "-R", f'rdump "{path}" "{place}"', str(source)], check=False, timeout=300
-        )
-        if not (place / PurePosixPath(path).name).exists():
-            if _NO_FILE in said.stderr:
+        command = ["debugfs", "-R", f'rdump "{path}" "{directory}"', str(source)]
+        result = self._run(command, check=False, timeout=300)
+        if not (directory / PurePosixPath(path).name).exists():
+            if _NO_FILE in result.stderr:
                 raise NotFound(f"{self._name} has no {path}")
             raise KubedrillError(
-                f"the disk of {self._name} cannot be read", evidence=said.output.splitlines()[-5:]
+                f"the disk of {self._name} cannot be read", evidence=result.output.splitlines()[-5:]
             )
 
     def _file_system(self) -> Path:
-        """Return a copy of the file system with its journal replayed,
-        as a booting host would find it.
-        """
+        """Return a copy of the file system with its journal replayed, as after a boot."""
         if self._copy.exists() and self._copy.stat().st_mtime > self._disk.stat().st_mtime:
             return self._copy
-        kind = self._disk.suffix.lstrip(".") if self._disk.suffix in (".vmdk", ".vdi") else "qcow2"
-        with tempfile.TemporaryDirectory(prefix=".disk-", dir=self._copy.parent) as place:
-            disk, unfinished = self._disk, Path(place, "file-system")
+        suffix = self._disk.suffix
+        disk_format = suffix.lstrip(".") if suffix in (".vmdk", ".vdi") else "qcow2"
+        with tempfile.TemporaryDirectory(prefix=".disk-", dir=self._copy.parent) as directory:
+            disk = self._disk
             if self._download and not os.access(disk, os.R_OK):
-                disk = Path(place, "disk")
+                disk = Path(directory, "disk")
                 self._download(disk)
-            image = f"driver=raw,offset={OFFSET},file.driver={kind},file.file.driver=file,file.file.filename={disk}"  # noqa: E501
-            self._run(
-                ["qemu-img", "convert", "--image-opts", "-O", "raw", image, str(unfinished)],
-                timeout=600,
+            partition = (
+                f"driver=raw,offset={OFFSET},file.driver={disk_format},"
+                f"file.file.driver=file,file.file.filename={disk}"
             )
-            self._run(
-                ["e2fsck", "-p", "-E", "journal_only", str(unfinished)], check=False, timeout=300
-            )
+            unfinished = Path(directory, "file-system")
+            extract = [
+                "qemu-img",
+                "convert",
+                "--image-opts",
+                "-O",
+                "raw",
+                partition,
+                str(unfinished),
+            ]
+            self._run(extract, timeout=600)
+            replay_journal = ["e2fsck", "-p", "-E", "journal_only", str(unfinished)]
+            self._run(replay_journal, check=False, timeout=300)
             unfinished.replace(self._copy)
         return self._copy

@@ -31,10 +31,11 @@ from kubedrill.system import paths, shell
 from kubedrill.system.locks import file_lock
 from kubedrill.system.wait import until
 
+# Metadata key of the cluster's driver, and its possible values.
 DRIVER = "vm-driver"
 DRIVERS = ("auto", "kvm", "emulation", "virtualbox")
 # Seconds that the import of a box into libvirt's pool may take. The import took 10 s when measured.
-_IMPORT = 1800
+_IMPORT_SECONDS = 1800
 # Seconds between two looks at the console of a booting VM.
 _CONSOLE_EVERY = 2
 
@@ -51,8 +52,10 @@ class VagrantProvider:
         vbox: Hypervisor | None = None,
         kvm: Callable[[], facts.Kvm] = vm_drivers.kvm,
     ) -> None:
-        self._observer, self._kvm = observer, kvm
-        self._libvirt, self._vbox = virsh or Virsh(), vbox or VBox()
+        self._observer = observer
+        self._kvm = kvm
+        self._libvirt = virsh or Virsh()
+        self._vbox = vbox or VBox()
         self._home = home or paths.state() / "vagrant"
 
     def check(self) -> None:
@@ -69,11 +72,10 @@ class VagrantProvider:
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the disks with image stores that a cluster's VMs have."""
-        return {
-            key: disk
-            for vm in state.load(self._home / cluster).vms
-            for key, disk in vm.stores.items()
-        }
+        stores: dict[str, str] = {}
+        for vm in state.load(self._home / cluster).vms:
+            stores.update(vm.stores)
+        return stores
 
     def clusters(self) -> Sequence[str]:
         """Return the names of all clusters of which any part exists."""
@@ -86,38 +88,23 @@ class VagrantProvider:
             raise KubedrillError(
                 f"the network of {cluster} already exists", evidence=[str(directory)]
             )
-        wanted = IPv4Network(network.subnet)
-        taken = [subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))]
-        if taken:
-            raise KubedrillError(
-                f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses"
-            )
-        new = VmCluster(
-            cluster,
-            network.subnet,
-            self._driver(network.metadata.get(DRIVER, "auto")),
-            network.metadata,
-        )
+        new_subnet = IPv4Network(network.subnet)
+        for subnet in self.used_subnets():
+            if new_subnet.overlaps(IPv4Network(subnet)):
+                raise KubedrillError(
+                    f"the network {network.subnet} overlaps {subnet}, which another cluster uses"
+                )
+        driver = self._choose_driver(network.metadata.get(DRIVER, "auto"))
+        vm_cluster = VmCluster(cluster, network.subnet, driver, network.metadata)
         shutil.rmtree(directory, ignore_errors=True)  # the remains of a killed run
         directory.mkdir(parents=True, mode=0o700)
         try:
             shutil.copy(paths.repository() / "Vagrantfile", directory / "Vagrantfile")
-            key = [
-                "ssh-keygen",
-                "-q",
-                "-t",
-                "ed25519",
-                "-N",
-                "",
-                "-C",
-                f"kubedrill {cluster}",
-                "-f",
-            ]
-            shell.run([*key, str(directory / "id_ed25519")])
+            _create_ssh_key(directory / "id_ed25519", comment=f"kubedrill {cluster}")
             # The state is saved before the network is created, because `remove_cluster` finds the
             # network by it.
-            state.save(directory, new)
-            self._hypervisor(new).create_network(network_xml(new), new.network)
+            state.save(directory, vm_cluster)
+            self._hypervisor(vm_cluster).create_network(network_xml(vm_cluster), vm_cluster.network)
         except BaseException:
             shutil.rmtree(directory)
             raise
@@ -126,21 +113,19 @@ class VagrantProvider:
         """Return the cluster's network, or None if it is missing."""
         if not state.exists(self._home / cluster):
             return None
-        kept = state.load(self._home / cluster)
-        return NetworkSpec(kept.subnet, kept.metadata)
+        vm_cluster = state.load(self._home / cluster)
+        return NetworkSpec(vm_cluster.subnet, vm_cluster.metadata)
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a cluster."""
         directory = self._home / cluster
         if not state.exists(directory):
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
-        with state.changing(directory) as kept:
-            kept.remember(metadata)
+        with state.changing(directory) as stored:
+            stored.remember(metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the nodes are,
-        as measured on the first node.
-        """
+        """Return how many times slower than real hardware the cluster's first node was."""
         file = self._home / cluster / "slowness"
         return float(file.read_text()) if file.exists() else 1.0
 
@@ -155,27 +140,26 @@ class VagrantProvider:
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a VM, start it, and turn it into the node."""
         directory = self._home / cluster
-        vm = _vm(spec)
+        vm = _describe_vm(spec)
         try:
-            _refuse(spec)
-            with state.changing(directory) as kept:
-                kept.add(vm)
-            node = VagrantNode(directory, vm, self._hypervisor(kept.cluster), self._observer)
+            _require_no_ports_or_mounts(spec)
+            with state.changing(directory) as stored:
+                stored.add(vm)
+            node = VagrantNode(directory, vm, self._hypervisor(stored.cluster), self._observer)
         except KubedrillError as error:
-            raise _not_made(spec, error) from error
+            raise _build_creation_error(spec, error) from error
         try:
             self._boot(directory, vm, Path(spec.image))
-            node.become(
-                {
-                    "KUBEDRILL_ROLE": spec.role,
-                    "KUBEDRILL_STORE": next(iter(spec.stores), ""),
-                    **spec.environment,
-                }
-            )
-            self._time(directory, node)
+            environment = {
+                "KUBEDRILL_ROLE": spec.role,
+                "KUBEDRILL_STORE": next(iter(spec.stores), ""),
+                **spec.environment,
+            }
+            node.become(environment)
+            self._measure_speed_once(directory, node)
         except KubedrillError as error:
             node.remove()
-            raise _not_made(spec, error) from error
+            raise _build_creation_error(spec, error) from error
         return node
 
     def nodes(self, cluster: str) -> Sequence[Node]:
@@ -183,9 +167,10 @@ class VagrantProvider:
         directory = self._home / cluster
         if not state.exists(directory):
             return []
-        kept = state.load(directory)
+        vm_cluster = state.load(directory)
+        hypervisor = self._hypervisor(vm_cluster)
         return in_order(
-            VagrantNode(directory, vm, self._hypervisor(kept), self._observer) for vm in kept.vms
+            VagrantNode(directory, vm, hypervisor, self._observer) for vm in vm_cluster.vms
         )
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
@@ -197,47 +182,51 @@ class VagrantProvider:
         with ThreadPoolExecutor(max_workers=4) as pool:
             list(pool.map(lambda node: node.remove(), nodes))
         removed = [f"node {node.name}" for node in nodes]
-        kept = state.load(directory)
-        if self._hypervisor(kept).remove_network(kept.network) or kept.driver == "virtualbox":
-            removed.append(f"network {kept.network}")
-        self._hypervisor(kept).release_directory(directory)
+        vm_cluster = state.load(directory)
+        hypervisor = self._hypervisor(vm_cluster)
+        had_network = hypervisor.remove_network(vm_cluster.network)
+        if had_network or vm_cluster.driver == "virtualbox":
+            removed.append(f"network {vm_cluster.network}")
+        hypervisor.release_directory(directory)
         shutil.rmtree(directory)
         return removed
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         """Save the disks of a stopped cluster."""
-        kept = state.load(self._home / cluster)
-        return checkpoints.Stored(self._home / cluster, checkpoint).save(
-            kept, self._hypervisor(kept)
-        )
+        directory = self._home / cluster
+        vm_cluster = state.load(directory)
+        files = checkpoints.CheckpointFiles(directory, checkpoint)
+        return files.save(vm_cluster, self._hypervisor(vm_cluster))
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Replace all nodes of a cluster by those of a checkpoint."""
+        """Restore a checkpoint: replace all nodes of a cluster by those of the checkpoint."""
         directory = self._home / cluster
-        stored = checkpoints.Stored(directory, checkpoint)
-        stored.require_restorable()
-        now, then = state.load(directory), stored.cluster()
-        hypervisor = self._hypervisor(now)
-        self.change(cluster, {**now.metadata, RESTORING: checkpoint})
-        same = [vm for vm in now.vms if vm in then.vms and hypervisor.exists(vm.domain)]
-        for vm in now.vms:
+        files = checkpoints.CheckpointFiles(directory, checkpoint)
+        files.require_restorable()
+        current = state.load(directory)
+        saved = files.cluster()
+        hypervisor = self._hypervisor(current)
+        self.change(cluster, {**current.metadata, RESTORING: checkpoint})
+
+        reusable = [vm for vm in current.vms if vm in saved.vms and hypervisor.exists(vm.domain)]
+        for vm in current.vms:
             node = VagrantNode(directory, vm, hypervisor, self._observer)
-            if vm not in same:
+            if vm not in reusable:
                 node.remove()
             elif node.state() != "stopped":
                 node.kill()
-        for vm in then.vms:
-            if vm not in same:  # Vagrant cannot create a VM without booting it
-                with state.changing(directory) as kept:
-                    kept.add(vm)
-                hypervisor.start_network(now.network)
+        for vm in saved.vms:
+            if vm not in reusable:  # Vagrant cannot create a VM without booting it
+                with state.changing(directory) as stored:
+                    stored.add(vm)
+                hypervisor.start_network(current.network)
                 self._boot(directory, vm, (directory / f"{vm.box}.box").resolve())
-            stored.restore_disk(vm, hypervisor)
-        self.change(cluster, then.metadata)
+            files.restore_disk(vm, hypervisor)
+        self.change(cluster, saved.metadata)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
         """Return the checkpoints of a cluster, oldest first."""
-        return checkpoints.all_of(self._home / cluster)
+        return checkpoints.list_checkpoints(self._home / cluster)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
         """Remove a checkpoint, or what is left of an incomplete one.
@@ -246,32 +235,33 @@ class VagrantProvider:
             KubedrillError: an interrupted restore needs the checkpoint, which then has the only
                 copy of the cluster.
         """
-        if (found := self.network(cluster)) and found.metadata.get(RESTORING) == checkpoint:
+        network = self.network(cluster)
+        if network and network.metadata.get(RESTORING) == checkpoint:
             require_no_unfinished_restore(cluster, checkpoint)
-        return checkpoints.Stored(self._home / cluster, checkpoint).remove()
+        return checkpoints.CheckpointFiles(self._home / cluster, checkpoint).remove()
 
     def _hypervisor(self, cluster: VmCluster) -> Hypervisor:
         return self._vbox if cluster.driver == "virtualbox" else self._libvirt
 
-    def _driver(self, asked: str) -> Driver:
+    def _choose_driver(self, requested: str) -> Driver:
         """Return the driver for the VMs. 'auto' takes KVM if that works, or emulation."""
-        if asked not in DRIVERS:
+        if requested not in DRIVERS:
             raise KubedrillError(
-                f"there is no driver '{asked}' for VMs",
+                f"there is no driver '{requested}' for VMs",
                 todo=[f"choose one of: {', '.join(DRIVERS)}"],
             )
-        if asked == "emulation":
+        if requested == "emulation":
             return "qemu"
-        if asked == "virtualbox":
+        if requested == "virtualbox":
             return "virtualbox"
-        found = self._kvm()
-        if asked == "kvm" and not found.works:
+        kvm = self._kvm()
+        if requested == "kvm" and not kvm.works:
             raise KubedrillError(
                 "vm.driver is kvm, but KVM does not work on this machine",
-                evidence=[found.reason],
-                todo=[found.remedy, "or use the slower emulation: set vm.driver to emulation"],
+                evidence=[kvm.reason],
+                todo=[kvm.remedy, "or use the slower emulation: set vm.driver to emulation"],
             )
-        return "kvm" if found.works else "qemu"
+        return "kvm" if kvm.works else "qemu"
 
     def _boot(self, directory: Path, vm: Vm, box: Path) -> None:
         """Let Vagrant create and start the VM.
@@ -279,42 +269,32 @@ class VagrantProvider:
         The first VM of a box imports the box's disk into libvirt's pool. Until this VM exists, no
         other VM of the same box is created.
         """
-        shutil.copy(box.with_suffix(".key"), directory / "box.key")
-        (directory / "box.key").chmod(0o600)
-        link = directory / box.name
-        if not link.exists():
-            with contextlib.suppress(FileExistsError):
-                link.symlink_to(box)
-        kept = state.load(directory)
-        machines, hypervisor = Machines(directory, kept.vagrants_provider), self._hypervisor(kept)
+        _provide_box(directory, box)
+        vm_cluster = state.load(directory)
+        machines = Machines(directory, vm_cluster.vagrants_provider)
+        hypervisor = self._hypervisor(vm_cluster)
         console = SerialConsole(directory, vm.name, hypervisor)
         console.clear()
+        is_virtualbox = vm_cluster.driver == "virtualbox"
         with contextlib.ExitStack() as stack:
-            if kept.driver == "virtualbox":
-                # Vagrant itself creates these one at a time. At once, each would get a host-only
-                # network of its own.
+            if is_virtualbox:
+                # Vagrant itself creates such VMs one at a time. If they were created together, each
+                # would get a host-only network of its own.
                 stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
             pool = stack.enter_context(ThreadPoolExecutor(max_workers=1))
-            if kept.driver == "virtualbox" or hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
-                up = pool.submit(machines.up, vm.name)
+            if is_virtualbox or hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
+                vagrant_up = pool.submit(machines.up, vm.name)
             else:
                 with file_lock(paths.state() / f"box-{vm.box}.lock"):
-                    up = pool.submit(machines.up, vm.name)
-                    until(
-                        lambda: up.done() or hypervisor.exists(vm.domain),
-                        lambda there: (there, "not created yet"),
-                        within=_IMPORT,
-                        every=0.5,
-                        what=f"the VM {vm.domain}",
-                        transient=(KubedrillError,),
-                    )
+                    vagrant_up = pool.submit(machines.up, vm.name)
+                    _await_import(vagrant_up, hypervisor, vm)
             try:
-                _await_boot(up, console)
+                _await_boot(vagrant_up, console)
             except BootStopped:
                 hypervisor.remove(vm.domain)  # Vagrant would wait for it for ten minutes
                 raise
 
-    def _time(self, directory: Path, node: Node) -> None:
+    def _measure_speed_once(self, directory: Path, node: Node) -> None:
         file = directory / "slowness"
         with file_lock(f"{file}.lock"):
             if not file.exists():
@@ -332,32 +312,58 @@ def driver_of(spec: ClusterSpec, network: NetworkSpec | None) -> str:
     return network.metadata.get(DRIVER, spec.vm.driver)
 
 
-def _await_boot(up: Future[None], console: SerialConsole) -> None:
+def _create_ssh_key(file: Path, comment: str) -> None:
+    shell.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", str(file)])
+
+
+def _provide_box(directory: Path, box: Path) -> None:
+    """Put a link to a box, and a copy of the box's ssh key, into a cluster's directory."""
+    key = directory / "box.key"
+    shutil.copy(box.with_suffix(".key"), key)
+    key.chmod(0o600)
+    link = directory / box.name
+    if not link.exists():
+        with contextlib.suppress(FileExistsError):
+            link.symlink_to(box)
+
+
+def _await_import(vagrant_up: Future[None], hypervisor: Hypervisor, vm: Vm) -> None:
+    """Wait until a VM exists, and so its box is imported, or until Vagrant has ended."""
+    until(
+        lambda: vagrant_up.done() or hypervisor.exists(vm.domain),
+        lambda is_over: (is_over, "not created yet"),
+        within=_IMPORT_SECONDS,
+        every=0.5,
+        what=f"the VM {vm.domain}",
+        transient=(KubedrillError,),
+    )
+
+
+def _await_boot(vagrant_up: Future[None], console: SerialConsole) -> None:
     """Wait until Vagrant has started a VM. Every error has the last lines of the VM's console."""
-    while not wait([up], timeout=_CONSOLE_EVERY).done:
+    while not wait([vagrant_up], timeout=_CONSOLE_EVERY).done:
         console.require_booting()
     try:
-        up.result()
+        vagrant_up.result()
     except KubedrillError as error:
         error.evidence += tuple(console.last_lines())
         raise
 
 
-def _vm(spec: NodeSpec) -> Vm:
-    memory, cpus = SIZES[spec.role]
-    box = Path(spec.image).stem
+def _describe_vm(spec: NodeSpec) -> Vm:
+    default_memory, default_cpus = SIZES[spec.role]
     return Vm(
-        spec.name,
-        spec.role,
-        spec.address,
-        box,
-        spec.memory or memory,
-        int(spec.cpus) or cpus,
-        dict(spec.stores),
+        name=spec.name,
+        role=spec.role,
+        address=spec.address,
+        box=Path(spec.image).stem,
+        memory=spec.memory or default_memory,
+        cpus=int(spec.cpus) or default_cpus,
+        stores=dict(spec.stores),
     )
 
 
-def _refuse(spec: NodeSpec) -> None:
+def _require_no_ports_or_mounts(spec: NodeSpec) -> None:
     reasons = []
     if spec.publish:
         ports = ", ".join(str(port) for port, _ in spec.publish)
@@ -373,7 +379,7 @@ def _refuse(spec: NodeSpec) -> None:
         raise KubedrillError("nodes in VMs have no published ports and no mounts", evidence=reasons)
 
 
-def _not_made(spec: NodeSpec, error: KubedrillError) -> KubedrillError:
+def _build_creation_error(spec: NodeSpec, error: KubedrillError) -> KubedrillError:
     return KubedrillError(
         f"the node {spec.name} could not be created",
         evidence=str(error).splitlines(),

@@ -9,7 +9,7 @@ from pathlib import Path
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 
-_SHOWN = 12
+_EVIDENCE_LINES = 12
 # What each stage prints when it gives up, and then waits for a person.
 _DEAD_ENDS = (
     ("No bootable device", "its firmware"),
@@ -31,7 +31,9 @@ class SerialConsole:
     """File into which the hypervisor writes a VM's serial console."""
 
     def __init__(self, directory: Path, node: str, hypervisor: Hypervisor) -> None:
-        self._file, self._node, self._hypervisor = directory / f"{node}.console", node, hypervisor
+        self._file = directory / f"{node}.console"
+        self._node = node
+        self._hypervisor = hypervisor
 
     def read(self) -> str:
         """Return the whole text.
@@ -59,7 +61,7 @@ class SerialConsole:
         except KubedrillError as error:
             return [f"the console cannot be read: {error.what}"]
         lines = ["".join(filter(str.isprintable, line)).strip() for line in text.splitlines()]
-        return [f"console: {line}" for line in lines if line][-_SHOWN:]
+        return [f"console: {line}" for line in lines if line][-_EVIDENCE_LINES:]
 
     def require_booting(self) -> None:
         """Raise BootStopped if the last lines show that the boot has stopped."""

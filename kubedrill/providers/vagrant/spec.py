@@ -26,7 +26,7 @@ BOOT_TIMEOUT = 600
 # running code does not fit, the emulator discards the whole buffer and translates everything again.
 # With 256 MiB, the buffer of a control plane was full 21 times in ten minutes of bring-up; with
 # 1024 MiB, twice in 15 minutes. Only the filled part of the buffer uses memory.
-_BUFFERS: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-balancer": 64}
+_BUFFER_SIZES: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-balancer": 64}
 # An emulated processor is faster without these features.
 # erms: Linux and Go use it to copy and clear byte by byte, and each byte is a pass of the emulator
 # (a pipe took 6 times longer, fresh memory in huge pages 5 times).
@@ -34,10 +34,10 @@ _BUFFERS: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-bala
 # smap, smep, pku, pks: checks at each way into the kernel and out of it.
 # mpx: more registers to save.
 # monitor: an idle processor that waits with it does not sleep.
-_COSTLY = ("erms", "la57", "smap", "smep", "pku", "pks", "mpx", "monitor")
-# Vagrant's plug-in has no setting for this buffer. But it writes each feature unchanged between '<'
-# and '/>', so a feature can contain other elements.
-_BUFFER = "tcg><tb-cache unit='MiB'>{}</tb-cache></tcg><pae"
+_COSTLY_FEATURES = ("erms", "la57", "smap", "smep", "pku", "pks", "mpx", "monitor")
+# Vagrant's plug-in has no setting for the emulator's buffer. But it writes each feature unchanged
+# between '<' and '/>', so a feature can contain other elements.
+_BUFFER_FEATURE = "tcg><tb-cache unit='MiB'>{}</tb-cache></tcg><pae"
 
 
 @dataclass(frozen=True)
@@ -96,14 +96,12 @@ class VmCluster:
 
 
 def to_json(cluster: VmCluster, folder: Path) -> str:
-    """Return the file that the Vagrantfile reads: the stored description,
-    and the settings of each VM.
-    """
+    """Return the file that the Vagrantfile reads: the cluster, and the settings of each VM."""
     content = {
         "kept": asdict(cluster),
         "user": "root",
         "boot_timeout": BOOT_TIMEOUT,
-        "machines": [_machine(cluster, vm, folder) for vm in cluster.vms],
+        "machines": [_machine_settings(cluster, vm, folder) for vm in cluster.vms],
     }
     return json.dumps(content, indent=1, ensure_ascii=False) + "\n"
 
@@ -111,9 +109,9 @@ def to_json(cluster: VmCluster, folder: Path) -> str:
 def from_json(text: str) -> VmCluster:
     """Return the cluster that `to_json` wrote."""
     try:
-        kept = json.loads(text)["kept"]
-        vms = tuple(Vm(**vm) for vm in kept.pop("vms"))
-        return VmCluster(**kept, vms=vms)
+        stored = json.loads(text)["kept"]
+        vms = tuple(Vm(**vm) for vm in stored.pop("vms"))
+        return VmCluster(**stored, vms=vms)
     except (ValueError, KeyError, TypeError) as error:
         raise KubedrillError(
             "the saved state of a cluster of VMs cannot be read",
@@ -149,7 +147,7 @@ def network_xml(cluster: VmCluster) -> str:
     return f"""\
 <network>
   <name>{cluster.network}</name>
-  <title>{_plain(cluster.name)}</title>
+  <title>{_escape_xml(cluster.name)}</title>
   <forward mode='nat'/>
   <bridge name='{bridge(cluster.name)}' stp='off' delay='0'/>
   <dns enable='no'/>
@@ -162,60 +160,38 @@ def network_xml(cluster: VmCluster) -> str:
 """
 
 
-def _machine(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
-    of_driver = (
-        _virtualbox(vm, directory)
-        if cluster.driver == "virtualbox"
-        else _libvirt(cluster, vm, directory)
-    )
+def _machine_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
+    if cluster.driver == "virtualbox":
+        driver_settings = _virtualbox_settings(vm, directory)
+    else:
+        driver_settings = _libvirt_settings(cluster, vm, directory)
     return {
         "name": vm.name,
         "box": vm.box,
         "box_url": f"file://{directory / (vm.box + '.box')}",
         "keys": [str(directory / "id_ed25519"), str(directory / "box.key")],
-        **of_driver,
+        **driver_settings,
     }
 
 
-def _virtualbox(vm: Vm, directory: Path) -> dict[str, Any]:
+def _virtualbox_settings(vm: Vm, directory: Path) -> dict[str, Any]:
     """Return the settings of a VM for VirtualBox. This project's CI never tries them.
 
     The first network is always Vagrant's own. The second one is the cluster's. Both are virtio,
     whose driver is in the initramfs: the second card must exist before the box gives it its
     address.
     """
-    # Not the type multiattach: VirtualBox refuses to attach such a disk again after its first VM is
-    # removed.
-    attach = [
-        "storageattach",
-        "ID",
-        "--storagectl",
-        "SATA Controller",
-        "--device",
-        "0",
-        "--type",
-        "hdd",
-    ]
-    stores = [
-        [
-            *attach,
-            "--port",
-            str(port),
-            "--medium",
-            str(Path(path).with_suffix(".vdi")),
-            "--mtype",
-            "immutable",
-        ]
-        for port, path in enumerate(vm.stores.values(), start=1)
-    ]
-    console = [
-        "--uart1",
-        "0x3F8",
-        "4",
-        "--uartmode1",
-        "file",
-        str(directory / f"{vm.name}.console"),
-    ]
+    # Arguments of VBoxManage. The Vagrantfile replaces "ID" by the VM's ID.
+    console = str(directory / f"{vm.name}.console")
+    serial_port = ["--uart1", "0x3F8", "4", "--uartmode1", "file", console]
+    commands = [["modifyvm", "ID", "--rtcuseutc", "on", "--ioapic", "on", *serial_port]]
+    for port, path in enumerate(vm.stores.values(), start=1):
+        image = str(Path(path).with_suffix(".vdi"))
+        drive = ["--storagectl", "SATA Controller", "--device", "0", "--type", "hdd"]
+        # Not the type multiattach: VirtualBox refuses to attach such a disk again after its first
+        # VM is removed.
+        medium = ["--medium", image, "--mtype", "immutable"]
+        commands.append(["storageattach", "ID", *drive, "--port", str(port), *medium])
     return {
         "virtualbox": {
             "settings": {
@@ -224,10 +200,7 @@ def _virtualbox(vm: Vm, directory: Path) -> dict[str, Any]:
                 "cpus": vm.cpus,
                 "default_nic_type": "virtio",
             },
-            "customize": [
-                ["modifyvm", "ID", "--rtcuseutc", "on", "--ioapic", "on", *console],
-                *stores,
-            ],
+            "customize": commands,
             "network": {
                 "ip": vm.address,
                 "mac": mac(vm.address).replace(":", "").upper(),
@@ -237,17 +210,18 @@ def _virtualbox(vm: Vm, directory: Path) -> dict[str, Any]:
     }
 
 
-def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
-    emulated = cluster.driver == "qemu"
-    libvirt = {
+def _libvirt_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
+    is_emulated = cluster.driver == "qemu"
+    pae_feature = _BUFFER_FEATURE.format(_BUFFER_SIZES[vm.role]) if is_emulated else "pae"
+    settings = {
         "uri": "qemu:///system",
         "default_prefix": PREFIX,
         "driver": cluster.driver,
-        "cpu_mode": "maximum" if emulated else "host-passthrough",
+        "cpu_mode": "maximum" if is_emulated else "host-passthrough",
         "nested": False,
         "memory": vm.memory,
         "cpus": vm.cpus,
-        "features": ["acpi", "apic", _BUFFER.format(_BUFFERS[vm.role]) if emulated else "pae"],
+        "features": ["acpi", "apic", pae_feature],
         "graphics_type": "none",
         "video_type": "none",
         # Data that the VM has synced is on the disk of this machine, so that `kill` acts like a
@@ -260,14 +234,15 @@ def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
         "management_network_mac": mac(vm.address),
         "management_network_keep": True,
     }
-    # The plug-in accepts no processor features without a processor model. An additional option
-    # works, because QEMU uses the last one of several.
-    arguments = (
-        ["-cpu", ",".join(["max", *(f"-{feature}" for feature in _COSTLY)])] if emulated else []
-    )
+    qemu_arguments = []
+    if is_emulated:
+        # The plug-in accepts no processor features without a processor model. An additional option
+        # works, because QEMU uses the last one of several.
+        disabled = [f"-{feature}" for feature in _COSTLY_FEATURES]
+        qemu_arguments += ["-cpu", ",".join(["max", *disabled])]
     # With this, the firmware writes to the serial console, as does a boot loader that knows only a
     # screen.
-    arguments += ["-machine", "graphics=off"]
+    qemu_arguments += ["-machine", "graphics=off"]
     disks = [
         {
             "path": Path(path).name,
@@ -282,11 +257,16 @@ def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
     ]
     console = str(directory / f"{vm.name}.console")
     return {
-        "libvirt": {"settings": libvirt, "arguments": arguments, "disks": disks, "console": console}
+        "libvirt": {
+            "settings": settings,
+            "arguments": qemu_arguments,
+            "disks": disks,
+            "console": console,
+        }
     }
 
 
-def _plain(text: str) -> str:
+def _escape_xml(text: str) -> str:
     from xml.sax.saxutils import quoteattr
 
     return quoteattr(text)[1:-1]

@@ -1,6 +1,6 @@
 """Run commands in a VM over one ssh connection that stays open.
 
-A new one takes seconds under emulation.
+Opening a connection takes seconds under emulation.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
 # Exit status of ssh itself when it failed (ssh(1), 'EXIT STATUS').
-_BROKEN = 255
+_SSH_FAILED = 255
 # ssh notices after a minute that a VM is dead. A VM that is only slow does not count as dead.
-_ALIVE = {"ServerAliveInterval": "10", "ServerAliveCountMax": "6"}
+_KEEP_ALIVE = {"ServerAliveInterval": "10", "ServerAliveCountMax": "6"}
 _CHECK_SECONDS = 10
 
 
@@ -44,7 +44,7 @@ class Ssh:
     connect_timeout: float = 60
     run: Callable[..., Result] = shell.run
     pipe: Callable[..., Result] = shell.pipe
-    _turn: threading.Lock = field(default_factory=threading.Lock, repr=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, repr=False)
 
     def command(
         self,
@@ -61,11 +61,9 @@ class Ssh:
             CommandFailed: the command ran out of time.
         """
         self._connect()
-        line = _line(argv, environment)
-        result = self.run(
-            [*self._ssh(), "-T", self._who, line], stdin=stdin, check=False, timeout=timeout
-        )
-        if result.status == _BROKEN and not self._connected():
+        ssh = [*self._ssh(), "-T", self._destination, _remote_command(argv, environment)]
+        result = self.run(ssh, stdin=stdin, check=False, timeout=timeout)
+        if result.status == _SSH_FAILED and not self._is_connected():
             raise Unreachable(
                 f"the connection to {self.address} broke", evidence=result.stderr.splitlines()[-5:]
             )
@@ -74,16 +72,14 @@ class Ssh:
     def copy_in(self, source: Path, argv: Sequence[str], timeout: float | None = None) -> Result:
         """Run a program in the VM with a file of this machine as its standard input."""
         self._connect()
-        return self.pipe(
-            [*self._ssh(), "-T", self._who, _line(argv)], source=source, timeout=timeout
-        )
+        ssh = [*self._ssh(), "-T", self._destination, _remote_command(argv)]
+        return self.pipe(ssh, source=source, timeout=timeout)
 
     def copy_out(self, argv: Sequence[str], sink: Path, timeout: float | None = None) -> Result:
         """Run a program in the VM and write its standard output to a file of this machine."""
         self._connect()
-        return self.pipe(
-            [*self._ssh(), "-T", "-n", self._who, _line(argv)], sink=sink, timeout=timeout
-        )
+        ssh = [*self._ssh(), "-T", "-n", self._destination, _remote_command(argv)]
+        return self.pipe(ssh, sink=sink, timeout=timeout)
 
     def terminal(self, argv: Sequence[str], environment: Mapping[str, str]) -> list[str]:
         """Return the command for this machine that opens a terminal in the VM."""
@@ -92,29 +88,26 @@ class Ssh:
     def attached(
         self, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool
     ) -> list[str]:
-        """Return the command for this machine that runs a program in the VM on its own
-        standard streams.
-        """
-        return [*self._ssh(), "-t" if terminal else "-T", self._who, _line(argv, environment)]
+        """Return the local command that runs a program in the VM on the caller's streams."""
+        terminal_flag = "-t" if terminal else "-T"
+        return [*self._ssh(), terminal_flag, self._destination, _remote_command(argv, environment)]
 
     def forget(self) -> None:
         """Close the connection, because the VM shuts down or is replaced."""
-        with self._turn, contextlib.suppress(CommandFailed):
-            self.run([*self._ssh(), "-O", "exit", self._who], check=False, timeout=_CHECK_SECONDS)
+        with self._lock, contextlib.suppress(CommandFailed):
+            self._control("exit")
             self._socket.unlink(missing_ok=True)
 
     @property
-    def _who(self) -> str:
+    def _destination(self) -> str:
         return f"root@{self.address}"
 
     @property
     def _socket(self) -> Path:
         # The socket is not in the state directory, because the path of a socket has 108 characters
         # at most.
-        directory = (
-            Path(os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir())
-            / f"kubedrill-{os.getuid()}"
-        )
+        runtime_directory = os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir()
+        directory = Path(runtime_directory, f"kubedrill-{os.getuid()}")
         directory.mkdir(mode=0o700, exist_ok=True)
         if directory.is_symlink() or directory.stat().st_uid != os.getuid():
             raise KubedrillError(
@@ -132,23 +125,26 @@ class Ssh:
             "IdentitiesOnly": "yes",
             "ConnectTimeout": f"{self.connect_timeout:.0f}",
             "LogLevel": "ERROR",
-            **_ALIVE,
+            **_KEEP_ALIVE,
         }
         options = [f"-o{name}={value}" for name, value in settings.items()]
-        return ["ssh", "-F", "none", *options, *(f"-i{key}" for key in self.keys if key.exists())]
+        identities = [f"-i{key}" for key in self.keys if key.exists()]
+        return ["ssh", "-F", "none", *options, *identities]
 
-    def _connected(self) -> bool:
+    def _control(self, request: str) -> Result:
+        """Send a request to the process that holds the connection."""
+        ssh = [*self._ssh(), "-O", request, self._destination]
+        return self.run(ssh, check=False, timeout=_CHECK_SECONDS)
+
+    def _is_connected(self) -> bool:
         try:
-            asked = self.run(
-                [*self._ssh(), "-O", "check", self._who], check=False, timeout=_CHECK_SECONDS
-            )
+            return self._control("check").status == 0
         except CommandFailed:
             return False
-        return asked.status == 0
 
     def _connect(self) -> None:
-        with self._turn:
-            if self._socket.exists() and self._connected():
+        with self._lock:
+            if self._socket.exists() and self._is_connected():
                 return
             self._socket.unlink(missing_ok=True)
             # This connection continues in the background, until the VM stops or `forget` closes it.
@@ -158,22 +154,22 @@ class Ssh:
                 "-oControlPersist=yes",
                 "-f",
                 "-N",
-                self._who,
+                self._destination,
             ]
             try:
-                made = self.run(master, check=False, timeout=2 * self.connect_timeout + 10)
+                result = self.run(master, check=False, timeout=2 * self.connect_timeout + 10)
             except CommandFailed as error:
                 raise Unreachable(
                     f"{self.address} does not respond", evidence=error.evidence
                 ) from error
             # Another process may have connected first.
-            if made.status != 0 and not self._connected():
+            if result.status != 0 and not self._is_connected():
                 raise Unreachable(
-                    f"{self.address} does not respond", evidence=made.stderr.splitlines()[-5:]
+                    f"{self.address} does not respond", evidence=result.stderr.splitlines()[-5:]
                 )
 
 
-def _line(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:
+def _remote_command(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:
     """Return a line from which the VM's shell gets exactly these arguments again."""
     settings = "".join(f"{key}={shlex.quote(value)} " for key, value in (environment or {}).items())
     return f"{settings}exec {shlex.join(argv)}"

@@ -27,9 +27,9 @@ def load(folder: Path) -> VmCluster:
 
 def save(folder: Path, cluster: VmCluster) -> None:
     """Store the description of a cluster."""
-    new = folder / f".{FILE}.new"
-    new.write_text(to_json(cluster, folder))
-    new.replace(folder / FILE)
+    temporary = folder / f".{FILE}.new"
+    temporary.write_text(to_json(cluster, folder))
+    temporary.replace(folder / FILE)
 
 
 class StoredCluster:
@@ -62,11 +62,11 @@ class StoredCluster:
 @contextlib.contextmanager
 def changing(folder: Path) -> Iterator[StoredCluster]:
     """Change the stored description of a cluster in one step, while no other process changes it."""
-    load(folder)
+    load(folder)  # raises if the cluster is missing, before a lock file is created
     with file_lock(folder / f"{FILE}.lock"):
-        kept = StoredCluster(load(folder))
-        yield kept
-        save(folder, kept.cluster)
+        stored = StoredCluster(load(folder))
+        yield stored
+        save(folder, stored.cluster)
 
 
 # Name of earlier releases.

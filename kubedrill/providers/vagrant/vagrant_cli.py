@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -20,25 +22,30 @@ class Machines:
     """
 
     def __init__(self, folder: Path, provider: str) -> None:
-        self._directory, self._provider = folder, provider
+        self._directory = folder
+        self._provider = provider
 
     def up(self, name: str) -> None:
         """Create a VM and wait until ssh answers."""
-        self._do(
-            name,
-            lambda machines: machines.up(vm_name=name, provider=self._provider, provision=False),
-            "made",
-        )
+        with self._vagrant(name, goal="made") as client:
+            client.up(vm_name=name, provider=self._provider, provision=False)
 
     def destroy(self, name: str) -> None:
         """Remove a VM. A missing VM is no error."""
-        self._do(name, lambda machines: machines.destroy(vm_name=name), "removed")
+        with self._vagrant(name, goal="removed") as client:
+            client.destroy(vm_name=name)
 
-    def _do(self, name: str, work: Any, done: str) -> None:
+    @contextlib.contextmanager
+    def _vagrant(self, name: str, goal: str) -> Iterator[Any]:
+        """Yield a client that logs to the VM's file, and turn its failures into our errors.
+
+        Args:
+            goal: completes the error "NAME was not ...".
+        """
         import vagrant
 
         log = self._directory / f"vagrant-{name}.log"
-        output = partial(log.open, "ab")
+        open_log = partial(log.open, "ab")
         # Vagrant reads the output of VBoxManage and other programs.
         env = locales.untranslated(os.environ)
         env |= {"VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1"}
@@ -46,7 +53,9 @@ class Machines:
         # names a single VM.
         env["VAGRANT_NO_PARALLEL"] = "1"
         try:
-            work(vagrant.Vagrant(root=str(self._directory), out_cm=output, err_cm=output, env=env))
+            yield vagrant.Vagrant(
+                root=str(self._directory), out_cm=open_log, err_cm=open_log, env=env
+            )
         except RuntimeError as error:  # python-vagrant raises it if the program is missing
             raise MissingPrerequisite(
                 "there is no command 'vagrant' on this machine",
@@ -56,7 +65,7 @@ class Machines:
         except subprocess.CalledProcessError as error:
             lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
             raise KubedrillError(
-                f"Vagrant failed: {name} was not {done}",
+                f"Vagrant failed: {name} was not {goal}",
                 evidence=lines[-12:],
                 todo=[f"read its whole output: less {log}"],
             ) from error

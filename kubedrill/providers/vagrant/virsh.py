@@ -17,7 +17,7 @@ from kubedrill.system.locks import file_lock
 
 _SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.
-_COPY = 1800
+_COPY_SECONDS = 1800
 # What `virsh domstate` prints. A VM that hangs after a kernel panic is "running".
 _STATES: dict[str, State] = {
     "running": "running",
@@ -43,37 +43,32 @@ class Virsh:
 
     def state(self, domain: str) -> State:
         """Return whether a VM is running, paused or stopped."""
-        said = self._ask("domstate", domain).stdout.strip()
-        if said not in _STATES:
-            raise KubedrillError(f"libvirt reports an unknown state of {domain}: '{said}'")
-        return _STATES[said]
+        state = self._virsh("domstate", domain).stdout.strip()
+        if state not in _STATES:
+            raise KubedrillError(f"libvirt reports an unknown state of {domain}: '{state}'")
+        return _STATES[state]
 
     def exists(self, domain: str) -> bool:
         """Return whether there is a VM with this name."""
-        return domain in self._ask("list", "--all", "--name").stdout.split()
+        return domain in self._virsh("list", "--all", "--name").stdout.split()
 
     def act(self, what: Verb, domain: str) -> None:
         """Start, switch off, suspend or resume a VM."""
-        self._ask(what, domain)
+        self._virsh(what, domain)
 
     def disk(self, domain: str) -> Path:
         """Return the file of a VM's own disk."""
-        rows = [line.split(None, 1) for line in self._ask("domblklist", domain).stdout.splitlines()]
-        found = next(
-            (
-                row[1].strip()
-                for row in rows
-                if row and row[0] in ("vda", "sda", "hda") and len(row) > 1
-            ),
-            None,
-        )
-        if found is None:
-            raise NotFound(f"{domain} has no disk")
-        return Path(found)
+        for line in self._virsh("domblklist", domain).stdout.splitlines():
+            columns = line.split(maxsplit=1)  # the device, and its file
+            if len(columns) == 2 and columns[0] in ("vda", "sda", "hda"):
+                return Path(columns[1].strip())
+        raise NotFound(f"{domain} has no disk")
 
     def save_disk(self, domain: str, copy: Path) -> None:
         """Copy the own disk of a stopped VM. It holds only what differs from the box."""
-        self._ask("vol-download", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
+        self._virsh(
+            "vol-download", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY_SECONDS
+        )
 
     def copy_file(self, file: Path, copy: Path) -> None:
         """Copy a file of a cluster's directory.
@@ -84,21 +79,23 @@ class Virsh:
         with file_lock(file.parent / "pool.lock"):
             self.release_directory(file.parent)
             try:
-                self._ask("pool-create-as", pool, "dir", "--target", str(file.parent))
-                self._ask("vol-download", "--pool", pool, file.name, str(copy))
+                self._virsh("pool-create-as", pool, "dir", "--target", str(file.parent))
+                self._virsh("vol-download", "--pool", pool, file.name, str(copy))
             finally:
                 self.release_directory(file.parent)
 
     def release_directory(self, directory: Path) -> None:
         """Remove the pool of `copy_file`, which a killed process may have left. Its files stay."""
-        self._ask("pool-destroy", _pool_of(directory), check=False)
+        self._virsh("pool-destroy", _pool_of(directory), check=False)
 
     def restore_disk(self, domain: str, copy: Path) -> None:
         """Overwrite the own disk of a stopped VM.
 
         Its file does not shrink: qcow2 ignores what follows its end.
         """
-        self._ask("vol-upload", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
+        self._virsh(
+            "vol-upload", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY_SECONDS
+        )
 
     def remove(self, domain: str) -> None:
         """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
@@ -106,24 +103,24 @@ class Virsh:
             return
         disk = self.disk(domain)
         if self.state(domain) != "stopped":
-            self._ask("destroy", domain)
-        self._ask("undefine", domain)
-        self._ask("vol-delete", "--pool", POOL, disk.name, check=False)
+            self._virsh("destroy", domain)
+        self._virsh("undefine", domain)
+        self._virsh("vol-delete", "--pool", POOL, disk.name, check=False)
 
     def networks(self) -> Sequence[str]:
         """Return the names of all networks, active or not."""
-        return self._ask("net-list", "--all", "--name").stdout.split()
+        return self._virsh("net-list", "--all", "--name").stdout.split()
 
     def create_network(self, xml: str, name: str) -> None:
         """Create a network and start it. If the start fails, the network is removed."""
         with tempfile.NamedTemporaryFile("w", suffix=".xml") as file:
             file.write(xml)
             file.flush()
-            self._ask("net-define", file.name)
+            self._virsh("net-define", file.name)
         try:
-            self._ask("net-start", name)
+            self._virsh("net-start", name)
         except KubedrillError:
-            self._ask("net-undefine", name)
+            self._virsh("net-undefine", name)
             raise
 
     def start_network(self, name: str) -> None:
@@ -131,34 +128,38 @@ class Virsh:
 
         After a boot of this machine, none is active.
         """
-        if name not in self._ask("net-list", "--name").stdout.split():
-            self._ask("net-start", name)
+        if name not in self._virsh("net-list", "--name").stdout.split():
+            self._virsh("net-start", name)
 
     def remove_network(self, name: str) -> bool:
         """Remove a network. Return whether the network existed."""
         if name not in self.networks():
             return False
-        if name in self._ask("net-list", "--name").stdout.split():
-            self._ask("net-destroy", name)
-        self._ask("net-undefine", name)
+        if name in self._virsh("net-list", "--name").stdout.split():
+            self._virsh("net-destroy", name)
+        self._virsh("net-undefine", name)
         return True
 
     def has_volume(self, beginning: str) -> bool:
         """Return whether the pool has a volume whose name begins like this."""
-        listed = self._ask("vol-list", POOL).stdout
+        listed = self._virsh("vol-list", POOL).stdout
         return any(line.strip().startswith(beginning) for line in listed.splitlines())
 
     def refresh(self) -> None:
         """Let the pool notice new files in its directory."""
-        self._ask("pool-refresh", POOL)
+        self._virsh("pool-refresh", POOL)
 
-    def _ask(self, *words: str, check: bool = True, timeout: float = _SECONDS) -> shell.Result:
-        argv = ["virsh", "--connect", URI, "--quiet", *words]
+    def _virsh(
+        self, *arguments: str, check: bool = True, timeout: float = _SECONDS
+    ) -> shell.Result:
+        argv = ["virsh", "--connect", URI, "--quiet", *arguments]
         result = self._run(argv, check=False, timeout=timeout)
         if check and result.status != 0:
-            said = re.sub(r"^error: ", "", result.stderr.strip(), flags=re.MULTILINE).splitlines()
+            messages = re.sub(
+                r"^error: ", "", result.stderr.strip(), flags=re.MULTILINE
+            ).splitlines()
             # These words are virsh's own. The rest of an error may be in libvirtd's language.
-            if any("failed to get domain" in line for line in said):
-                raise NotFound(f"there is no VM {words[-1]}", evidence=said)
-            raise KubedrillError(f"libvirt refused: virsh {' '.join(words)}", evidence=said)
+            if any("failed to get domain" in line for line in messages):
+                raise NotFound(f"there is no VM {arguments[-1]}", evidence=messages)
+            raise KubedrillError(f"libvirt refused: virsh {' '.join(arguments)}", evidence=messages)
         return result

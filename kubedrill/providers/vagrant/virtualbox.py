@@ -16,14 +16,13 @@ from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.system import shell
 
 # Since 6.1.28, host-only networks must lie in the ranges of this file, or without it in the default
-# range.
-# https://www.virtualbox.org/manual/ch06.html#network_hostonly
+# range. https://www.virtualbox.org/manual/ch06.html#network_hostonly
 RANGES = Path("/etc/vbox/networks.conf")
 _DEFAULT_RANGE = IPv4Network("192.168.56.0/21")
 _SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.
-_COPY = 1800
-# VirtualBox's service words the message, in its own language. The call that failed is named in any.
+_COPY_SECONDS = 1800
+# The message may be translated, but the name of the failed call appears in every language.
 _NO_SUCH_VM = ("Could not find a registered machine", '"FindMachine(')
 _STATES: dict[str, State] = {
     "running": "running",
@@ -53,11 +52,14 @@ def allowed_ranges() -> list[IPv4Network]:
         raise KubedrillError(
             "VirtualBox's address ranges cannot be read", evidence=[str(error)]
         ) from error
-    found = []
-    for word in (word for line in lines if line.startswith("*") for word in line[1:].split()):
-        with contextlib.suppress(ValueError):  # a range of IPv6
-            found.append(IPv4Network(word, strict=False))
-    return found
+    ranges = []
+    for line in lines:
+        if not line.startswith("*"):
+            continue
+        for word in line.removeprefix("*").split():
+            with contextlib.suppress(ValueError):  # a range of IPv6
+                ranges.append(IPv4Network(word, strict=False))
+    return ranges
 
 
 class VBox:
@@ -68,18 +70,18 @@ class VBox:
 
     def state(self, domain: str) -> State:
         """Return whether a VM is running, paused or stopped."""
-        said = self._field(domain, "VMState")
-        if said not in _STATES:
-            raise KubedrillError(f"VirtualBox reports an unknown state of {domain}: '{said}'")
-        return _STATES[said]
+        state = self._field(domain, "VMState")
+        if state not in _STATES:
+            raise KubedrillError(f"VirtualBox reports an unknown state of {domain}: '{state}'")
+        return _STATES[state]
 
     def exists(self, domain: str) -> bool:
         """Return whether there is a VM with this name."""
-        return f'"{domain}"' in self._ask("list", "vms").stdout
+        return f'"{domain}"' in self._vboxmanage("list", "vms").stdout
 
     def act(self, what: Verb, domain: str) -> None:
         """Start, switch off, suspend or resume a VM."""
-        self._ask(*(word.format(domain) for word in _VERBS[what]))
+        self._vboxmanage(*(word.format(domain) for word in _VERBS[what]))
 
     def disk(self, domain: str) -> Path:
         """Return the file of a VM's own disk."""
@@ -90,16 +92,8 @@ class VBox:
 
         VirtualBox forgets the copy, so that it can be deleted like any file.
         """
-        self._ask(
-            "clonemedium",
-            "disk",
-            str(self.disk(domain)),
-            str(copy),
-            "--format",
-            "VDI",
-            timeout=_COPY,
-        )
-        self._ask("closemedium", "disk", str(copy))
+        self._clone_disk(self.disk(domain), copy)
+        self._vboxmanage("closemedium", "disk", str(copy))
 
     def copy_file(self, file: Path, copy: Path) -> None:
         """Copy a file of a VM. VirtualBox runs as the user, and can read no more than the user."""
@@ -112,16 +106,14 @@ class VBox:
         """Do nothing: `copy_file` leaves nothing in VirtualBox."""
 
     def restore_disk(self, domain: str, copy: Path) -> None:
-        """Attach a new clone of the copy instead of a stopped VM's own disk,
-        and delete that disk.
-        """
-        old = self.disk(domain)
-        new = old.with_name(f"restored-{uuid.uuid4().hex[:8]}.vdi")
-        self._ask("clonemedium", "disk", str(copy), str(new), "--format", "VDI", timeout=_COPY)
-        self._ask("closemedium", "disk", str(copy))
-        place = ("--storagectl", "SATA Controller", "--port", "0", "--device", "0")
-        self._ask("storageattach", domain, *place, "--type", "hdd", "--medium", str(new))
-        self._ask("closemedium", "disk", str(old), "--delete")
+        """Replace a stopped VM's own disk by a new clone of the copy."""
+        old_disk = self.disk(domain)
+        new_disk = old_disk.with_name(f"restored-{uuid.uuid4().hex[:8]}.vdi")
+        self._clone_disk(copy, new_disk)
+        self._vboxmanage("closemedium", "disk", str(copy))
+        slot = ("--storagectl", "SATA Controller", "--port", "0", "--device", "0")
+        self._vboxmanage("storageattach", domain, *slot, "--type", "hdd", "--medium", str(new_disk))
+        self._vboxmanage("closemedium", "disk", str(old_disk), "--delete")
 
     def remove(self, domain: str) -> None:
         """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
@@ -129,7 +121,7 @@ class VBox:
             return
         if self.state(domain) != "stopped":
             self.act("destroy", domain)
-        self._ask("unregistervm", domain, "--delete")
+        self._vboxmanage("unregistervm", domain, "--delete")
 
     def create_network(self, xml: str, name: str) -> None:
         """Do nothing: Vagrant creates the host-only network with the first VM."""
@@ -142,38 +134,39 @@ class VBox:
         return False
 
     def host_only_networks(self) -> dict[IPv4Network, bool]:
-        """Return the subnet of each host-only network, and whether a VM is attached to it,
-        running or not.
-        """
-        attached = set(
-            re.findall(r"Host-only Interface '([^']+)'", self._ask("list", "--long", "vms").stdout)
-        )
-        found: dict[IPv4Network, bool] = {}
-        for block in self._ask("list", "hostonlyifs").stdout.split("\n\n"):
+        """Return for each host-only subnet whether a VM is attached to it, running or not."""
+        vm_listing = self._vboxmanage("list", "--long", "vms").stdout
+        attached = set(re.findall(r"Host-only Interface '([^']+)'", vm_listing))
+        is_used: dict[IPv4Network, bool] = {}
+        for block in self._vboxmanage("list", "hostonlyifs").stdout.split("\n\n"):
             fields = dict(re.findall(r"^(\w+): +(\S+)", block, flags=re.MULTILINE))
             with contextlib.suppress(KeyError, ValueError):  # a network without IPv4
                 subnet = IPv4Network(f"{fields['IPAddress']}/{fields['NetworkMask']}", strict=False)
-                found[subnet] = found.get(subnet, False) or fields["Name"] in attached
-        return found
+                is_used[subnet] = is_used.get(subnet, False) or fields["Name"] in attached
+        return is_used
 
     def has_volume(self, beginning: str) -> bool:
-        """Return True: each VM has its own copy of the box's disk,
-        so there is no import to wait for.
-        """
+        """Return True: each VM gets its own copy of the box's disk, so nothing is imported."""
         return True
 
-    def _field(self, domain: str, name: str) -> str:
-        text = self._ask("showvminfo", domain, "--machinereadable").stdout
-        found = re.search(rf'^"?{re.escape(name)}"?="(.*)"$', text, flags=re.MULTILINE)
-        if not found:
-            raise NotFound(f"{domain} has no '{name}'")
-        return found.group(1)
+    def _clone_disk(self, source: Path, target: Path) -> None:
+        arguments = ["clonemedium", "disk", str(source), str(target), "--format", "VDI"]
+        self._vboxmanage(*arguments, timeout=_COPY_SECONDS)
 
-    def _ask(self, *words: str, timeout: float = _SECONDS) -> shell.Result:
-        result = self._run(["VBoxManage", "--nologo", *words], check=False, timeout=timeout)
+    def _field(self, domain: str, name: str) -> str:
+        text = self._vboxmanage("showvminfo", domain, "--machinereadable").stdout
+        match = re.search(rf'^"?{re.escape(name)}"?="(.*)"$', text, flags=re.MULTILINE)
+        if not match:
+            raise NotFound(f"{domain} has no '{name}'")
+        return match.group(1)
+
+    def _vboxmanage(self, *arguments: str, timeout: float = _SECONDS) -> shell.Result:
+        result = self._run(["VBoxManage", "--nologo", *arguments], check=False, timeout=timeout)
         if result.status != 0:
-            said = result.stderr.strip().splitlines()
+            messages = result.stderr.strip().splitlines()
             if any(sign in result.stderr for sign in _NO_SUCH_VM):
-                raise NotFound("there is no such VM", evidence=said)
-            raise KubedrillError(f"VirtualBox refused: VBoxManage {' '.join(words)}", evidence=said)
+                raise NotFound("there is no such VM", evidence=messages)
+            raise KubedrillError(
+                f"VirtualBox refused: VBoxManage {' '.join(arguments)}", evidence=messages
+            )
         return result
