@@ -21,7 +21,7 @@ from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.record import BALANCER_PORT, FIRST_HOST, FIRST_PORT, HOST, SPEC, change
 from kubedrill.providers.record import stored as metadata
-from kubedrill.providers.speed import _COUNTING, _MOST, REFERENCE
+from kubedrill.providers.speed import _MAX_SLOWDOWN, _SHELL_LOOP, REFERENCE
 from kubedrill.system import shell
 
 
@@ -60,7 +60,7 @@ def record_spec(provider: Provider, spec: ClusterSpec) -> None:
     change(provider, spec.name, {**metadata(provider, spec.name), SPEC: spec.to_json()})
 
 
-WORK = f"a=$(date +%s%N); {_COUNTING}; b=$(date +%s%N); echo $(((b-a)/1000000))"
+WORK = f"a=$(date +%s%N); {_SHELL_LOOP}; b=$(date +%s%N); echo $(((b-a)/1000000))"
 # A lower factor is noise of a busy machine.
 _WORTH_IT = 2.0
 
@@ -79,7 +79,7 @@ def factor(seconds: float) -> float:
     seconds for the work.
     """
     times = seconds / REFERENCE
-    return 1.0 if times < _WORTH_IT else round(min(times, _MOST), 1)
+    return 1.0 if times < _WORTH_IT else round(min(times, _MAX_SLOWDOWN), 1)
 
 
 BEGINS = "ls -d /var/log/pods/kube-system_etcd-*/etcd"
