@@ -58,7 +58,7 @@ def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """If Docker runs on another host, build the image with which kubedrill examines that host."""
     if (
         spec.kind.shares_kernel
-        and daemon_host.is_away(docker)
+        and daemon_host.is_remote(docker)
         and not daemon_host.has_image(docker)
     ):
         reason = daemon_host.locate(docker).why
@@ -73,7 +73,7 @@ def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> Non
         listed
         and not parts.find(listed, parts.PROXY)
         and spec.kind.shares_kernel
-        and daemon_host.is_away(docker)
+        and daemon_host.is_remote(docker)
     ):
         raise MissingPrerequisite(
             "nodes are only reachable through a proxy here, and it could not be compiled; "
@@ -121,7 +121,7 @@ def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
 @old_parameters(engine="docker")
 def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
     """Return Docker's host if the nodes are containers, and this machine otherwise."""
-    return daemon_host.of(docker) if spec.kind.shares_kernel else DockerHost()
+    return daemon_host.inspect_host(docker) if spec.kind.shares_kernel else DockerHost()
 
 
 @old_parameters(engine="docker")

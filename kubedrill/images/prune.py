@@ -141,7 +141,7 @@ class Stores:
         """
         directories = {name: self.docker.volume_folder(name) for name in names}
         are_visible = all(os.access(directory, os.R_OK) for directory in directories.values())
-        if daemon_host.is_away(self.docker) or not are_visible:
+        if daemon_host.is_remote(self.docker) or not are_visible:
             return self.docker.volume_sizes()
         return {name: facts.mebibytes(directory) for name, directory in directories.items()}
 

@@ -115,7 +115,7 @@ def run(
     settings = base_images.apt_settings()
     network = isolation.ONLINE
     if loopback_keys := base_images.on_loopback(settings):
-        if daemon_host.is_away(docker):  # no network of Docker has this host's loopback address
+        if daemon_host.is_remote(docker):  # no network of Docker has this host's loopback address
             settings = {key: value for key, value in settings.items() if key not in loopback_keys}
         else:
             network = isolation.OF_HOST

@@ -92,7 +92,7 @@ def this_machine() -> float:
     return machine_factor(fastest_seconds)
 
 
-def of(host: DockerHost) -> float:
+def measure_docker_host(host: DockerHost) -> float:
     """Return the slowdown of Docker's host."""
     if host.is_this_one:
         return this_machine()
@@ -141,6 +141,9 @@ def clock_slowdown() -> str:
     """
     return os.environ.get(SLOWED, "")
 
+
+# Name of earlier releases.
+of = measure_docker_host
 
 # Released names that have moved to other modules.
 _MOVED = {

@@ -59,7 +59,7 @@ def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
     if spec.kind.elsewhere:
         return ["use a host cluster whose nodes run Debian or Ubuntu"]
     # Whoever has Docker in a VM, as with Docker Desktop, may be in a VM or a container, too.
-    has_vms = facts.is_linux() and not daemon_host.is_away(platform.docker)
+    has_vms = facts.is_linux() and not daemon_host.is_remote(platform.docker)
     if has_vms and not setup_vms.unavailable():
         return [_OTHER_DOCKER, _IN_VMS]
     return [_OTHER_DOCKER]

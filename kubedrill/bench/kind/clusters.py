@@ -254,7 +254,7 @@ def here(platform: Platform, kubernetes: str, console: Console, *, several: bool
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
         if platform.missing:
-            run_flags = config.flags(isolation.isolation(platform.missing))
+            run_flags = config.flags(isolation.node_privileges(platform.missing))
             wrapper = directory / "docker"
             wrapper.write_text(config.wrapper(docker_cli, run_flags))
             wrapper.chmod(0o755)

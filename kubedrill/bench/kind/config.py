@@ -94,7 +94,7 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
     does both.
 
     Args:
-        isolation: the result of `kubedrill.providers.docker.isolation.isolation` for this Docker
+        isolation: the result of `kubedrill.providers.docker.isolation.node_privileges` for this Docker
             daemon.
     """
     run_flags = []

@@ -141,6 +141,6 @@ def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
     )
     version = built.store.kubernetes.removeprefix("v")
     console.say(f"apt will offer Kubernetes {version}-{preparation.REVISION}")
-    cgroup = daemon_host.of(platform.docker).cgroup_version()
+    cgroup = daemon_host.inspect_host(platform.docker).cgroup_version()
     values = [*runbook.variables.values(), *runbook.arguments]
     return offer.list_warnings(version, values, cgroup=cgroup)

@@ -252,7 +252,7 @@ def fill(
         _pack_inputs(inputs, images, binaries, texts, directory)
         online = isolation.ONLINE if pull else {}
         host_config = {
-            **daemon_host.rights(docker, missing),
+            **daemon_host.node_privileges(docker, missing),
             **online,
             "binds": [f"{store.volume}:/store"],
         }

@@ -59,8 +59,11 @@ def locate(docker: Docker) -> docker_check.DockerLocation:
 
 
 @old_parameters(engine="docker")
-def is_away(docker: Docker) -> bool:
-    """Return whether this process does not reach containers at their own addresses."""
+def is_remote(docker: Docker) -> bool:
+    """Return whether Docker is on another host, in a VM, or outside this process's network.
+
+    This process then does not reach containers at their own addresses.
+    """
     return bool(locate(docker).why)
 
 
@@ -72,7 +75,7 @@ def has_image(docker: Docker) -> bool:
 
 @functools.cache
 @old_parameters(engine="docker")
-def of(docker: Docker) -> DockerHost:
+def inspect_host(docker: Docker) -> DockerHost:
     """Return the host on which Docker runs.
 
     If that is not this host, a container copies its files, which takes a second.
@@ -80,7 +83,7 @@ def of(docker: Docker) -> DockerHost:
     Raises:
         KubedrillError: Docker has none of kubedrill's images yet, or refuses the container.
     """
-    if not is_away(docker):
+    if not is_remote(docker):
         return DockerHost()
     image = _find_image(docker)
     if image is None:
@@ -124,17 +127,17 @@ def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
 
 
 @old_parameters(engine="docker")
-def rights(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
+def node_privileges(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
     Args:
         missing: capabilities that Docker lacks, as far as this host sees them.
     """
     # A remote host may lack capabilities that cannot be seen from here.
-    if not missing and is_away(docker) and has_image(docker):
-        host = of(docker)
-        return isolation.isolation(host.lacking(), host.proc)
-    return isolation.isolation(missing)
+    if not missing and is_remote(docker) and has_image(docker):
+        host = inspect_host(docker)
+        return isolation.node_privileges(host.lacking(), host.proc)
+    return isolation.node_privileges(missing)
 
 
 def _find_image(docker: Docker) -> str | None:
@@ -148,5 +151,8 @@ def _find_image(docker: Docker) -> str | None:
     return None
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+is_away = is_remote
+of = inspect_host
 place = locate
+rights = node_privileges

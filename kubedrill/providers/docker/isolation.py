@@ -71,7 +71,7 @@ def network(
     return host, environment
 
 
-def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
+def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
     If Docker lacks no capabilities, this is --privileged. Otherwise it is exactly what a node needs
@@ -104,3 +104,7 @@ def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
         "ReadonlyPaths": [],
         "device_cgroup_rules": ["a *:* rwm"],
     }
+
+
+# Name of earlier releases.
+isolation = node_privileges

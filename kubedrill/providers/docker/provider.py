@@ -135,8 +135,8 @@ class DockerProvider:
 
         Its labels hold the cluster's metadata, and how slow this host is.
         """
-        host = daemon_host.of(self._docker)
-        slowdown = speed.of(host)
+        host = daemon_host.inspect_host(self._docker)
+        slowdown = speed.measure_docker_host(host)
         self._slowness[cluster] = slowdown
         metadata = dict(network.metadata)
         if slowdown > 1:
@@ -267,7 +267,7 @@ class DockerProvider:
             The cluster's metadata; nothing if this machine reaches containers directly.
         """
         with self._proxy_lock:  # nodes are created at the same time
-            network = self.network(cluster) if daemon_host.is_away(self._docker) else None
+            network = self.network(cluster) if daemon_host.is_remote(self._docker) else None
             if network is None:
                 return {}
             if PROXY in network.metadata:
@@ -386,7 +386,7 @@ class DockerProvider:
 
     def _host_config(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
         """Return the arguments of Docker's HostConfig for a node."""
-        docker_host = daemon_host.of(self._docker)
+        docker_host = daemon_host.inspect_host(self._docker)
         binds = [f"{docker_labels.disk(spec.name)}:/var"]
         for version, volume in spec.stores.items():
             binds.append(f"{volume}:{STORES}/{version}:ro")
@@ -402,7 +402,7 @@ class DockerProvider:
             port_bindings[f"{node_port}/{protocol}"] = (host_address, host_port)
 
         config = {
-            **daemon_host.rights(self._docker, self._missing_capabilities),
+            **daemon_host.node_privileges(self._docker, self._missing_capabilities),
             # If Docker's settings ask for an init of its own, systemd would not be the first
             # process.
             "init": False,

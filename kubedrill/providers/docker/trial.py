@@ -30,7 +30,7 @@ def refusal(docker: Docker, missing: frozenset[str]) -> str:
     The reason may be a company's policy, or a proxy that filters the requests to Docker's socket.
     """
     try:
-        return _try_container(docker, daemon_host.rights(docker, missing))
+        return _try_container(docker, daemon_host.node_privileges(docker, missing))
     except DaemonUnavailable:
         raise
     except KubedrillError as error:  # Docker refuses the container that examines its host, too

@@ -121,7 +121,7 @@ class TestConfig:
         assert len(parts) == 3
         lines = config.helps(asked(3, 0), MISSING, 1, envoy=False)
         own = config.cluster_config(asked(3, 0), IMAGE, 1)
-        docker = config.wrapper("docker", config.flags(isolation.isolation(MISSING)))
+        docker = config.wrapper("docker", config.flags(isolation.node_privileges(MISSING)))
         balancer = (
             (paths.repository() / "images" / "kind" / "balancer" / "envoy").read_text().lower()
         )
@@ -145,7 +145,9 @@ class TestWrapper:
         real.write_text("#!/bin/sh\nprintf '%s\\n' \"$@\"\nexit 7\n")
         real.chmod(0o755)
         script = tmp_path / "docker"
-        script.write_text(config.wrapper(str(real), config.flags(isolation.isolation(MISSING))))
+        script.write_text(
+            config.wrapper(str(real), config.flags(isolation.node_privileges(MISSING)))
+        )
         result = shell.run(["sh", str(script), *words], check=False)
         assert result.status == 7, result.output
         return result.stdout.splitlines()
@@ -190,4 +192,4 @@ class TestWrapper:
         # --cgroupns=private, --userns=host where that matters, seccomp and apparmor unconfined
         by_kind = {"cgroupns", "userns_mode", "security_opt"}
         here = {"cap_add", "cap_drop", "device_cgroup_rules", "MaskedPaths", "ReadonlyPaths"}
-        assert set(isolation.isolation(MISSING)) == by_kind | here
+        assert set(isolation.node_privileges(MISSING)) == by_kind | here

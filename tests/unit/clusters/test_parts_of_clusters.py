@@ -107,7 +107,7 @@ def test_only_parts_that_are_there_get_a_manifest(
 
 
 def test_docker_in_a_vm_needs_the_proxy(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(surroundings.daemon_host, "is_away", lambda _: True)
+    monkeypatch.setattr(surroundings.daemon_host, "is_remote", lambda _: True)
     monkeypatch.setattr(
         surroundings.daemon_host, "locate", lambda _: type("Place", (), {"why": "in a VM"})
     )

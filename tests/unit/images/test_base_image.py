@@ -105,7 +105,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
         workshop, "reaches_archive", lambda image: image.partition(":")[0] in made.archives
     )
     monkeypatch.setattr(workshop, "has_mmdebstrap", lambda: made.mmdebstrap)
-    monkeypatch.setattr(daemon_host, "is_away", lambda _: False)
+    monkeypatch.setattr(daemon_host, "is_remote", lambda _: False)
     monkeypatch.setattr(rootfs, "UBUNTU_KEYRINGS", ())
     for module in (workshop, rootfs):
         monkeypatch.setattr(module, "Docker", lambda: made)
@@ -245,7 +245,7 @@ def test_of_the_host_only_its_proxy_reaches_the_container(
     dump = f'Acquire "";\n{line}Acquire::http::Proxy-Auto-Detect "/usr/bin/auto-apt-proxy";\n'
     monkeypatch.setattr(base_images.shutil, "which", lambda _: "apt-config")
     monkeypatch.setattr(shell, "run", lambda *_, **__: shell.Result(0, dump, ""))
-    monkeypatch.setattr(daemon_host, "is_away", lambda _: away)
+    monkeypatch.setattr(daemon_host, "is_remote", lambda _: away)
     rootfs.build(online(world).choose(), print)
     (run,) = world.runs
     assert set(run["files"]) == {"etc/apt/apt.conf", "build/base.sh"}

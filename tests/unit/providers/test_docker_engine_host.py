@@ -34,7 +34,7 @@ def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock
         tarfile.open(fileobj=tar, mode="w").close()
         return Result(0, "", ""), tar.getvalue()
 
-    monkeypatch.setattr(daemon_host, "is_away", lambda _: True)
+    monkeypatch.setattr(daemon_host, "is_remote", lambda _: True)
     engine = Mock(spec=Docker, run_once=run_once, info=dict)
     engine.images.return_value = [{"RepoTags": ["kubedrill/node:1"]}]
     return engine, mounted
@@ -45,17 +45,17 @@ def test_it_needs_no_more_of_lib_than_the_modules(
     shared: set[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     engine, mounted = docker_with(shared, monkeypatch)
-    daemon_host.of(engine)
+    daemon_host.inspect_host(engine)
     assert set(mounted) == shared
 
 
 def test_docker_desktop_gets_only_the_mount_that_kind_has(monkeypatch: pytest.MonkeyPatch) -> None:
     engine, mounted = docker_with({"/lib/modules"}, monkeypatch)
     engine.info = lambda: {"OperatingSystem": "Docker Desktop"}
-    assert not daemon_host.of(engine).has("/dev/mapper")
+    assert not daemon_host.inspect_host(engine).has("/dev/mapper")
     assert mounted == ["/lib/modules"]
 
 
 def test_another_refusal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(KubedrillError, match="/dev is not shared"):
-        daemon_host.of(docker_with(set(), monkeypatch)[0])
+        daemon_host.inspect_host(docker_with(set(), monkeypatch)[0])

@@ -9,7 +9,7 @@ from kubedrill.providers.docker import isolation
 
 
 def test_where_the_engine_lacks_nothing() -> None:
-    assert isolation.isolation(frozenset()) == {
+    assert isolation.node_privileges(frozenset()) == {
         "cgroupns": "private",
         "userns_mode": "host",
         "privileged": True,
@@ -20,7 +20,7 @@ def test_where_the_engine_lacks_nothing() -> None:
 @pytest.mark.parametrize("missing", [{"SYS_RESOURCE"}, {"SYS_RESOURCE", "BPF", "AUDIT_READ"}])
 def test_where_it_lacks_something(missing: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(isolation, "kernel_capabilities", lambda **_: NAMES)
-    flags = isolation.isolation(frozenset(missing))
+    flags = isolation.node_privileges(frozenset(missing))
     assert "privileged" not in flags
     assert flags == {
         "cgroupns": "private",
@@ -35,10 +35,10 @@ def test_where_it_lacks_something(missing: set[str], monkeypatch: pytest.MonkeyP
 
 
 def test_no_call_changes_the_next() -> None:
-    isolation.isolation(frozenset({"BPF"}))["cap_drop"].append("CHOWN")
-    isolation.isolation(frozenset())["privileged"] = False
-    assert isolation.isolation(frozenset({"BPF"}))["cap_drop"] == ["ALL"]
-    assert isolation.isolation(frozenset())["privileged"] is True
+    isolation.node_privileges(frozenset({"BPF"}))["cap_drop"].append("CHOWN")
+    isolation.node_privileges(frozenset())["privileged"] = False
+    assert isolation.node_privileges(frozenset({"BPF"}))["cap_drop"] == ["ALL"]
+    assert isolation.node_privileges(frozenset())["privileged"] is True
 
 
 @pytest.mark.parametrize(

@@ -71,7 +71,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(
         support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.computer)
     )
-    monkeypatch.setattr(support.daemon_host, "is_away", lambda _: True)
+    monkeypatch.setattr(support.daemon_host, "is_remote", lambda _: True)
     return made
 
 
@@ -140,7 +140,7 @@ def test_vms_are_advised_only_where_they_work(
     monkeypatch: pytest.MonkeyPatch, is_linux: bool, is_away: bool, no_vms: str, offered: bool
 ) -> None:
     monkeypatch.setattr(support.facts, "is_linux", lambda: is_linux)
-    monkeypatch.setattr(support.daemon_host, "is_away", lambda _: is_away)
+    monkeypatch.setattr(support.daemon_host, "is_remote", lambda _: is_away)
     monkeypatch.setattr(support.setup_vms, "unavailable", lambda: no_vms)
     assert ("VMs" in " ".join(support.advise(mock.Mock(), ClusterSpec()))) == offered
 

@@ -282,7 +282,10 @@ class DockerCheckpoints:
             binds += [f"{source}:/from/{number}:ro", f"{target}:/to/{number}"]
         # Copying the marks of overlayfs needs permission to create devices and to set trusted
         # attributes.
-        host = {**daemon_host.rights(self._docker, self._missing_capabilities), "binds": binds}
+        host = {
+            **daemon_host.node_privileges(self._docker, self._missing_capabilities),
+            "binds": binds,
+        }
         labels = {BUILDER: "checkpoint", HELPS: cluster}
         result, _ = self._docker.run_once(
             image, ["sh", "-c", _COPY_SCRIPT], host=host, labels=labels

@@ -83,7 +83,7 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
         "bring that path back), then run the command again"
     ]
     missing_paths = [path for path, absence in absences.items() if absence]
-    where = " on Docker's host" if daemon_host.is_away(docker) else ""
+    where = " on Docker's host" if daemon_host.is_remote(docker) else ""
     if missing_paths:
         todo.append(
             f"or, for a new and empty directory{where}: mkdir -p {shlex.join(missing_paths)}"
@@ -113,7 +113,7 @@ def nearest(path: Path) -> Path | None:
 def _describe_missing_path(docker: Docker, path: str) -> str:
     """Return a sentence if Docker's host lacks a path; otherwise ''."""
     exists_here = _kind(path) != "missing"
-    is_remote = daemon_host.is_away(docker)
+    is_remote = daemon_host.is_remote(docker)
     similar_path = None if exists_here else nearest(Path(path))
     hint = f"; did you mean {similar_path}?" if similar_path else ""
     if not is_remote:
@@ -129,7 +129,7 @@ def _describe_missing_path(docker: Docker, path: str) -> str:
 def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
     """Return a sentence if a file would be mounted on a directory, or the reverse; otherwise ''."""
     host_path, node_path, _ = mount
-    if daemon_host.is_away(docker):
+    if daemon_host.is_remote(docker):
         return ""
     host_kind = _kind(host_path)
     if host_kind not in ("file", "directory"):
