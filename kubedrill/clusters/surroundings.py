@@ -162,7 +162,7 @@ def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None
                 ],
                 todo=[f"leave it out for {key}", "or boot the host with cgroup_enable=memory"],
             )
-        granted = requested.on(info)
+        granted = requested.capped_to_host(info)
         if granted.cpus < requested.cpus:
             console.say(
                 f"{key} gets {granted.cpus:g} cpus instead of {requested.cpus:g}: "

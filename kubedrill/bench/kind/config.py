@@ -94,8 +94,8 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
     does both.
 
     Args:
-        isolation: the result of `kubedrill.providers.docker.isolation.node_privileges` for this Docker
-            daemon.
+        isolation: the result of `kubedrill.providers.docker.isolation.node_privileges` for this
+            Docker daemon.
     """
     run_flags = []
     for capability in isolation.get("cap_add", []):
