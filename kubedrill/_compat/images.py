@@ -137,7 +137,7 @@ def debian_programs(say: Callable[[str], None]) -> Path:
 
 def etcd_version(folder: Path) -> str:
     """Return the version of the etcd that `programs` fetched, such as '3.5.30'."""
-    return pinned.of(parts.DEBIAN)[parts.ETCD].version
+    return pinned.read_pins(parts.DEBIAN)[parts.ETCD].version
 
 
 def for_more_nodes(engine: Docker, made: NodeImages, node: str, version: str) -> NodeImages:

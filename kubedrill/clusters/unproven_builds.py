@@ -57,7 +57,7 @@ def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
         return False
     cause: BaseException | None = error
     while isinstance(cause, Exception):
-        if isinstance(cause, _HOST_ERRORS) or failures.ends_all(cause):
+        if isinstance(cause, _HOST_ERRORS) or failures.is_caused_by_host(cause):
             return False
         cause = cause.__cause__
     return True

@@ -136,11 +136,12 @@ def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
     last_error: Exception | None = None
     for suite in bases.in_order():
         if last_error:
-            say(f"nodes are made on {bases.title(suite)} instead: {failures.logged(last_error)}")
+            reason = failures.log_failure(last_error)
+            say(f"nodes are made on {bases.title(suite)} instead: {reason}")
         try:
             return node_image.ensure_rootfs(docker, suite, say)
         except failures.FAILURES as error:
-            if failures.ends_all(error):
+            if failures.is_caused_by_host(error):
                 raise
             last_error = error
     assert last_error is not None  # there is always a first base
@@ -224,9 +225,9 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
             them.
     """
     available = AvailableSources(docker)
-    suites = bases.at_hand()
+    suites = bases.list_usual_and_built()
     names = [workshop.name(), *go_release.names()]
-    built_versions = map(versions.parse, available.at_hand())
+    built_versions = map(versions.parse, available.list_stored_versions())
     for kubernetes in {*versions.kubernetes_minors(), *built_versions}:
         for source, suite in itertools.product(sources.NAMES, suites):
             for builder in available.builders(Choice(source, "", kubernetes), suite):

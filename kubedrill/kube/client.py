@@ -68,7 +68,7 @@ class Kube:
     """
 
     def __init__(self, kubeconfig: str, *, timeout: float = 5) -> None:
-        self._login = CertificateLogin.of(kubeconfig) or Credentials(kubeconfig)
+        self._login = CertificateLogin.from_kubeconfig(kubeconfig) or Credentials(kubeconfig)
         self._timeout = timeout
         self._pools = self._login.pools()
 

@@ -250,5 +250,5 @@ def find_helm() -> str:
     if not processor.is_the_same():
         todo = ["install it: https://helm.sh/docs/intro/install/"]
         raise MissingPrerequisite("there is no command 'helm' on this machine", todo=todo)
-    version = pinned.of(conda_forge.CHANNEL)["helm"].version
+    version = pinned.read_pins(conda_forge.CHANNEL)["helm"].version
     return str(conda_forge.binaries("helm", version, note) / "helm")

@@ -39,7 +39,7 @@ def save(
     Args:
         extras: first compile everything that is otherwise compiled at first use.
     """
-    location = saved_location.to_save(target, _resolve_version(kubernetes))
+    location = saved_location.parse_target(target, _resolve_version(kubernetes))
     docker = cluster.local_platform(console).docker
     saving.require_free(docker, location, overwrite=overwrite)
     with dry_run.preparing(lambda: (f"save the build to {location}", ())):
@@ -55,7 +55,7 @@ def save(
 
 def load(console: Console, kubernetes: str | None, origin: str) -> None:
     """Install a saved build, and print the command that creates a cluster from it."""
-    location = saved_location.to_load(origin, _resolve_version(kubernetes))
+    location = saved_location.parse_origin(origin, _resolve_version(kubernetes))
     with console.step(f"loading {location}"):
         docker = cluster.local_platform(console).docker
         description = loading.load(docker, location, _resolve_version(kubernetes), console.say)

@@ -19,7 +19,7 @@ def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None
         has_tool = node.run(["test", "-e", path], check=False, show=False).status == 0
         if has_tool:
             continue
-        version = pinned.of(conda_forge.CHANNEL)[tool].version
+        version = pinned.read_pins(conda_forge.CHANNEL)[tool].version
         directory = conda_forge.binaries(tool, version, console.say)
         node.send(directory / tool, f"{path}.new")
         node.run(["sh", "-c", f"chmod 755 {path}.new && mv {path}.new {path}"])

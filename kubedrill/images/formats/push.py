@@ -132,7 +132,7 @@ def deliver(
             dry_run.stop_before_change()
 
     if target.endswith(".tar"):
-        with new_file.written(Path(target), overwrite=True) as file:
+        with new_file.writing(Path(target), overwrite=True) as file:
             write_unless_dry(file, f"write the image to {target}")
         return None
     name = Reference.of(target)

@@ -79,7 +79,7 @@ def pinned_releases() -> list[str]:
     """Return the Kubernetes versions that images/pinned.toml has for the nodes' architecture."""
     return [
         pin.version
-        for name, pin in pinned.of(CHANNEL).items()
+        for name, pin in pinned.read_pins(CHANNEL).items()
         if name.startswith(versions.PREFIX) and pin.files
     ]
 
@@ -89,7 +89,7 @@ def pin(part: str, version: str) -> pinned.Pin:
 
     There are none if only the channel's index knows them.
     """
-    pins = pinned.of(CHANNEL)
+    pins = pinned.read_pins(CHANNEL)
     return pins.get(f"{part}-{version}") or pins.get(part) or pinned.Pin(version, {})
 
 

@@ -55,7 +55,7 @@ def _point_to_release(source: str, codename: str) -> str:
 
 def key(part: str = "") -> str:
     """Return the content address of the binaries of a part, or of all parts."""
-    pins = pinned.of(parts.DEBIAN)
+    pins = pinned.read_pins(parts.DEBIAN)
     names = [name for name in PROGRAMS if part in ("", name)]
     inputs = [f"{pins[name].digest()} {PROGRAMS[name]}" for name in names]
     return digest.content_address(*inputs)
@@ -66,7 +66,7 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
 
     Fetch its packages if the cache lacks them.
     """
-    pin = pinned.of(parts.DEBIAN)[part]
+    pin = pinned.read_pins(parts.DEBIAN)[part]
     title = f"{part} {pin.version}"
     target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"
     report = cache.timed(say, f"fetching {title} from Debian's archive", f"fetched {title}")

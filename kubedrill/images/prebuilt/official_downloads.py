@@ -106,7 +106,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
 
 def pinned_text(name: str) -> str:
     """Return the text of a file that images/pinned.toml pins at an official site."""
-    ((path, sha256),) = pinned.of(parts.OFFICIAL)[name].files.items()
+    ((path, sha256),) = pinned.read_pins(parts.OFFICIAL)[name].files.items()
     mirror_url = mirror()
     url = f"{mirror_url}/{path}" if mirror_url else f"https://{path}"
     try:

@@ -38,7 +38,7 @@ class Pin:
 _parse = functools.cache(tomllib.loads)
 
 
-def of(origin: str) -> dict[str, Pin]:
+def read_pins(origin: str) -> dict[str, Pin]:
     """Return the pins of an origin, by name."""
     text = (paths.repository() / "images" / "pinned.toml").read_text()
     pins = {}

@@ -147,7 +147,7 @@ def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], N
         try:
             docker.copy_from_image(image, f"/{saved_build.DIRECTORY}", sink, {BUILDER: "load"})
         except NotFound as error:
-            raise saved_build.foreign(str(origin)) from error
+            raise saved_build.not_a_build_error(str(origin)) from error
     return file
 
 
@@ -174,9 +174,9 @@ def _with_local_names(description: Description, sums: Mapping[str, str], name: s
     try:
         built = loaded.built_of(description)
     except ValueError as error:
-        raise saved_build.foreign(name) from error
+        raise saved_build.not_a_build_error(name) from error
     if (built.store.kubernetes, built.source) != (description.kubernetes, description.source):
-        raise saved_build.foreign(name)
+        raise saved_build.not_a_build_error(name)
     store_address = digest.content_address(STORE, sums[STORE])
     image_address = digest.content_address(description.node_layer, json.dumps(configuration()))
     volume = f"kubedrill-store-{description.kubernetes}-{store_address}"

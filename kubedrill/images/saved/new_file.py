@@ -11,7 +11,7 @@ from pathlib import Path
 from kubedrill.errors import InvalidSpec
 
 
-def exists(what: object) -> InvalidSpec:
+def exists_error(what: object) -> InvalidSpec:
     """Return the error for a file or a tag that would be overwritten."""
     return InvalidSpec(
         f"{what} already exists; nothing was changed",
@@ -26,7 +26,7 @@ def require_free(file: Path, *, overwrite: bool) -> None:
             f"{file} is not a regular file; nothing was changed", todo=["give another name"]
         )
     if os.path.lexists(file) and not overwrite:
-        raise exists(file)
+        raise exists_error(file)
     if not (file.parent.is_dir() and os.access(file.parent, os.W_OK | os.X_OK)):
         raise InvalidSpec(
             f"cannot write {file}: {file.parent} is missing, "
@@ -36,7 +36,7 @@ def require_free(file: Path, *, overwrite: bool) -> None:
 
 
 @contextlib.contextmanager
-def written(file: Path, *, overwrite: bool) -> Iterator[Path]:
+def writing(file: Path, *, overwrite: bool) -> Iterator[Path]:
     """Yield a hidden path to write to.
 
     The result gets the file's name when the `with` block succeeds.

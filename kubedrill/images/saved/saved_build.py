@@ -98,16 +98,16 @@ def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Ma
         with tarfile.open(fileobj=source, mode="r:") as tar:
             first_entry = tar.next()
             if first_entry is None or first_entry.name.partition("/")[0] != DIRECTORY:
-                raise foreign(name)
+                raise not_a_build_error(name)
             try:
                 return _check_and_copy(tar, directory, name)
             except (tarfile.TarError, KeyError) as error:
                 raise _damaged_error(name, f"it is cut off or incomplete: {error}") from error
     except tarfile.TarError as error:
-        raise foreign(name) from error
+        raise not_a_build_error(name) from error
 
 
-def foreign(name: str) -> KubedrillError:
+def not_a_build_error(name: str) -> KubedrillError:
     """Return the error for a file or an image that is no saved build."""
     return KubedrillError(
         f"{name} is not a saved build; nothing was changed",

@@ -53,7 +53,7 @@ class InRegistry:
         return f"{SCHEME}{self.image()}"
 
 
-def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
+def parse_target(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--save` writes to."""
     location = _parse(text, kubernetes)
     if location.digest:
@@ -65,7 +65,7 @@ def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
     return location
 
 
-def to_load(text: str, kubernetes: str) -> BuildFile | InRegistry:
+def parse_origin(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--load` reads from."""
     location = _parse(text, kubernetes)
     if isinstance(location, BuildFile) and not location.path.is_file():

@@ -76,7 +76,7 @@ def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: b
     except NotFound:
         return
     if not overwrite:
-        raise new_file.exists(target)
+        raise new_file.exists_error(target)
 
 
 def save(
@@ -96,7 +96,7 @@ def save(
         description = _pack(docker, built, directory)
         if isinstance(target, BuildFile):
             with (
-                new_file.written(target.path, overwrite=overwrite) as file,
+                new_file.writing(target.path, overwrite=overwrite) as file,
                 file.open("w+b") as sink,
             ):
                 saved_build.write(description, directory, sink)

@@ -69,7 +69,7 @@ class Attempts:
                 try:
                     return make(choice.name, builder)
                 except failures.FAILURES as error:
-                    if failures.ends_all(error):
+                    if failures.is_caused_by_host(error):
                         raise
                     self._record_failure(choice, builder, error)
         if self._last_failure:
@@ -126,7 +126,8 @@ class Attempts:
             failed_builder, error = self._last_failure
             if rootfs.key(failed_builder.suite) != rootfs.key(builder.suite):
                 origin += f" on {bases.title(builder.suite)}"
-            self._say(f"the nodes' software comes from {origin} instead: {failures.logged(error)}")
+            reason = failures.log_failure(error)
+            self._say(f"the nodes' software comes from {origin} instead: {reason}")
         else:
             self._say(f"the nodes' software comes from {origin}: {self._explain_choice(choice)}")
         for line in sources.losses(builder.parts):

@@ -20,7 +20,7 @@ def in_order() -> Iterator[Suite]:
     return _without_duplicates(_candidates())
 
 
-def at_hand() -> list[Suite]:
+def list_usual_and_built() -> list[Suite]:
     """Return the bases that a finished build may have: the usual one, and all that are built."""
     return list(_without_duplicates([rootfs.choose(), *rootfs.built()]))
 

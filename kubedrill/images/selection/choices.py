@@ -103,7 +103,9 @@ class AvailableSources:
 
     def built(self, wanted: str, source: str = AUTO) -> SourceChoice | None:
         """Return the source and the version that are built already. No other machine is asked."""
-        fitting_versions = [version for version in self.at_hand() if versions.fits(wanted, version)]
+        fitting_versions = [
+            version for version in self.list_stored_versions() if versions.fits(wanted, version)
+        ]
         names = [name for name in sources.NAMES if source in (AUTO, name)]
         candidates = []
         for name in names:
@@ -122,7 +124,7 @@ class AvailableSources:
         usable_stores = volumes - self.suspects.stores
         if not usable_stores:
             return None
-        for suite in bases.at_hand():
+        for suite in bases.list_usual_and_built():
             for builder in self.builders(choice, suite):
                 if builder.store_name in usable_stores and _is_ready(builder):
                     return builder
@@ -136,7 +138,7 @@ class AvailableSources:
             for listed in sources.lists(choice.name, version, suite)
         ]
 
-    def at_hand(self) -> list[str]:
+    def list_stored_versions(self) -> list[str]:
         """Return the exact versions that have an image store, the newest first."""
         stored_versions = set()
         for volume in self.docker.volumes(store.LABEL):

@@ -18,7 +18,7 @@ _LOG = "failed-builds.log"
 _SUMMARY_LENGTH = 300
 
 
-def ends_all(error: Exception) -> bool:
+def is_caused_by_host(error: Exception) -> bool:
     """Return whether this machine is the cause, so that no other base or source can help."""
     if isinstance(error, (DaemonUnavailable, InvalidSpec, Busy)):
         return True
@@ -27,7 +27,7 @@ def ends_all(error: Exception) -> bool:
     return "no space left on device" in str(error).lower()
 
 
-def logged(error: Exception) -> str:
+def log_failure(error: Exception) -> str:
     """Append a failure to the log. Return one line that says what failed, and where the log is."""
     log = paths.state() / _LOG
     with contextlib.suppress(OSError), log.open("a") as opened:

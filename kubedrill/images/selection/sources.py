@@ -135,7 +135,7 @@ def _create_part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -
         return _official_part(name, kubernetes)
     if name == parts.KUBERNETES:
         return NodePart(name, kubernetes, origin, conda_forge.pin(name, kubernetes).digest())
-    pin = pinned.of(origin)[name]
+    pin = pinned.read_pins(origin)[name]
     return NodePart(name, pin.version, origin, pin.digest())
 
 

@@ -33,7 +33,7 @@ class CertificateLogin:
     server_name: str | None = None
 
     @classmethod
-    def of(cls, kubeconfig: str) -> CertificateLogin | None:
+    def from_kubeconfig(cls, kubeconfig: str) -> CertificateLogin | None:
         """Return the login of a kubeconfig that has only one cluster and one client certificate.
 
         Return None for any other kubeconfig, also for a broken one. The caller then uses

@@ -33,7 +33,7 @@ def serving(pods: Sequence[Object]) -> list[Object]:
     ]
 
 
-def no_ready_pod(service: Object, pods: Sequence[Object]) -> str:
+def explain_missing_endpoints(service: Object, pods: Sequence[Object]) -> str:
     """Return why a Service with a selector has no endpoints; '' if it has some.
 
     Args:
@@ -49,7 +49,7 @@ def no_ready_pod(service: Object, pods: Sequence[Object]) -> str:
     return f"it has no ready pod, so no endpoints ({pod['metadata']['name']}: {why})"
 
 
-def target(port: Object, pod: Object) -> int | None:
+def find_target_port(port: Object, pod: Object) -> int | None:
     """Return the pod's port to which a Service's port leads; None if no port has that name."""
     target_port = port.get("targetPort", port["port"])
     if isinstance(target_port, int):
@@ -60,14 +60,14 @@ def target(port: Object, pod: Object) -> int | None:
     return None
 
 
-def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
+def explain_wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
     """Return why a port of a Service does not lead to a ready pod; '' if nothing suggests that.
 
     Args:
         refused: whether connections are refused. A process may listen on a port that its pod does
             not declare.
     """
-    number = target(port, pod)
+    number = find_target_port(port, pod)
     declared = [int(pod_port["containerPort"]) for pod_port in _list_ports(pod)]
     protocol = port.get("protocol", "TCP")
     if protocol != "TCP":
@@ -118,7 +118,7 @@ def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
     return selecting
 
 
-def admission(denying: Object, service: Object, client: Client, port: int) -> Object:
+def admitting_policy(denying: Object, service: Object, client: Client, port: int) -> Object:
     """Return a policy that admits the client to one port of a Service's pods.
 
     The new policy selects only pods that the policy `denying` selects, too. Any other pod would
@@ -147,7 +147,7 @@ def peer_of(client: Client) -> Object:
     }
 
 
-def free_egress(client: Client) -> Object:
+def free_egress_policy(client: Client) -> Object:
     """Return a policy that lets the client open any connection."""
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -161,7 +161,7 @@ def free_egress(client: Client) -> Object:
     }
 
 
-def creation(made: Object, context: str) -> str:
+def creation_command(made: Object, context: str) -> str:
     """Return the command that creates an object. It replaces no other one of that name."""
     text = json.dumps(made, separators=(",", ":"))
     return f"echo {shlex.quote(text)} | kubectl --context {shlex.quote(context)} create -f -"
@@ -187,7 +187,7 @@ def _has_port(rule: Object, pod: Object, port: int) -> bool:
     """Return whether a rule covers a TCP port of a pod. A rule without ports covers all."""
 
     def covers(entry: Object) -> bool:
-        first_port = target(entry, pod) if "port" in entry else port
+        first_port = find_target_port(entry, pod) if "port" in entry else port
         if first_port is None or entry.get("protocol", "TCP") != "TCP":
             return False
         last_port: int = entry.get("endPort", first_port)

@@ -343,9 +343,9 @@ def _admissions(
     namespace = service["metadata"]["namespace"]
     nearby = [policy for policy in policies if policy["metadata"]["namespace"] == namespace]
     for pod in pods_of(lab.api, service):
-        pod_port = unreachable.target(service_port, pod)
+        pod_port = unreachable.find_target_port(service_port, pod)
         if not pod_port:
             continue
         denying = unreachable.denying_ingress(nearby, PROBES, pod, pod_port)
         if denying:
-            yield unreachable.admission(denying[0], service, PROBES, pod_port)
+            yield unreachable.admitting_policy(denying[0], service, PROBES, pod_port)

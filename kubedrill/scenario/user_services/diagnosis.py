@@ -94,7 +94,7 @@ class Diagnoser:
         """
         if not (limiting := unreachable.limiting_egress(self._policies(PROBES.namespace), PROBES)):
             return ""
-        allow = unreachable.creation(unreachable.free_egress(PROBES), self._context)
+        allow = unreachable.creation_command(unreachable.free_egress_policy(PROBES), self._context)
         return f"egress of the probe pods is limited by {_named(limiting)}; to allow it: {allow}"
 
     def _of_endpoints(self, service: Object, number: int, detail: str) -> Diagnosis | None:
@@ -110,7 +110,7 @@ class Diagnoser:
         except ApiUnavailable as error:
             self._unread.append(_unreadable(f"pods in {namespace}", error))
             return None
-        if why := unreachable.no_ready_pod(service, pods):
+        if why := unreachable.explain_missing_endpoints(service, pods):
             return Diagnosis(why, down=True)
         pod = (unreachable.serving(pods) or pods)[0]
         # Two ports may have one number, if their protocols differ.
@@ -118,15 +118,15 @@ class Diagnoser:
             {"port": number}
         ]
         port = min(ports, key=lambda port: port.get("protocol", "TCP") != "TCP")
-        wrong = unreachable.wrong_port(
+        wrong = unreachable.explain_wrong_port(
             port, pod, refused=detail.endswith(REFUSED) and "lookup " not in detail
         )
-        target = unreachable.target(port, pod)
+        target = unreachable.find_target_port(port, pod)
         if target and (
             denying := unreachable.denying_ingress(self._policies(namespace), PROBES, pod, target)
         ):
-            admit = unreachable.creation(
-                unreachable.admission(denying[0], service, PROBES, target), self._context
+            admit = unreachable.creation_command(
+                unreachable.admitting_policy(denying[0], service, PROBES, target), self._context
             )
             why = (
                 f"its pods are selected by {_named(denying)}, "

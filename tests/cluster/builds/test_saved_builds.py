@@ -190,13 +190,13 @@ def _empty_cache(engine: Docker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
 
 def save(engine: Docker, built: Built, target: str, *, overwrite: bool = False) -> str:
-    location = saved_location.to_save(target, versions.DEFAULT)
+    location = saved_location.parse_target(target, versions.DEFAULT)
     saving.require_free(engine, location, overwrite=overwrite)
     return saving.save(engine, built, location, print, overwrite=overwrite)[0]
 
 
 def load(engine: Docker, origin: str, say: Callable[[str], None] = print) -> Built:
-    location = saved_location.to_load(origin, versions.DEFAULT)
+    location = saved_location.parse_origin(origin, versions.DEFAULT)
     return loaded.built_of(loading.load(engine, location, versions.DEFAULT, say))
 
 

@@ -105,7 +105,7 @@ def make_optional(root: Path) -> None:
         name, path = upstream.image_of(component)
         binary = components.build(component, compiler, print) / component
         publish(root, oci.Image(name, {f"/{path}": binary}))
-    (path,) = pinned.of("official")["metallb"].files
+    (path,) = pinned.read_pins("official")["metallb"].files
     (root / path).parent.mkdir(parents=True)
     (root / path).write_text(metallb.published_manifest())
     for binary in components.build("metallb", compiler, print).iterdir():

@@ -10,7 +10,7 @@ import pytest
 from kubedrill.images.prebuilt import conda_forge, pinned
 from kubedrill.system import shell
 
-VERSIONS = ("3.19.0", pinned.of(conda_forge.CHANNEL)["helm"].version)
+VERSIONS = ("3.19.0", pinned.read_pins(conda_forge.CHANNEL)["helm"].version)
 # An application in which a check-up finds nothing.
 WEB = """\
 apiVersion: v1

@@ -100,7 +100,7 @@ def test_a_failure_of_this_machine_ends_the_build(machine: Machine, error: Excep
     with pytest.raises(type(error)):
         machine.ensure(DEFAULT, sites=True)
     assert machine.got.count("base") == 1
-    assert failures.ends_all(error)
+    assert failures.is_caused_by_host(error)
 
 
 def test_a_missing_download_builds_no_other_base(machine: Machine) -> None:

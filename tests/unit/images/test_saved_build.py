@@ -51,9 +51,9 @@ class TestLocations:
     )
     def test_without_the_scheme_nothing_is_a_registry(self, text: str) -> None:
         with pytest.raises(InvalidSpec, match="there is no file"):
-            saved_location.to_load(text, versions.DEFAULT)
+            saved_location.parse_origin(text, versions.DEFAULT)
         with pytest.raises(InvalidSpec, match=r"does not end with \.tar"):
-            saved_location.to_save(text, versions.DEFAULT)
+            saved_location.parse_target(text, versions.DEFAULT)
 
     @pytest.mark.parametrize(
         "text",
@@ -68,11 +68,11 @@ class TestLocations:
     )
     def test_invalid(self, text: str) -> None:
         with pytest.raises(InvalidSpec):
-            saved_location.to_save(text, versions.DEFAULT)
+            saved_location.parse_target(text, versions.DEFAULT)
 
     def test_a_password_is_not_repeated(self) -> None:
         with pytest.raises(InvalidSpec) as raised:
-            saved_location.to_load("oci://me:hunter2@r.example/b", versions.DEFAULT)
+            saved_location.parse_origin("oci://me:hunter2@r.example/b", versions.DEFAULT)
         assert "hunter2" not in str(raised.value)
 
     @pytest.mark.parametrize(
@@ -85,26 +85,29 @@ class TestLocations:
     )
     def test_usual_mistakes_are_named(self, text: str, told: str) -> None:
         with pytest.raises(InvalidSpec, match=told):
-            saved_location.to_load(text, versions.DEFAULT)
+            saved_location.parse_origin(text, versions.DEFAULT)
 
     def test_digests(self) -> None:
         Path("a@b").touch()
-        assert saved_location.to_load(f"a@b@sha256:{'AB' * 32}", versions.DEFAULT).digest == DIGEST
-        assert saved_location.to_load(f"a@b@{DIGEST}", versions.DEFAULT) == BuildFile(
+        assert (
+            saved_location.parse_origin(f"a@b@sha256:{'AB' * 32}", versions.DEFAULT).digest
+            == DIGEST
+        )
+        assert saved_location.parse_origin(f"a@b@{DIGEST}", versions.DEFAULT) == BuildFile(
             Path("a@b"), DIGEST
         )
-        found = saved_location.to_load(
+        found = saved_location.parse_origin(
             f"oci://r.example:5000/Me/Builds:V1@{DIGEST}", versions.DEFAULT
         )
         assert found == InRegistry("r.example:5000/me/builds", "V1", DIGEST)
         with pytest.raises(InvalidSpec, match="takes no digest"):
-            saved_location.to_save(f"b.tar@{DIGEST}", versions.DEFAULT)
+            saved_location.parse_target(f"b.tar@{DIGEST}", versions.DEFAULT)
 
     @pytest.mark.parametrize(("kubernetes", "prefix"), [(versions.DEFAULT, ""), ("1.35", "1.35-")])
     def test_the_usual_tag_fits_checkout_and_architecture(
         self, kubernetes: str, prefix: str
     ) -> None:
-        found = saved_location.to_load("oci://r.example/builds", kubernetes)
+        found = saved_location.parse_origin("oci://r.example/builds", kubernetes)
         assert str(found) == f"oci://r.example/builds:{prefix}{saved_build.recipes()}-amd64"
 
 
@@ -337,7 +340,7 @@ class TestLoaded:
 
 class TestNewFile:
     def deliver(self, write: Callable[[Path], object], *, overwrite: bool = False) -> None:
-        with new_file.written(Path("out/image.tar"), overwrite=overwrite) as file:
+        with new_file.writing(Path("out/image.tar"), overwrite=overwrite) as file:
             write(file)
 
     @pytest.fixture(autouse=True, params=["with hard links", "on a USB stick"])

@@ -48,7 +48,7 @@ def test_the_prebuilt_parts_of_the_fixed_versions_are_pinned(version: str) -> No
 
 
 def test_the_pinned_manifest_of_metallb_is_of_the_version_that_is_compiled() -> None:
-    pin = pinned.of(parts.OFFICIAL)["metallb"]
+    pin = pinned.read_pins(parts.OFFICIAL)["metallb"]
     assert f"v{pin.version}" == components.load("metallb").version
     assert f"/v{pin.version}/" in next(iter(pin.files))
 

@@ -25,7 +25,7 @@ def changed(text: str, kind: str, **entries: Any) -> str:
 
 
 def reaches(text: str, server: Server) -> bool:
-    assert CertificateLogin.of(text)
+    assert CertificateLogin.from_kubeconfig(text)
     with pytest.raises(ApiUnavailable):  # it has no /readyz
         Kube(text).readyz()
     return server.requests == 1
@@ -61,4 +61,4 @@ def test_a_server_of_another_name_is_refused(keys: Path, server: Server) -> None
 def test_anything_else_is_left_to_the_library(
     keys: Path, kind: str, entries: dict[str, Any]
 ) -> None:
-    assert CertificateLogin.of(changed(kubeconfig(keys, 1), kind, **entries)) is None
+    assert CertificateLogin.from_kubeconfig(changed(kubeconfig(keys, 1), kind, **entries)) is None
