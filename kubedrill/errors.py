@@ -56,12 +56,11 @@ class CommandFailed(KubedrillError):
         self, command: str, status: int | None, output: str, where: str, *, todo: Sequence[str] = ()
     ) -> None:
         ending = "timed out" if status is None else f"exit status {status}"
-        said = _REFUSAL.search(output)
-        super().__init__(
-            f"a command failed on {where} ({ending}){f': {said[0]}' if said else ''}",
-            evidence=[f"$ {command}", *output.strip().splitlines()[-15:]],
-            todo=todo,
-        )
+        message = f"a command failed on {where} ({ending})"
+        if refusal := _REFUSAL.search(output):
+            message += f": {refusal[0]}"
+        last_lines = output.strip().splitlines()[-15:]
+        super().__init__(message, evidence=[f"$ {command}", *last_lines], todo=todo)
         self.command = command
         self.status = status
         self.output = output

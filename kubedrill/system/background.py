@@ -18,20 +18,23 @@ _thread = threading.local()
 
 
 class Background:
-    """The work that one `with` block of `workers` has started."""
+    """The threads of one `with workers(...)` block, and the means to stop their work."""
 
     def __init__(self, threads: int) -> None:
-        self._pool = ThreadPoolExecutor(threads, initializer=lambda: setattr(_thread, "of", self))
+        self._pool = ThreadPoolExecutor(threads, initializer=self._adopt_current_thread)
         self._lock = threading.Lock()
         self._stops: list[Callable[[], object]] = []
         self._is_stopped = False
 
+    def _adopt_current_thread(self) -> None:
+        _thread.background = self
+
     def start(self, work: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> Future[_T]:
-        """Begin some work."""
+        """Call a function in one of the threads."""
         return self._pool.submit(work, *args, **kwargs)
 
     def stop(self) -> None:
-        """End all that is `stoppable`, now and later."""
+        """End each wait that is marked `stoppable`, including those that begin later."""
         with self._lock:
             self._is_stopped = True
             for stop in self._stops:
@@ -43,7 +46,7 @@ class Background:
 
     @contextlib.contextmanager
     def stopping_by(self, stop: Callable[[], object]) -> Iterator[None]:
-        """See `stoppable`."""
+        """Call `stop` if the work is stopped before or during this context. See `stoppable`."""
         with self._lock:
             self._stops.append(stop)
             if self._is_stopped:
@@ -72,14 +75,14 @@ def workers(threads: int) -> Iterator[Background]:
 
 def is_current() -> bool:
     """Return whether this thread is one of `workers`."""
-    return hasattr(_thread, "of")
+    return hasattr(_thread, "background")
 
 
 def stoppable(stop: Callable[[], object]) -> contextlib.AbstractContextManager[None]:
-    """Surround a wait. In a thread of `workers`, `stop` may be called to end it.
+    """Mark a wait that `stop` can end. This has an effect only in a thread of `workers`.
 
     Raises:
         CancelledError: the work was stopped.
     """
-    background: Background | None = getattr(_thread, "of", None)
+    background: Background | None = getattr(_thread, "background", None)
     return background.stopping_by(stop) if background else contextlib.nullcontext()

@@ -1,4 +1,8 @@
-"""Read what a drill gives as a truth value or as a period, and refuse slips that would pass."""
+"""Interpret the result of a drill's check, and refuse mistakes that would always pass.
+
+Python takes many things for true: a function that was not called, a list of failed checks, the text
+'False'. A requirement with such a value could never fail.
+"""
 
 from __future__ import annotations
 
@@ -18,43 +22,29 @@ class NoTruthValue(Slip):
 
 
 def read(result: object) -> tuple[bool, str]:
-    """Return whether a check holds, and why. `(ok, why)` and a bare value mean the same.
+    """Return whether a check holds, and why. The result is a pair `(ok, why)` or a bare value.
 
     Raises:
         NoTruthValue: the result is a function that was not called, a generator, an exception, a
             collection of truth values, a command's result, an ambiguous pair, or the text 'False'.
     """
     why = ""
-    if isinstance(result, tuple) and len(result) == 2 and _is_pair(*result):
-        result, why = result[0], str(result[1])
-    if isinstance(result, tuple) and len(result) == 2 and not _is_true_either_way(result[0]):
-        raise NoTruthValue("this pair is always true; give (ok, why), with a text for why")
-    if isinstance(result, Result):
-        raise NoTruthValue("a command's result is always true; give result.status == 0")
-    if isinstance(result, tuple) and result and isinstance(result[0], bool):
-        raise NoTruthValue(f"a tuple of {len(result)} is always true; give ok, or (ok, why)")
-    if _collects_results(result):
-        kind = type(result).__name__
-        raise NoTruthValue(f"a {kind} with truth values is always true; use all(...), or (ok, why)")
-    if isinstance(result, BaseException):
-        raise NoTruthValue(f"a {type(result).__name__} is always true; give False, or (False, why)")
-    if isinstance(result, str | bytes) and result.strip().lower() in ("false", b"false"):
-        raise NoTruthValue("the text 'False' is true in Python; compare it with 'True'")
-    if callable(result):
-        name = getattr(result, "__name__", type(result).__name__)
-        raise NoTruthValue(f"the function {name} stands in place of its result; call it")
-    if isinstance(result, Iterator) or inspect.isawaitable(result):
-        raise NoTruthValue(f"a {type(result).__name__} is always true; use all(...) or any(...)")
+    if isinstance(result, tuple) and len(result) == 2 and _is_ok_and_why(*result):
+        why = str(result[1])
+        result = result[0]
+    _require_truth_value(result)
     return bool(result), why
 
 
 def describe(result: object, measured: object) -> tuple[bool, str]:
-    """Do what `read` does, and add what the drill itself says that it has seen."""
+    """Return whether a check holds, and what was seen: `measured`, then the check's own reason."""
     if isinstance(result, str) and isinstance(measured, bool):
         raise NoTruthValue("a text is always true; give the truth value first, then what was seen")
     holds, why = read(result)
-    seen = "; ".join(dict.fromkeys(filter(None, [str(measured), why])))
-    return holds, seen or ("yes" if holds else "no")
+    observations = [text for text in (str(measured), why) if text]
+    if not observations:
+        return holds, "yes" if holds else "no"
+    return holds, "; ".join(dict.fromkeys(observations))
 
 
 def require_in_order(period: tuple[float, float] | None) -> None:
@@ -66,13 +56,38 @@ def require_in_order(period: tuple[float, float] | None) -> None:
         )
 
 
+def _require_truth_value(result: object) -> None:
+    """Raise NoTruthValue if a result would be true whatever the check has found."""
+    kind = type(result).__name__
+    if isinstance(result, tuple) and len(result) == 2 and not _is_true_either_way(result[0]):
+        raise NoTruthValue("this pair is always true; give (ok, why), with a text for why")
+    if isinstance(result, Result):
+        raise NoTruthValue("a command's result is always true; give result.status == 0")
+    if isinstance(result, tuple) and result and isinstance(result[0], bool):
+        raise NoTruthValue(f"a tuple of {len(result)} is always true; give ok, or (ok, why)")
+    if _collects_results(result):
+        raise NoTruthValue(f"a {kind} with truth values is always true; use all(...), or (ok, why)")
+    if isinstance(result, BaseException):
+        raise NoTruthValue(f"a {kind} is always true; give False, or (False, why)")
+    if isinstance(result, str | bytes) and result.strip().lower() in ("false", b"false"):
+        raise NoTruthValue("the text 'False' is true in Python; compare it with 'True'")
+    if callable(result):
+        name = getattr(result, "__name__", kind)
+        raise NoTruthValue(f"the function {name} stands in place of its result; call it")
+    if isinstance(result, Iterator) or inspect.isawaitable(result):
+        raise NoTruthValue(f"a {kind} is always true; use all(...) or any(...)")
+
+
 def _is_true_either_way(first: object) -> bool:
-    """Return whether a tuple of two means the same as a bare value, and as (ok, why)."""
+    """Return whether a pair with this first item is true as a bare value and as (ok, why)."""
     return bool(first) and not isinstance(first, Result)
 
 
 def _collects_results(value: object) -> bool:
-    """Return whether a value holds the results of checks. An object may have a boolean field."""
+    """Return whether a value is a collection of the results of checks.
+
+    A mapping counts only if it has nothing else, since a Kubernetes object may have boolean fields.
+    """
     if isinstance(value, Mapping):
         return bool(value) and all(map(_is_result, value.values()))
     is_text = isinstance(value, str | bytes)
@@ -83,6 +98,6 @@ def _is_result(item: object) -> bool:
     return isinstance(item, bool) or (type(item) in (tuple, list) and _collects_results(item))
 
 
-def _is_pair(ok: object, why: object) -> bool:
-    """Any other tuple of two, such as two pods, is a bare value."""
-    return isinstance(ok, bool) or isinstance(why, str)
+def _is_ok_and_why(first: object, second: object) -> bool:
+    """Return whether a pair means (ok, why). Any other pair, such as two pods, is a bare value."""
+    return isinstance(first, bool) or isinstance(second, str)

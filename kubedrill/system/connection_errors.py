@@ -37,7 +37,8 @@ _CAUSES = (
 _NOTATION = re.compile(
     r"<[^>]*>[:,]? ?|\[(Errno -?\d+|SSL[^\]]*)\] ?| ?\(_ssl\.c:\d+\)|\w+Pool\([^)]*\): "
 )
-_INNERMOST = re.compile(r"""\w+\((?:\d+, )?(['"])((?:(?!\1).)+)\1\)""")
+# An error within the text of another one, such as ProtocolError('...'). Group 2 is its message.
+_NESTED_ERROR = re.compile(r"""\w+\((?:\d+, )?(['"])((?:(?!\1).)+)\1\)""")
 
 
 def plain(error: BaseException | str) -> str:
@@ -46,7 +47,7 @@ def plain(error: BaseException | str) -> str:
     for pattern, words in _CAUSES:
         if re.search(pattern, text, re.IGNORECASE):
             return words
-    wrapped = _INNERMOST.findall(text)
-    if wrapped:
-        text = wrapped[-1][1]
+    nested_errors = _NESTED_ERROR.findall(text)
+    if nested_errors:
+        _quote, text = nested_errors[-1]
     return _NOTATION.sub("", text)[:300] or "the connection failed"

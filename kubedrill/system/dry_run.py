@@ -76,8 +76,8 @@ def preparing(
         yield
     except Stopped as step:
         change, details = describe()
-        first = [f"first it would {step.change}"] if step.change else []
-        raise Stopped(change, [*details, *first, *step.details]) from None
+        step_lines = [f"first it would {step.change}"] if step.change else []
+        raise Stopped(change, [*details, *step_lines, *step.details]) from None
 
 
 @contextlib.contextmanager

@@ -1,8 +1,7 @@
-"""End this program in one way, whatever ends it: Ctrl-C, SIGTERM, a closed terminal,
-or output that nobody reads.
+"""Treat Ctrl-C, SIGTERM, a closed terminal and a closed pipe alike.
 
-Each of them raises KeyboardInterrupt in the main thread, so whoever cleans up after Ctrl-C cleans
-up after all.
+Each of these endings raises KeyboardInterrupt in the main thread. So code that cleans up after
+Ctrl-C cleans up after the others, too.
 """
 
 from __future__ import annotations
@@ -19,9 +18,10 @@ from typing import TextIO
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
-# The first signal that ended something, and whether output was lost, since `heeded` began.
-_first: int | None = None
-_lost = False
+# The first ending signal since `heeded` began.
+_first_signal: int | None = None
+# Whether a write to standard output or standard error has failed since `heeded` began.
+_is_output_lost = False
 # Whether `request` was called. Unlike a signal, no code can swallow this.
 _is_requested = False
 
@@ -32,39 +32,41 @@ def heeded() -> Iterator[None]:
 
     Signals that have a handler, or are ignored as under `nohup`, stay as they are.
     """
-    global _first, _lost
-    default = (signal.SIG_DFL, signal.default_int_handler)
-    main = threading.current_thread() is threading.main_thread()
-    before = {
-        number: handler
-        for number in SIGNALS
-        if main and (handler := signal.getsignal(number)) in default
-    }
-    if before:
-        _first, _lost = None, False
-    for number in before:
+    global _first_signal, _is_output_lost
+    old_handlers = {}
+    # Only the main thread may set handlers.
+    if threading.current_thread() is threading.main_thread():
+        for number in SIGNALS:
+            handler = signal.getsignal(number)
+            if handler in (signal.SIG_DFL, signal.default_int_handler):
+                old_handlers[number] = handler
+    if old_handlers:
+        _first_signal = None
+        _is_output_lost = False
+    for number in old_handlers:
         signal.signal(number, interrupt)
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in old_handlers.items():
             signal.signal(number, handler)
 
 
 def interrupt(number: int, _frame: FrameType | None) -> None:
     """Raise KeyboardInterrupt, as a signal handler.
 
-    The clean-up that the first signal began is interrupted only by a user who presses Ctrl-C again.
-    `timeout` sends SIGTERM twice, and a closed terminal SIGHUP, which whoever started this process
-    may pass on as Ctrl-C.
+    Only a second Ctrl-C interrupts the clean-up that the first signal began. Other repeated signals
+    are not meant that way: `timeout` sends SIGTERM twice, and this process's parent may pass on the
+    SIGHUP of a closed terminal as SIGINT.
     """
-    global _first
-    if _first is not None and not _first == number == signal.SIGINT:
+    global _first_signal
+    is_second_ctrl_c = _first_signal == signal.SIGINT and number == signal.SIGINT
+    if _first_signal is not None and not is_second_ctrl_c:
         return
-    _first = number
+    _first_signal = number
     if number == signal.SIGHUP:
         for stream in (sys.stdout, sys.stderr):
-            if _hung_up(stream):
+            if _is_hung_up(stream):
                 discard(stream)
     raise KeyboardInterrupt
 
@@ -83,38 +85,37 @@ def raise_if_requested() -> None:
 
 
 def unread(stream: TextIO) -> None:
-    """Discard further output of a stream that cannot be written, and end this program,
-    unless it is ending already.
+    """Handle a stream that cannot be written: discard its output, and end this program.
 
-    A signal does that, because a fault that is being undone delays signals, and any thread may have
-    printed.
+    This sends a signal instead of raising, because any thread may have printed, and because a fault
+    that is being undone delays signals. If the program is ending already, no signal is sent.
     """
-    global _lost
+    global _is_output_lost
     discard(stream)
-    if _lost or _first is not None:
+    if _is_output_lost or _first_signal is not None:
         return
-    _lost = True
+    _is_output_lost = True
     if sys.exc_info()[0] in (None, OSError, BrokenPipeError):
         signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
 
 def status() -> int:
-    """Return the exit status of this program after KeyboardInterrupt:
-    that of a program that the signal killed.
-    """
-    return 128 + (signal.SIGPIPE if _lost else _first or signal.SIGINT)
+    """Return the exit status after KeyboardInterrupt: 128 plus the signal, as in a shell."""
+    if _is_output_lost:
+        return 128 + signal.SIGPIPE
+    return 128 + (_first_signal or signal.SIGINT)
 
 
 def discard(stream: TextIO | None) -> None:
-    """Let everything that is written to a standard stream vanish, whoever writes it."""
+    """Redirect a standard stream to /dev/null, for this process and its future children."""
     with contextlib.suppress(OSError, ValueError, AttributeError):
         assert stream is not None
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, stream.fileno())
-        os.close(nowhere)
+        dev_null = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(dev_null, stream.fileno())
+        os.close(dev_null)
 
 
-def _hung_up(stream: TextIO | None) -> bool:
+def _is_hung_up(stream: TextIO | None) -> bool:
     """Return whether a stream leads to a closed terminal, or to a pipe that nobody reads."""
     with contextlib.suppress(OSError, ValueError, AttributeError):
         assert stream is not None

@@ -17,8 +17,10 @@ from kubedrill.system import wait_words
 
 ERASE = "\r\x1b[2K"
 _FRAMES = "|/-\\"
-# Seconds between two frames, and of silence before the first one: most commands end sooner.
-_TICK, _QUIET = 0.2, 0.6
+# Seconds between two frames.
+_TICK = 0.2
+# Seconds of silence before the first frame. Most commands end sooner.
+_QUIET = 0.6
 # Seconds of silence after which a pipe gets the line's text as an ordinary line.
 _QUIET_IN_PIPE = 25.0
 
@@ -33,56 +35,62 @@ class _Activity:
 
 
 _lock = threading.RLock()
-_running: list[_Activity] = []
+_activities: list[_Activity] = []
 _note = ""
-_drawn = _shown = False
-_suspended = 0
-_printed = 0.0
+# Whether `shown` is active, and whether the line is on the screen at this moment.
+_is_shown = False
+_is_drawn = False
+# The number of active `suspended` contexts.
+_suspensions = 0
+_last_output_at = 0.0
 
 
 @contextlib.contextmanager
 def shown() -> Iterator[None]:
     """Show the line during this context, if standard output is a terminal."""
-    global _printed, _shown
-    if _shown or sys.stdout is None or not sys.stdout.isatty() or os.environ.get("TERM") == "dumb":
+    global _last_output_at, _is_shown
+    is_terminal = sys.stdout is not None and sys.stdout.isatty()
+    if _is_shown or not is_terminal or os.environ.get("TERM") == "dumb":
         yield
         return
-    ended, began = threading.Event(), time.monotonic()
-    _printed, _shown = began, True
+    ended = threading.Event()
+    started_at = time.monotonic()
+    _last_output_at = started_at
+    _is_shown = True
 
-    def tick() -> None:
+    def animate() -> None:
         for frame in itertools.cycle(_FRAMES):
             if ended.wait(_TICK):
                 return
             # The terminal may have been closed.
             with _lock, contextlib.suppress(OSError, ValueError, termios.error):
-                if (
-                    not (ended.is_set() or _suspended)
-                    and time.monotonic() - _printed >= _QUIET
-                    and _is_ours()
-                ):
-                    _draw(f"{time.monotonic() - began:7.0f} s {frame} {_text()}")
+                if ended.is_set() or _suspensions:
+                    continue
+                is_quiet = time.monotonic() - _last_output_at >= _QUIET
+                if is_quiet and _may_draw():
+                    _draw(f"{time.monotonic() - started_at:7.0f} s {frame} {_compose_text()}")
 
-    threading.Thread(target=tick, name="live_line", daemon=True).start()
+    threading.Thread(target=animate, name="live_line", daemon=True).start()
     try:
         yield
     finally:
         with erased():
             ended.set()
-            _shown = False
+            _is_shown = False
 
 
 @contextlib.contextmanager
 def breaking_silence(say: Callable[[str], None]) -> Iterator[None]:
     """Print the line's text after each long silence of this context, unless a terminal shows it."""
-    global _printed
-    ended, _printed = threading.Event(), time.monotonic()
+    global _last_output_at
+    ended = threading.Event()
+    _last_output_at = time.monotonic()
 
     def tick() -> None:
         while not ended.wait(_TICK):
             with _lock:
-                is_due = time.monotonic() - _printed >= _QUIET_IN_PIPE
-                text = _text() if is_due and not (_shown or _suspended) else ""
+                is_due = time.monotonic() - _last_output_at >= _QUIET_IN_PIPE
+                text = _compose_text() if is_due and not (_is_shown or _suspensions) else ""
             if text:
                 say(text)
 
@@ -95,35 +103,36 @@ def breaking_silence(say: Callable[[str], None]) -> Iterator[None]:
 
 def is_shown() -> bool:
     """Return whether a terminal shows the line."""
-    return _shown
+    return _is_shown
 
 
 @contextlib.contextmanager
 def erased() -> Iterator[None]:
     """Make room for output. The line returns after the next silence."""
-    global _drawn, _printed, _note
+    global _is_drawn, _last_output_at, _note
     with _lock:
-        if _drawn:
-            _drawn = False
+        if _is_drawn:
+            _is_drawn = False
             with contextlib.suppress(OSError, ValueError):
                 _write(ERASE)
         try:
             yield
         finally:
-            _printed, _note = time.monotonic(), ""
+            _last_output_at = time.monotonic()
+            _note = ""
 
 
 @contextlib.contextmanager
 def suspended() -> Iterator[None]:
     """Leave the terminal to another process during this context."""
-    global _suspended
+    global _suspensions
     with erased():
-        _suspended += 1
+        _suspensions += 1
     try:
         yield
     finally:
         with erased():
-            _suspended -= 1
+            _suspensions -= 1
 
 
 def running(what: str) -> contextlib.AbstractContextManager[None]:
@@ -136,21 +145,22 @@ def showing(words: str) -> Iterator[None]:
     """Show these words during this context. Of several, the line shows the newest."""
     activity = _Activity(words, threading.get_ident())
     with _lock:
-        _running.append(activity)
+        _activities.append(activity)
     try:
         yield
     finally:
         note("")
         with _lock:
-            _running.remove(activity)
+            _activities.remove(activity)
 
 
 def now(present: str) -> None:
-    """Add what is so now to the newest words of this thread. It fits `seen` of `until`."""
+    """Add the present state to this thread's newest activity. Pass it to `until` as `seen`."""
+    thread = threading.get_ident()
     with _lock:
-        mine = [activity for activity in _running if activity.thread == threading.get_ident()]
-        if mine:
-            mine[-1].present = present
+        thread_activities = [activity for activity in _activities if activity.thread == thread]
+        if thread_activities:
+            thread_activities[-1].present = present
 
 
 def note(text: str) -> None:
@@ -159,38 +169,40 @@ def note(text: str) -> None:
     _note = text
 
 
-def _text() -> str:
-    if _note or not _running:
+def _compose_text() -> str:
+    if _note or not _activities:
         return _note or "working"
-    newest = _running[-1]
-    others = len({activity.thread for activity in _running}) - 1
-    words = f"{newest.words} (and {others} more)" if others else newest.words
+    newest = _activities[-1]
+    other_threads = len({activity.thread for activity in _activities}) - 1
+    words = f"{newest.words} (and {other_threads} more)" if other_threads else newest.words
     return wait_words.with_present(words, newest.present)
 
 
-def _is_ours() -> bool:
-    """Return false in a background job, and while another process, such as a credential helper,
-    reads a password.
+def _may_draw() -> bool:
+    """Return whether this process may draw on the terminal.
+
+    It may not in a background job, or while a credential helper or the like reads a password.
     """
     terminal = sys.stdout.fileno()
-    return os.tcgetpgrp(terminal) == os.getpgrp() and bool(
-        termios.tcgetattr(terminal)[3] & termios.ECHO
-    )
+    if os.tcgetpgrp(terminal) != os.getpgrp():
+        return False
+    local_modes = termios.tcgetattr(terminal)[3]
+    return bool(local_modes & termios.ECHO)
 
 
 def _draw(text: str) -> None:
     """Draw the text, cut to one line: a line that wraps could not be erased."""
-    global _drawn
-    room = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
-    letters = [letter if letter.isprintable() else " " for letter in text[:room]]
-    widths = itertools.accumulate(
-        2 if unicodedata.east_asian_width(letter) in "WF" else 1 for letter in letters
-    )
-    _drawn = True
-    _write(
-        ERASE
-        + "".join(letter for letter, width in zip(letters, widths, strict=True) if width <= room)
-    )
+    global _is_drawn
+    free_columns = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
+    line = ""
+    for letter in text[:free_columns]:
+        visible_letter = letter if letter.isprintable() else " "
+        free_columns -= 2 if unicodedata.east_asian_width(visible_letter) in "WF" else 1
+        if free_columns < 0:
+            break
+        line += visible_letter
+    _is_drawn = True
+    _write(ERASE + line)
 
 
 def _write(text: str) -> None:

@@ -9,6 +9,7 @@ import os
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from kubedrill.errors import Busy
 from kubedrill.system import live_line, paths
@@ -23,7 +24,10 @@ _command: Owner | None = None
 
 
 def serve_parent() -> None:
-    """Tell others that this process will soon release its locks if its parent has ended."""
+    """Record in later locks that this process runs drills for its parent.
+
+    If the parent has ended, other processes then know that the lock will soon be free.
+    """
     global _command
     _command = Owner.of(os.getppid())
 
@@ -41,22 +45,22 @@ def only_one(name: str, doing: str = "") -> Iterator[None]:
     Raises:
         Busy: another process holds the lock.
     """
-    note = paths.state() / "locks" / f"{name}.doing"
-    command_file = note.with_suffix(".command")
-    patience = _CLEAN_UP if _has_ended(command_file) else 0
+    activity_file = paths.state() / "locks" / f"{name}.doing"
+    command_file = activity_file.with_suffix(".command")
+    patience = _CLEAN_UP if _has_command_ended(command_file) else 0
     todo = "wait until it ends, or use another cluster: --name OTHER"
     with contextlib.ExitStack() as stack:
         try:
             with live_line.running("the clean-up of an interrupted drill"):
-                stack.enter_context(_locked(name, patience, f"using the cluster '{name}'", todo))
+                stack.enter_context(_hold_lock(name, patience, f"using the cluster '{name}'", todo))
         except Busy as error:
-            running = _read_note(note)
-            if running:
-                raise Busy(f"{running} is running on {name}", todo=error.todo) from None
+            activity = _read_note(activity_file)
+            if activity:
+                raise Busy(f"{activity} is running on {name}", todo=error.todo) from None
             raise
         # A killed process leaves its note. Without a note, others get the general message.
         command = json.dumps(asdict(_command)) if _command else ""
-        for file, text in ((note, doing), (command_file, command)):
+        for file, text in ((activity_file, doing), (command_file, command)):
             _remove_note(file)
             if text:
                 stack.callback(_remove_note, file)
@@ -65,28 +69,28 @@ def only_one(name: str, doing: str = "") -> Iterator[None]:
         yield
 
 
-def _has_ended(command_file: Path) -> bool:
+def _has_command_ended(command_file: Path) -> bool:
     """Return whether a lock is held for a command that no longer runs."""
     with contextlib.suppress(ValueError, TypeError):
         return not Owner(**json.loads(_read_note(command_file))).is_alive()
     return False
 
 
-def _read_note(note: Path) -> str:
+def _read_note(file: Path) -> str:
     with contextlib.suppress(OSError, ValueError):
-        return note.read_text()
+        return file.read_text()
     return ""
 
 
-def _remove_note(note: Path) -> None:
+def _remove_note(file: Path) -> None:
     with contextlib.suppress(OSError):
-        note.unlink()
+        file.unlink()
 
 
 def directory(path: Path) -> contextlib.AbstractContextManager[None]:
     """Lock a directory that a command will write to. Raise Busy if another process has done so."""
     name = hashlib.sha256(os.fsencode(path.resolve())).hexdigest()[:16]
-    return _locked(f".{name}", 0, f"going to write to {path}", "name another directory")
+    return _hold_lock(f".{name}", 0, f"going to write to {path}", "name another directory")
 
 
 def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
@@ -96,11 +100,11 @@ def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
         Busy: the lock was not free within a minute.
     """
     # The names of clusters never begin with a dot, so this file is not the lock of a cluster.
-    return _locked(f".{what}", _TURN, f"changing {what}", "try again")
+    return _hold_lock(f".{what}", _TURN, f"changing {what}", "try again")
 
 
 @contextlib.contextmanager
-def _locked(name: str, seconds: float, doing: str, todo: str) -> Iterator[None]:
+def _hold_lock(name: str, seconds: float, doing: str, todo: str) -> Iterator[None]:
     directory = paths.state() / "locks"
     directory.mkdir(exist_ok=True)
     from filelock import FileLock, Timeout
@@ -141,20 +145,17 @@ class Owner:
     @classmethod
     def of(cls, pid: int, proc: Path = Path("/proc")) -> Owner:
         """Return the identity of a running process."""
-        found = _process(pid, proc)
-        return cls(pid, found[1] if found else 0, _boot(proc))
+        process = _read_process(pid, proc)
+        return cls(pid, process.started if process else 0, _read_boot_id(proc))
 
     def is_alive(self, proc: Path = Path("/proc")) -> bool:
         """Return whether the process is still running. A zombie does not count."""
         if not proc.is_dir():  # macOS has no /proc
             return is_running(self.pid)
-        found = _process(self.pid, proc)
-        return (
-            found is not None
-            and found[0] not in "ZX"
-            and found[1] == self.started
-            and _boot(proc) == self.boot
-        )
+        process = _read_process(self.pid, proc)
+        if process is None or process.state in "ZX":  # zombie or dead
+            return False
+        return process.started == self.started and _read_boot_id(proc) == self.boot
 
 
 def is_running(pid: int) -> bool:
@@ -168,16 +169,22 @@ def is_running(pid: int) -> bool:
     return True
 
 
-def _process(pid: int, proc: Path) -> tuple[str, int] | None:
+class _ProcessStat(NamedTuple):
+    state: str
+    started: int
+
+
+def _read_process(pid: int, proc: Path) -> _ProcessStat | None:
     """Return the state and the start time of a process, or None if the process is missing."""
     with contextlib.suppress(OSError, ValueError, IndexError):
+        stat = (proc / str(pid) / "stat").read_text()
         # The program's name is in parentheses, and may itself contain blanks and parentheses.
-        fields = (proc / str(pid) / "stat").read_text().rpartition(")")[2].split()
-        return fields[0], int(fields[19])
+        fields = stat.rpartition(")")[2].split()
+        return _ProcessStat(state=fields[0], started=int(fields[19]))
     return None
 
 
-def _boot(proc: Path) -> str:
+def _read_boot_id(proc: Path) -> str:
     with contextlib.suppress(OSError):
         return (proc / "sys/kernel/random/boot_id").read_text().strip()
     return ""

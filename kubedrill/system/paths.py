@@ -1,5 +1,6 @@
-"""Directories for caches, state and the files of the repository (XDG base directory specification,
-freedesktop.org).
+"""Directories for caches, state and the files of the repository.
+
+Caches and state follow the XDG Base Directory Specification of freedesktop.org.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ def is_installed() -> bool:
 
 def cache() -> Path:
     """Return the directory for builds that can be repeated. All checkouts of this user share it."""
-    return _xdg("XDG_CACHE_HOME", ".cache")
+    return _ensure_xdg_directory("XDG_CACHE_HOME", ".cache")
 
 
 def state() -> Path:
@@ -41,7 +42,7 @@ def state() -> Path:
 
     Only its owner may enter it.
     """
-    directory = _xdg("XDG_STATE_HOME", ".local/state")
+    directory = _ensure_xdg_directory("XDG_STATE_HOME", ".local/state")
     # Older versions left it open. This fails for a directory of another user, or on a read-only
     # disk.
     with contextlib.suppress(OSError):
@@ -63,18 +64,21 @@ def known_home() -> Path | None:
 
 def home() -> Path:
     """Return this user's home directory."""
-    if (found := known_home()) is None:
+    directory = known_home()
+    if directory is None:
         raise KubedrillError(
             "this user has no home directory",
             evidence=[f"HOME is not set, and /etc/passwd lacks the user {os.getuid()}"],
             todo=["export HOME=DIRECTORY, a directory that you can write to"],
         )
-    return found
+    return directory
 
 
 def folders() -> tuple[Path, Path]:
     """Return the directories of `cache` and `state`, which may be missing."""
-    return _directory("XDG_CACHE_HOME", ".cache"), _directory("XDG_STATE_HOME", ".local/state")
+    return _xdg_directory("XDG_CACHE_HOME", ".cache"), _xdg_directory(
+        "XDG_STATE_HOME", ".local/state"
+    )
 
 
 def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
@@ -84,9 +88,8 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
     """
     moment = time.time()
     while True:
-        directory = (
-            parent / f"{before}{time.strftime('%Y%m%d-%H%M%S', time.localtime(moment))}{after}"
-        )
+        timestamp = time.strftime("%Y%m%d-%H%M%S", time.localtime(moment))
+        directory = parent / f"{before}{timestamp}{after}"
         try:
             directory.mkdir(parents=True)
         except FileExistsError:
@@ -122,22 +125,18 @@ def as_root(command: str) -> str:
 
 
 def take_over() -> str:
-    """Return the line by which a user takes over the caches and state that a
-    command left as root.
-    """
-    return (
-        'sudo chown -R "$(id -u)" '
-        f"{' '.join(shlex.quote(str(directory)) for directory in folders())}"
-    )
+    """Return the command that gives this user the caches and state that root has created."""
+    directories = shlex.join(str(directory) for directory in folders())
+    return f'sudo chown -R "$(id -u)" {directories}'
 
 
-def _directory(variable: str, fallback: str) -> Path:
+def _xdg_directory(variable: str, fallback: str) -> Path:
     base = os.environ.get(variable, "")
     return (Path(base) if base.startswith("/") else home() / fallback) / "kubedrill"
 
 
-def _xdg(variable: str, fallback: str) -> Path:
-    directory = _directory(variable, fallback)
+def _ensure_xdg_directory(variable: str, fallback: str) -> Path:
+    directory = _xdg_directory(variable, fallback)
     try:
         directory.mkdir(parents=True, exist_ok=True)
     except OSError as error:

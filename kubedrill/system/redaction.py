@@ -15,11 +15,11 @@ OMITTED = "..."
 
 # Names of secret values, such as --azure-token, bootstrapToken and etcd's --initial-cluster-token,
 # but not tokenCacheTTL or enable-bootstrap-token-auth.
-_NAME = re.compile(
+_SECRET_NAME = re.compile(
     r"(token|password|passwd|passphrase|secret|credentials?|(api|access|secret)[-_]?key)$",
     re.IGNORECASE,
 )
-_TEXT = (
+_SECRET_PATTERNS = (
     re.compile(
         r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL
     ),
@@ -62,7 +62,7 @@ def value(name: str, text: str) -> str:
     Args:
         name: the name of the flag or field, which may mark the whole value as a secret.
     """
-    if _NAME.search(name) and text not in ("", "true", "false") and not text.startswith("/"):
+    if _SECRET_NAME.search(name) and text not in ("", "true", "false") and not text.startswith("/"):
         return HIDDEN
     return scrub(text)
 
@@ -79,7 +79,7 @@ def is_harmless_variable(name: str) -> bool:
 
 def scrub(text: str) -> str:
     """Replace private keys, tokens and passwords in a text."""
-    for pattern in _TEXT:
+    for pattern in _SECRET_PATTERNS:
         text = pattern.sub(HIDDEN, text)
     return text
 
@@ -95,7 +95,8 @@ def tree(data: Any, name: str = "") -> Any:
 
 def hide_words(text: str, words: Iterable[str]) -> str:
     """Return a text that another program wrote, with HIDDEN in place of each of these words."""
-    pattern = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
+    longest_first = sorted(words, key=len, reverse=True)
+    pattern = "|".join(re.escape(word) for word in longest_first)
     return re.sub(pattern, HIDDEN, text) if pattern else text
 
 
@@ -115,43 +116,44 @@ def shorten_url(text: str) -> str:
     NAMESPACE/NAME:PORT/PATH counts as a URL, too.
     """
     parts = _split_url(text)
-    place = re.sub(r"[^/]*@", "", parts["place"])
-    steps = parts["path"].split("/")
-    path = "/".join(step if _USUAL_IN_PATHS.fullmatch(step) else OMITTED for step in steps)
-    query = parts["query"] and f"?{OMITTED}"
-    fragment = parts["fragment"] and f"#{OMITTED}"
-    return f"{place}{path}{query}{fragment}"
+    address = re.sub(r"[^/]*@", "", parts["place"])
+    segments = parts["path"].split("/")
+    path = "/".join(
+        segment if _USUAL_IN_PATHS.fullmatch(segment) else OMITTED for segment in segments
+    )
+    query = f"?{OMITTED}" if parts["query"] else ""
+    fragment = f"#{OMITTED}" if parts["fragment"] else ""
+    return f"{address}{path}{query}{fragment}"
 
 
 def list_url_secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
     """Return what may be secret in a URL and its headers, in each form that a program may log."""
     parts = _split_url(text)
-    found = {parts["path"] + parts["query"], parts["query"][1:], parts["fragment"][1:]}
-    found.update(parts["path"].split("/"))
+    candidates = {parts["path"] + parts["query"], parts["query"][1:], parts["fragment"][1:]}
+    candidates.update(parts["path"].split("/"))
     for pair in re.split("[?#&;]", parts["query"] + parts["fragment"]):
-        found.add(pair.partition("=")[2] or pair)
+        candidates.add(pair.partition("=")[2] or pair)
     for _, content in headers:
         # The last word is the token of 'Bearer TOKEN'.
-        found |= {content, *content.split()[-1:]}
+        candidates |= {content, *content.split()[-1:]}
     forms: set[str] = set()
-    for secret in found:
+    for secret in candidates:
         forms |= {secret, unquote(secret), quote(secret), json.dumps(secret)[1:-1]}
-    public = shorten_url(text)
-    return {form for form in forms if len(form) >= _SHORTEST and form not in public}
+    public_url = shorten_url(text)
+    return {form for form in forms if len(form) >= _SHORTEST and form not in public_url}
 
 
 def list_body_secrets(body: str) -> set[str]:
-    """Return what may be secret in a request's body: the whole,
-    and the values of JSON or a form.
-    """
-    values = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body)
-    values += re.findall(r"=([^&]*)", body)
-    values += re.findall(r"\d+", body)
-    forms = {body, *values, *map(unquote, [body, *values])}
+    """Return what may be secret in a request's body: the whole body, and each value in it."""
+    json_strings = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body)
+    form_values = re.findall(r"=([^&]*)", body)
+    numbers = re.findall(r"\d+", body)
+    candidates = {body, *json_strings, *form_values, *numbers}
+    forms = candidates | {unquote(candidate) for candidate in candidates}
     return {form for form in forms if len(form) >= _SHORTEST}
 
 
 def _split_url(text: str) -> dict[str, str]:
-    found = _URL_PARTS.fullmatch(text)
-    assert found  # each part may be empty
-    return found.groupdict("")
+    match = _URL_PARTS.fullmatch(text)
+    assert match  # each part may be empty
+    return match.groupdict("")

@@ -76,33 +76,32 @@ def run(
         MissingPrerequisite: the program is missing.
         FileNotFoundError: `cwd` or the directory of `log` is missing.
     """
-    line = pasteable(argv, env, cwd)
+    command_line = pasteable(argv, env, cwd)
     inherited = os.environ if keep_locale else locales.untranslated(os.environ)
     full_env = {**inherited, **(env or {})}
     try:
         if log is not None:
             with log.open("w") as sink:
-                status = _complete(argv, full_env, cwd, stdin, timeout, sink).status
+                status = _run_to_end(argv, full_env, cwd, stdin, timeout, sink).status
             result = Result(status, log.read_text(errors="replace"), "")
         else:
-            result = _complete(argv, full_env, cwd, stdin or "", timeout, None)
+            result = _run_to_end(argv, full_env, cwd, stdin or "", timeout, None)
     except FileNotFoundError as error:
         if error.filename != argv[0]:  # cwd or the directory of log is missing
             raise
-        raise _missing(argv[0], line) from error
+        raise _missing_program(argv[0], command_line) from error
     except subprocess.TimeoutExpired as error:
-        output = (
-            log.read_text(errors="replace")
-            if log is not None
-            else _text(error.stdout) + _text(error.stderr)
-        )
-        raise CommandFailed(line, None, output, "this machine") from error
+        if log is not None:
+            output = log.read_text(errors="replace")
+        else:
+            output = _decode(error.stdout) + _decode(error.stderr)
+        raise CommandFailed(command_line, None, output, "this machine") from error
     if check and result.status != 0:
-        raise CommandFailed(line, result.status, result.output, "this machine")
+        raise CommandFailed(command_line, result.status, result.output, "this machine")
     return result
 
 
-def _complete(
+def _run_to_end(
     argv: Sequence[str],
     env: Mapping[str, str],
     cwd: Path | None,
@@ -160,7 +159,7 @@ def pipe(
         stdin = files.enter_context(source.open("rb")) if source else subprocess.DEVNULL
         stdout = files.enter_context(sink.open("wb")) if sink else subprocess.DEVNULL
         try:
-            done = subprocess.run(
+            process = subprocess.run(
                 list(argv),
                 env=locales.untranslated(os.environ),
                 stdin=stdin,
@@ -170,9 +169,9 @@ def pipe(
             )
         except subprocess.TimeoutExpired as error:
             raise CommandFailed(
-                pasteable(argv), None, _text(error.stderr), "this machine"
+                pasteable(argv), None, _decode(error.stderr), "this machine"
             ) from error
-    return Result(done.returncode, "", done.stderr.decode(errors="replace"))
+    return Result(process.returncode, "", process.stderr.decode(errors="replace"))
 
 
 def interactive(argv: Sequence[str]) -> int:
@@ -203,9 +202,10 @@ def attended(
 ) -> TerminalExit:
     """Run a command as `interactive` does, and also return whether the user interrupted it."""
     process: subprocess.Popen[bytes] | None = None
-    interrupted = passed_on = False
+    interrupted = False
+    passed_on = False
 
-    def told(number: int, _frame: object) -> None:
+    def pass_on_signal(number: int, _frame: object) -> None:
         nonlocal interrupted, passed_on
         interrupted = True
         # `timeout` sends SIGTERM twice, and a second Ctrl-C would interrupt the clean-up that the
@@ -215,13 +215,13 @@ def attended(
             process.send_signal(signal.SIGINT)
 
     try:
-        with _handling_endings(told), live_line.suspended():
+        with _handling_endings(pass_on_signal), live_line.suspended():
             process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
             if interrupted and not passed_on:
                 process.send_signal(signal.SIGINT)
             status = process.wait()
     except FileNotFoundError as error:
-        raise _missing(argv[0]) from error
+        raise _missing_program(argv[0]) from error
     return TerminalExit(status, interrupted)
 
 
@@ -246,11 +246,13 @@ def tied(
     child_requests, requests = Pipe(duplex=False)
     replies, child_replies = Pipe(duplex=False)
     descriptors = (child_requests.fileno(), child_replies.fileno())
-    is_interrupted = is_sent = False
+    is_interrupted = False
+    is_sent = False
 
     def cut_tie(_number: int, _frame: object) -> None:
         nonlocal is_interrupted
-        was_interrupted, is_interrupted = is_interrupted, True
+        was_interrupted = is_interrupted
+        is_interrupted = True
         if is_sent and not was_interrupted:
             requests.close()
 
@@ -297,53 +299,66 @@ def _handling_endings(handler: Callable[[int, object], None]) -> Iterator[None]:
 
 
 def attached(argv: Sequence[str], *, added: str = "") -> int:
-    """Run a program on this process's standard streams that only carries the streams of a
-    command elsewhere.
+    """Run a program such as `kubectl exec` on this process's standard streams.
+
+    The program only carries the streams of a command that runs elsewhere.
 
     Args:
         added: the line that the program adds to standard error if the command fails, with {} for
             the exit status. It is left out, because the command did not print it.
 
     Returns:
-        The exit status; if a signal ended the program, 128 and its number, as a shell says it.
+        The exit status; if a signal ended the program, 128 plus its number, as in a shell.
     """
     stdin = None if may_read(0) else subprocess.DEVNULL
     if not added:
-        return _as_of_shell(attended(argv, stdin=stdin).status)
-    ours, theirs = os.pipe()
-    held: list[bytes] = []
-    begin = added.partition("{}")[0].encode()
-    copier = threading.Thread(target=lambda: held.append(_copied(ours, 2, begin)), daemon=True)
+        return _to_shell_status(attended(argv, stdin=stdin).status)
+    read_end, write_end = os.pipe()
+    added_prefix = added.partition("{}")[0].encode()
+    withheld = b""
+
+    def copy_errors() -> None:
+        nonlocal withheld
+        withheld = _copy_except_ending(read_end, _STANDARD_ERROR, added_prefix)
+
+    copier = threading.Thread(target=copy_errors, daemon=True)
     copier.start()
     try:
-        status = _as_of_shell(attended(argv, stdin=stdin, stderr=theirs).status)
+        status = _to_shell_status(attended(argv, stdin=stdin, stderr=write_end).status)
     finally:
-        os.close(theirs)
+        os.close(write_end)
         copier.join()
-        os.close(ours)
-    if held[0] != added.format(status).encode():
-        os.write(2, held[0])
+        os.close(read_end)
+    if withheld != added.format(status).encode():
+        os.write(_STANDARD_ERROR, withheld)
     return status
 
 
-def _as_of_shell(status: int) -> int:
+def _to_shell_status(status: int) -> int:
     return 128 - status if status < 0 else status
 
 
-def _copied(source: int, sink: int, mark: bytes) -> bytes:
-    """Copy a stream until it ends, and return the end from `mark` on, which is not copied."""
-    held = b""
-    while piece := os.read(source, 1 << 16):
-        held += piece
-        found = re.search(rb"%b\d*\n?\Z" % re.escape(mark), held)
-        begun = (
-            size for size in range(min(len(mark), len(held)), 0, -1) if held.endswith(mark[:size])
-        )
-        keep = len(held) - found.start() if found else next(begun, 0)
+def _copy_except_ending(source: int, sink: int, prefix: bytes) -> bytes:
+    """Copy a stream until it ends. Withhold and return an ending of `prefix` and a number."""
+    pending = b""
+    while chunk := os.read(source, 1 << 16):
+        pending += chunk
+        ending_start = _find_possible_ending(pending, prefix)
         with contextlib.suppress(OSError):  # nobody reads it, but the program must not block
-            os.write(sink, held[: len(held) - keep])
-        held = held[len(held) - keep :]
-    return held
+            os.write(sink, pending[:ending_start])
+        pending = pending[ending_start:]
+    return pending
+
+
+def _find_possible_ending(data: bytes, prefix: bytes) -> int:
+    """Return the index from which the data may turn out to be `prefix` and a number."""
+    whole_ending = re.search(rb"%b\d*\n?\Z" % re.escape(prefix), data)
+    if whole_ending:
+        return whole_ending.start()
+    for size in range(min(len(prefix), len(data)), 0, -1):
+        if data.endswith(prefix[:size]):
+            return len(data) - size
+    return len(data)
 
 
 def on_terminal(stream: TextIO | None) -> bool:
@@ -352,9 +367,9 @@ def on_terminal(stream: TextIO | None) -> bool:
 
 
 def may_read(number: int) -> bool:
-    """Return whether this process may read a file.
+    """Return whether this process may read the file descriptor with this number.
 
-    If it read its terminal in the background, it would be stopped.
+    A background job that reads its terminal is stopped.
     """
     try:
         return not os.isatty(number) or os.tcgetpgrp(number) == os.getpgrp()
@@ -395,11 +410,11 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
                 start_new_session=True,
             )
     except FileNotFoundError as error:
-        raise _missing(argv[0]) from error
+        raise _missing_program(argv[0]) from error
     return Daemon(process.pid, process.poll)
 
 
-def _missing(program: str, line: str = "") -> MissingPrerequisite:
+def _missing_program(program: str, line: str = "") -> MissingPrerequisite:
     evidence = [f"$ {line}"] if line else []
     return MissingPrerequisite(
         f"there is no command '{program}' on this machine",
@@ -408,7 +423,7 @@ def _missing(program: str, line: str = "") -> MissingPrerequisite:
     )
 
 
-def _text(stream: str | bytes | None) -> str:
+def _decode(stream: str | bytes | None) -> str:
     if stream is None:
         return ""
     return stream if isinstance(stream, str) else stream.decode(errors="replace")

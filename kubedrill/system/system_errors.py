@@ -1,6 +1,4 @@
-"""Explain why this host refuses something: a full disk, a read-only directory, a missing right,
-a limit.
-"""
+"""Explain errors of the operating system: a full disk, a missing permission, a limit."""
 
 from __future__ import annotations
 
@@ -14,21 +12,24 @@ from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.system import paths
 
 # A run, its logs and locks need this much at least.
-_ROOM = 2**20
+_MINIMUM_BYTES = 2**20
 OTHER_FOLDERS = (
     "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
 )
-_ELSEWHERE = f"or {OTHER_FOLDERS}"
+_OR_OTHER_DISK = f"or {OTHER_FOLDERS}"
 # What a user can change. Other errors of the system are mistakes in kubedrill, whose traceback is
 # needed.
 _REASONS = {
-    errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _ELSEWHERE)),
-    errno.EDQUOT: ("this user's disk quota is used up", ("make room: invoke prune", _ELSEWHERE)),
+    errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _OR_OTHER_DISK)),
+    errno.EDQUOT: (
+        "this user's disk quota is used up",
+        ("make room: invoke prune", _OR_OTHER_DISK),
+    ),
     errno.EROFS: ("a directory of this machine is read-only", (OTHER_FOLDERS,)),
-    errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _ELSEWHERE)),
-    errno.ESTALE: ("a network disk of this machine is gone", ("mount it again", _ELSEWHERE)),
-    errno.ENOTDIR: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
-    errno.EEXIST: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
+    errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _OR_OTHER_DISK)),
+    errno.ESTALE: ("a network disk of this machine is gone", ("mount it again", _OR_OTHER_DISK)),
+    errno.ENOTDIR: ("a file is in the place of a directory", ("rename that file", _OR_OTHER_DISK)),
+    errno.EEXIST: ("a file is in the place of a directory", ("rename that file", _OR_OTHER_DISK)),
     errno.EFBIG: (
         "this process may not write such a large file",
         ("raise the limit: ulimit -f unlimited",),
@@ -56,7 +57,7 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
             evidence=evidence,
             todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
         )
-    if error.errno == errno.ENOENT and error.filename is None and not _has_directory():
+    if error.errno == errno.ENOENT and error.filename is None and not _has_current_directory():
         return KubedrillError(
             "the current directory no longer exists", evidence=evidence, todo=["cd"]
         )
@@ -74,17 +75,17 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
         )
     if error.errno not in _REASONS:
         return None
-    what, todo_ = _REASONS[error.errno]
+    message, suggestions = _REASONS[error.errno]
     if error.errno == errno.ENOSPC:
-        evidence += _full()  # a failed write does not name its file
-    return KubedrillError(what, evidence=evidence, todo=todo_)
+        evidence += _describe_full_disks()  # a failed write does not name its file
+    return KubedrillError(message, evidence=evidence, todo=suggestions)
 
 
 def problem_with(folder: Path) -> str:
     """Return why a run could not be written to a directory. Empty if it could."""
     try:
-        with tempfile.TemporaryFile(dir=folder) as probe:
-            probe.write(bytes(_ROOM))
+        with tempfile.TemporaryFile(dir=folder) as test_file:
+            test_file.write(bytes(_MINIMUM_BYTES))
     except OSError as error:
         return f"{folder}: {error.strerror or error}"
     return ""
@@ -95,40 +96,50 @@ def unwritable() -> tuple[str, ...]:
 
     Nothing is created.
     """
-    places = (
-        next(path for path in (directory, *directory.parents) if path.exists())
-        for directory in paths.folders()
-    )
-    return tuple(dict.fromkeys(problem for place in places if (problem := problem_with(place))))
+    problems = []
+    for directory in paths.folders():
+        problem = problem_with(_nearest_existing(directory))
+        if problem and problem not in problems:
+            problems.append(problem)
+    return tuple(problems)
 
 
 def require_writable(*folders: Path) -> None:
     """Raise if a directory cannot be written. Called before work that would be in vain."""
-    if problems := [problem for directory in folders if (problem := problem_with(directory))]:
+    problems = []
+    for directory in folders:
+        if problem := problem_with(directory):
+            problems.append(problem)
+    if problems:
         raise MissingPrerequisite(
             "kubedrill cannot write to its directories",
             evidence=problems,
             todo=[
                 "make room there, or take the directories over if another user owns them",
-                _ELSEWHERE,
+                _OR_OTHER_DISK,
             ],
         )
 
 
-def _has_directory() -> bool:
+def _has_current_directory() -> bool:
     try:
         return Path.cwd().exists()
     except FileNotFoundError:
         return False
 
 
-def _full() -> list[str]:
-    """Return the directories that kubedrill writes to and whose disk is full."""
-    found = []
-    for directory in (*paths.folders(), Path(os.environ.get("TMPDIR") or "/tmp")):
+def _describe_full_disks() -> list[str]:
+    """Return a line for each directory that kubedrill writes to and whose disk is full."""
+    temporary_directory = Path(os.environ.get("TMPDIR") or "/tmp")
+    lines = []
+    for directory in (*paths.folders(), temporary_directory):
         with contextlib.suppress(OSError):
-            there = next(path for path in (directory, *directory.parents) if path.exists())
-            status = os.statvfs(there)
-            if status.f_bavail * status.f_frsize < _ROOM:
-                found.append(f"no space is left in {directory}")
-    return found
+            disk = os.statvfs(_nearest_existing(directory))
+            if disk.f_bavail * disk.f_frsize < _MINIMUM_BYTES:
+                lines.append(f"no space is left in {directory}")
+    return lines
+
+
+def _nearest_existing(directory: Path) -> Path:
+    """Return the directory, or its nearest parent that exists."""
+    return next(path for path in (directory, *directory.parents) if path.exists())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, cast
 
 from kubedrill.errors import Hopeless, KubedrillError, TimedOut
 from kubedrill.system import check_results, connection_errors
@@ -12,12 +12,11 @@ from kubedrill.system import check_results, connection_errors
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds
 # before the end.
 _TICK = 1e-6
-# Seconds until the reason of a failing check is searched for the first time, and between two
-# searches. Most waits are shorter.
-_SEARCHED = 5.0
+# Seconds before the first call of `because`, and between two calls. Most waits are shorter.
+_EXPLAIN_EVERY = 5.0
 # Seconds for which a reason must stand before it counts as Hopeless. Kubernetes notices a change up
 # to 10 s later: that is how long the scheduler waits before it tries a pod again.
-_STANDS = 10.0
+_HOPELESS_AFTER = 10.0
 
 T = TypeVar("T")
 CheckResult = tuple[bool, str]
@@ -69,51 +68,54 @@ def until(
     """
     import tenacity  # late: `status` never waits
 
-    started = searched = clock.monotonic()
-    hopeless: float | None = None
-    last = "nothing was read yet"
+    started_at = clock.monotonic()
+    explained_at = started_at
+    hopeless_since: float | None = None
+    last_seen = "nothing was read yet"
     last_error: Exception | None = None
 
-    def search() -> None:
+    def raise_if_hopeless() -> None:
         """End the wait if its reason is Hopeless, and has been for a while."""
-        nonlocal searched, hopeless
+        nonlocal explained_at, hopeless_since
         reason = because()
-        searched = clock.monotonic()
+        explained_at = clock.monotonic()
         if not isinstance(reason, Hopeless):
-            hopeless = None
-        elif hopeless is None:
-            hopeless = searched
-        elif searched - hopeless >= _STANDS:
+            hopeless_since = None
+        elif hopeless_since is None:
+            hopeless_since = explained_at
+        elif explained_at - hopeless_since >= _HOPELESS_AFTER:
             raise reason
 
     def attempt() -> tuple[bool, T | None]:
-        nonlocal last, last_error
+        nonlocal last_seen, last_error
         try:
             state = read()
         except transient as error:
-            ok, why, state_or_none = False, _in_words(error), None
+            ok = False
+            why = _describe_error(error)
+            state_or_none = None
             last_error = error
         else:
             last_error = None
             ok, why = check_results.read(check(state))
             why = why or "the check does not hold"  # the state itself may be a secret
             state_or_none = state
-        if not ok and why != last and seen is not None:
+        if not ok and why != last_seen and seen is not None:
             seen(why)
-        last = why
-        if not ok and clock.monotonic() - searched >= _SEARCHED:
-            search()
+        last_seen = why
+        if not ok and clock.monotonic() - explained_at >= _EXPLAIN_EVERY:
+            raise_if_hopeless()
         return ok, state_or_none
 
-    def left() -> float:
-        return within - (clock.monotonic() - started)
+    def seconds_left() -> float:
+        return within - (clock.monotonic() - started_at)
 
     def out_of_time(_: tenacity.RetryCallState) -> bool:
-        return left() <= _TICK
+        return seconds_left() <= _TICK
 
     def pause(_: tenacity.RetryCallState) -> float:
         # The last read is at the end, not up to `every` after it.
-        return max(0.0, min(every, left()))
+        return max(0.0, min(every, seconds_left()))
 
     retrying = tenacity.Retrying(
         retry=tenacity.retry_if_result(lambda outcome: not outcome[0]),
@@ -124,19 +126,23 @@ def until(
     try:
         _, state = retrying(attempt)
     except tenacity.RetryError:
-        took = clock.monotonic() - started
-        waited, reason = f"{what}: not within {within:g} s (waited {took:.1f} s)", because()
-        if reason is None:
-            raise TimedOut(waited, evidence=[f"last seen: {last}"]) from last_error
-        raise TimedOut(
-            f"{waited}: {reason.what}",
-            evidence=[f"last seen: {last}", *reason.evidence],
-            todo=reason.todo,
-        ) from last_error
-    return state  # type: ignore[return-value]  # a state that passed the check is never the None of a failed read
+        waited = clock.monotonic() - started_at
+        message = f"{what}: not within {within:g} s (waited {waited:.1f} s)"
+        raise _timeout_error(message, last_seen, because()) from last_error
+    # A state that passed the check is never the None of a failed read.
+    return cast(T, state)
 
 
-def _in_words(error: Exception) -> str:
+def _timeout_error(message: str, last_seen: str, reason: KubedrillError | None) -> TimedOut:
+    """Return the error of a wait that ran out of time, with its reason if that is known."""
+    evidence = [f"last seen: {last_seen}"]
+    if reason is None:
+        return TimedOut(message, evidence=evidence)
+    evidence += reason.evidence
+    return TimedOut(f"{message}: {reason.what}", evidence=evidence, todo=reason.todo)
+
+
+def _describe_error(error: Exception) -> str:
     return str(error) if isinstance(error, KubedrillError) else connection_errors.plain(error)
 
 

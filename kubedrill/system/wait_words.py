@@ -27,7 +27,7 @@ _STEPS = (
     (r"(.+) responds", r"\1 to respond"),
 )
 # Signs that a title is more than the name of a thing.
-_NO_THING = re.compile(r"[,:]|\w(ed|ing) ")
+_MORE_THAN_A_NOUN = re.compile(r"[,:]|\w(ed|ing) ")
 
 
 def for_state(state: str) -> str:
@@ -44,13 +44,17 @@ def for_step(title: str) -> str:
     if re.match(r"\w+ing ", title):  # it says what is going on
         return title
     for pattern, awaited in _STEPS:
-        found = re.fullmatch(pattern, title)
-        if found:
-            return f"waiting for {found.expand(awaited)}"
-    return f"waiting for the step '{title}'" if _NO_THING.search(title) else f"waiting for {title}"
+        match = re.fullmatch(pattern, title)
+        if match:
+            return f"waiting for {match.expand(awaited)}"
+    return (
+        f"waiting for the step '{title}'"
+        if _MORE_THAN_A_NOUN.search(title)
+        else f"waiting for {title}"
+    )
 
 
 def with_present(wait: str, present: str) -> str:
-    """Return the words of a wait, and the first line of what is so now."""
+    """Append the first line of the present state to the words of a wait."""
     first_line = present.strip().partition("\n")[0]
     return f"{wait}; now: {first_line}" if first_line else wait

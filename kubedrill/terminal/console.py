@@ -25,13 +25,13 @@ if TYPE_CHECKING:
     from rich.text import Text
 
 # Columns of a table in a file or in CI, which have no width; 80 would break every row.
-_WIDTH = 180
+_WIDTH_WITHOUT_TERMINAL = 180
 # Columns of the longest word that a table keeps whole.
-_WORD = 24
+_LONGEST_WORD = 24
 # Bell, backspace, vertical tab, form feed and carriage return are dropped, as on a terminal.
 _CONTROLS = dict.fromkeys((7, 8, 11, 12, 13))
 # If the output is not a terminal: seconds without output before a temporary line is printed.
-_SELDOM = 30
+_PASSING_AFTER = 30
 # A Secret in YAML or JSON.
 _SECRET = re.compile(r"""\bkind["']?: *["']?Secret\b""")
 
@@ -97,12 +97,11 @@ class Reporter(Protocol):
         ...
 
 
-class _Standard:
+class _StandardStream:
     """Standard output or standard error.
 
-    If it can no longer be written, this program ends as after Ctrl-C.
-
-    Whatever the clean-up prints then is discarded.
+    If the stream can no longer be written, this program ends as after Ctrl-C. Whatever the clean-up
+    prints then is discarded.
     """
 
     def __init__(self, name: str) -> None:
@@ -125,19 +124,22 @@ class _Standard:
         """Return whether the stream is a terminal."""
         return self._stream is not None and self._stream.isatty()
 
-    def _try(self, act: Callable[[TextIO], object]) -> None:
-        stream, lost = self._stream, False
+    def _try(self, operation: Callable[[TextIO], object]) -> None:
+        stream = self._stream
         if stream is None:  # closed before this program began
             return
+        has_failed = False
         try:
-            act(stream)
+            operation(stream)
         except OSError:
-            lost = True
-        if lost:  # no longer in `except`: the caller may be handling an error of its own
+            has_failed = True
+        # Outside of `except`, since `unread` looks whether the caller handles an error of its own.
+        if has_failed:
             endings.unread(stream)
 
 
-_OUT, _ERR = (cast(IO[str], _Standard(name)) for name in ("stdout", "stderr"))
+_OUT = cast(IO[str], _StandardStream("stdout"))
+_ERR = cast(IO[str], _StandardStream("stderr"))
 
 
 def _terminal(file: IO[str]) -> RichConsole | None:
@@ -152,9 +154,7 @@ def _terminal(file: IO[str]) -> RichConsole | None:
 def _print(
     file: IO[str], terminal: RichConsole | None, text: str, prefix: str = "", style: str = ""
 ) -> None:
-    """Print a line: plain in a pipe; on a terminal wrapped at words,
-    with colored verdicts and a dim prefix.
-    """
+    """Print a line. A terminal gets it wrapped, with colored verdicts and a dim prefix."""
     with live_line.erased():
         if terminal is None:
             file.write(f"{prefix}{text.translate(_CONTROLS).expandtabs()}\n")
@@ -162,18 +162,18 @@ def _print(
             return
         from rich.text import Text
 
-        terminal.print(
-            Text(prefix, "dim"),
-            _colored(terminal_text.wrapped(text, terminal.width, len(prefix)), style),
-            sep="",
-        )
+        wrapped_text = terminal_text.wrapped(text, terminal.width, len(prefix))
+        terminal.print(Text(prefix, "dim"), _colored(wrapped_text, style), sep="")
 
 
 def _colored(text: str, style: str = "") -> Text:
     from rich.text import Text
 
     colored = Text(text)
-    colored.stylize(style or "none", 0, len(text.partition("\n    ")[0].partition("\n  -> ")[0]))
+    # The style is for an error's message alone, not for its evidence and suggestions.
+    before_evidence = text.partition("\n    ")[0]
+    message = before_evidence.partition("\n  -> ")[0]
+    colored.stylize(style or "none", 0, len(message))
     for pattern, color in terminal_text.COLORS:
         colored.highlight_regex(pattern, color)
     return colored
@@ -186,11 +186,12 @@ class Console:
         self.verbose = verbose
         self._terminal = _terminal(_OUT)
         self._show_commands = show_commands
-        self._started = self._printed = time.monotonic()
-        self._last: dict[str, str] = {}
+        self._started = time.monotonic()
+        self._printed_at = self._started
+        self._last_commands: dict[str, str] = {}
         self._lock = threading.Lock()
-        self._hidden: list[str] = []
-        self._sink: TextIO | None = None
+        self._hidden_words: list[str] = []
+        self._command_file: TextIO | None = None
         self._log: Path | None = None
         self._folds_steps = False
 
@@ -211,12 +212,11 @@ class Console:
                 return
         with self._lock:
             now = time.monotonic()
-            if isinstance(text, Passing) and (not text or now - self._printed < _SELDOM):
+            if isinstance(text, Passing) and (not text or now - self._printed_at < _PASSING_AFTER):
                 return
-            self._printed = now
-            _print(
-                _OUT, self._terminal, hinted(self.redacted(text)), f"{now - self._started:7.1f} s  "
-            )
+            self._printed_at = now
+            prefix = f"{now - self._started:7.1f} s  "
+            _print(_OUT, self._terminal, hinted(self.redacted(text)), prefix)
 
     @contextlib.contextmanager
     def keeping_log(self, file: Path) -> Iterator[None]:
@@ -243,15 +243,15 @@ class Console:
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
         """Print a command that runs in a node, unless it repeats the node's previous command."""
-        if not self._show_commands and self._sink is None:
+        if not self._show_commands and self._command_file is None:
             return
-        line = self.redacted(_typed(argv, stdin))
+        line = self.redacted(_format_command(argv, stdin))
         with self._lock:
-            if self._last.get(node) == line:
+            if self._last_commands.get(node) == line:
                 return
-            self._last[node] = line
-            if self._sink is not None:
-                self._sink.write(f"{node} # {line}\n")
+            self._last_commands[node] = line
+            if self._command_file is not None:
+                self._command_file.write(f"{node} # {line}\n")
             if not self._show_commands:
                 return
             if self._terminal is None:
@@ -264,36 +264,35 @@ class Console:
     @contextlib.contextmanager
     def keeping_commands(self, file: Path) -> Iterator[None]:
         """Write every command that runs in a node to a file, even if commands are not printed."""
-        with file.open("w") as sink:
-            self._sink = sink
+        with file.open("w") as command_file:
+            self._command_file = command_file
             try:
                 yield
             finally:
                 with self._lock:
-                    self._sink = None
+                    self._command_file = None
 
     @contextlib.contextmanager
     def keeping_no_commands(self) -> Iterator[None]:
         """Leave the commands of this context out of the file of `keeping_commands`."""
-        sink, self._sink = self._sink, None
+        command_file = self._command_file
+        self._command_file = None
         try:
             yield
         finally:
-            self._sink = sink
+            self._command_file = command_file
 
     def wrote(self, node: str, path: str, content: str) -> None:
-        """Print a file that was written in a node,
-        as the command that a person would type there.
-        """
+        """Print a file that was written in a node, as the command that would write it."""
         self.command(node, ["sh", "-c", f"cat >{path}"], content)
 
     def redact(self, *words: str) -> None:
         """Hide these words in progress lines and commands from now on."""
-        self._hidden += filter(None, words)
+        self._hidden_words += filter(None, words)
 
     def redacted(self, text: str) -> str:
         """Return the text with '<secret>' in place of each hidden word."""
-        return redaction.hide_words(text, self._hidden)
+        return redaction.hide_words(text, self._hidden_words)
 
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:
@@ -313,9 +312,7 @@ class Console:
 
     @contextlib.contextmanager
     def folded_step(self, what: str) -> Iterator[None]:
-        """Do what `step` does, and print the steps within it only with `--verbose`,
-        or if they fail.
-        """
+        """Show a step. The steps within it are printed only with `--verbose`, or if they fail."""
         with self.step(what):
             self._folds_steps = not self._show_commands
             try:
@@ -325,7 +322,7 @@ class Console:
 
     def line(self, text: str = "") -> None:
         """Print a line without a time."""
-        self._printed = time.monotonic()
+        self._printed_at = time.monotonic()
         _print(_OUT, self._terminal, hinted(text))
 
     def next_commands(self, *rows: tuple[str, str]) -> None:
@@ -337,18 +334,13 @@ class Console:
 
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """Print a table. Cells wrap only if it is wider than the terminal."""
-        cells = [[hinted(cell) for cell in row] for row in rows]
+        cells = [list(map(hinted, row)) for row in rows]
         lines = [list(columns), *cells] if any(columns) else cells
-        widths = [
-            max(map(terminal_text.width_of, column))
-            for column in itertools.zip_longest(*lines, fillvalue="")
-        ]
-        if (
-            self._terminal is None
-            and sum(widths) + 2 * len(widths) <= _WIDTH
-            and "\n" not in "".join(map("".join, lines))
-        ):
-            self._rows(lines, widths)
+        widths = []
+        for column in itertools.zip_longest(*lines, fillvalue=""):
+            widths.append(max(map(terminal_text.width_of, column)))
+        if self._terminal is None and _fits_without_wrapping(lines, widths):
+            self._print_plain_rows(lines, widths)
             return
         from rich.console import Console as RichConsole
         from rich.table import Column, Table
@@ -356,34 +348,48 @@ class Console:
         # A word longer than its column continues on the next line, so nothing is cut off.
         headers = [Column(name, overflow="fold") for name in columns]
         if self._terminal and cells:
-            words = [
-                max(map(len, " ".join(column).split()), default=0)
-                for column in zip(*lines, strict=False)
-            ]
-            if sum(min(word, _WORD) + 2 for word in words) > self._terminal.width:
-                self._rows(lines, widths)  # an address that is cut in two looks like another one
+            word_widths = [_longest_word(column) for column in zip(*lines, strict=False)]
+            narrowest_table = sum(min(width, _LONGEST_WORD) + 2 for width in word_widths)
+            if narrowest_table > self._terminal.width:
+                # An address that is cut in two looks like another one.
+                self._print_plain_rows(lines, widths)
                 return
-            for header, width, word in list(zip(headers, widths, words, strict=False))[:-1]:
+            is_too_wide = sum(widths) > self._terminal.width
+            leading_columns = list(zip(headers, widths, word_widths, strict=False))[:-1]
+            for header, width, word_width in leading_columns:
                 # Leave room for a long last column.
-                if sum(widths) > self._terminal.width and widths[-1] > 2 * width:
-                    header.max_width = max(word, _WORD)
+                if is_too_wide and widths[-1] > 2 * width:
+                    header.max_width = max(word_width, _LONGEST_WORD)
         table = Table(
             *headers, box=None, pad_edge=False, header_style="bold", show_header=any(columns)
         )
         for row in cells:
             table.add_row(*map(_colored, row))
+        rich_console = self._terminal or RichConsole(
+            file=_OUT, width=_WIDTH_WITHOUT_TERMINAL, highlight=False, emoji=False
+        )
         with live_line.erased():
-            (
-                self._terminal or RichConsole(file=_OUT, width=_WIDTH, highlight=False, emoji=False)
-            ).print(table)
+            rich_console.print(table)
 
-    def _rows(self, lines: Sequence[Sequence[str]], widths: Sequence[int]) -> None:
+    def _print_plain_rows(self, lines: Sequence[Sequence[str]], widths: Sequence[int]) -> None:
         for row in lines:
             padded = (
                 cell + " " * (width - terminal_text.width_of(cell))
                 for cell, width in zip(row, widths, strict=False)
             )
             _print(_OUT, None, "  ".join(padded))
+
+
+def _fits_without_wrapping(lines: Sequence[Sequence[str]], widths: Sequence[int]) -> bool:
+    """Return whether each row of a table fits on one line of a file."""
+    has_line_break = any("\n" in cell for cell in itertools.chain(*lines))
+    table_width = sum(widths) + 2 * len(widths)
+    return table_width <= _WIDTH_WITHOUT_TERMINAL and not has_line_break
+
+
+def _longest_word(cells: Sequence[str]) -> int:
+    words = " ".join(cells).split()
+    return max(map(len, words), default=0)
 
 
 def raw(text: str) -> None:
@@ -403,9 +409,13 @@ def fail(error: KubedrillError) -> None:
     note(str(error), "red")
 
 
-def _typed(argv: Sequence[str], stdin: str | None) -> str:
-    line = argv[2] if list(argv[:2]) == ["sh", "-c"] and len(argv) == 3 else pasteable(argv)
-    return f"{line} <<'EOF'\n{_without_secrets(stdin).rstrip()}\nEOF" if stdin else line
+def _format_command(argv: Sequence[str], stdin: str | None) -> str:
+    """Return a command as a person would type it, with its input as a here document."""
+    is_script = len(argv) == 3 and list(argv[:2]) == ["sh", "-c"]
+    line = argv[2] if is_script else pasteable(argv)
+    if not stdin:
+        return line
+    return f"{line} <<'EOF'\n{_without_secrets(stdin).rstrip()}\nEOF"
 
 
 def _without_secrets(manifest: str) -> str:

@@ -1,8 +1,8 @@
-"""Write commands in hints as the user must type them: with `invoke` or `kubedrill`,
-and with the cluster's name.
+"""Write the commands in hints as the user must type them.
 
-Texts in the code say `invoke`. Everything that shows them to a person (console, pytest, pages,
-reports) passes them through `hinted`.
+Texts in the code say `invoke`, and often name no cluster. Everything that shows them to a person
+(console, pytest, pages, reports) passes them through `hinted`, which puts in the right program and
+the cluster's name.
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ NAME = "kubedrill"
 # This variable tells child processes, such as pytest, that the user called `kubedrill`.
 VARIABLE = "KUBEDRILL_CALLED"
 # The cluster of a command without --name, and the variable that names another one.
-DEFAULT_CLUSTER, CLUSTER_VARIABLE = "lab", "KUBEDRILL_NAME"
-# All commands. Hints are printed below the CLI, too, so they cannot ask the declarations. Importing
-# the commands fails if these two lists differ from them.
+DEFAULT_CLUSTER = "lab"
+CLUSTER_VARIABLE = "KUBEDRILL_NAME"
+# These two lists repeat the commands of `cli`, which this package may not import. Importing `cli`
+# fails if they differ from its declarations.
 ON_ONE_CLUSTER = (
     "add-node",
     "addons",
@@ -74,12 +75,11 @@ _FOR_A_CLUSTER = re.compile(
 )
 # Commands that take the default cluster. Those that delete data keep their --name, since a user may
 # paste them into a terminal that lacks the variable.
-_DELETING = ("checkpoint", "down", "remove-node", "restore")
-_WITH_DEFAULT = "|".join(
-    sorted(
-        {*(form.split()[0] for form in ON_ONE_CLUSTER), "checkup", "measure", "up"} - {*_DELETING}
-    )
-)
+_DELETING = {"checkpoint", "down", "remove-node", "restore"}
+_TAKING_A_NAME = {form.split()[0] for form in ON_ONE_CLUSTER} | {"checkup", "measure", "up"}
+_WITH_DEFAULT = "|".join(sorted(_TAKING_A_NAME - _DELETING))
+
+# The cluster that hints name; '' if they need no --name.
 _cluster = ""
 
 
@@ -94,12 +94,12 @@ def program() -> str:
 
 
 def about(cluster: str) -> None:
-    """Make hints name this cluster from now on,
-    if they would not find it without its name. '' for no cluster.
-    """
+    """Make hints name this cluster from now on, unless it is the default. '' for no cluster."""
     global _cluster
-    plain = cluster == DEFAULT_CLUSTER and os.environ.get(CLUSTER_VARIABLE, "") in ("", cluster)
-    _cluster = cluster if not plain and re.fullmatch(r"[a-z0-9][a-z0-9-]*", cluster) else ""
+    cluster_of_variable = os.environ.get(CLUSTER_VARIABLE, "")
+    is_default = cluster == DEFAULT_CLUSTER and cluster_of_variable in ("", cluster)
+    is_valid_name = re.fullmatch(r"[a-z0-9][a-z0-9-]*", cluster)
+    _cluster = cluster if is_valid_name and not is_default else ""
 
 
 def hinted(text: str, *, keep_names: bool = False) -> str:

@@ -116,8 +116,8 @@ class TestAPodWithoutRoom:
         self, full: KubernetesProvider, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr("kubedrill.providers.kubernetes.provider._ROOM_SECONDS", 1.0)
-        monkeypatch.setattr("kubedrill.system.wait._STANDS", 0.5)
-        monkeypatch.setattr("kubedrill.system.wait._SEARCHED", 0.1)
+        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER", 0.5)
+        monkeypatch.setattr("kubedrill.system.wait._EXPLAIN_EVERY", 0.1)
         began = time.monotonic()
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
@@ -139,8 +139,8 @@ class TestAPodWithoutRoom:
         esac""",
         )
         monkeypatch.setattr("kubedrill.providers.kubernetes.provider._REFUSAL_SECONDS", 0)
-        monkeypatch.setattr("kubedrill.system.wait._STANDS", 0.5)
-        monkeypatch.setattr("kubedrill.system.wait._SEARCHED", 0.1)
+        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER", 0.5)
+        monkeypatch.setattr("kubedrill.system.wait._EXPLAIN_EVERY", 0.1)
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
         assert "big refuses pods of the cluster" in str(caught.value)

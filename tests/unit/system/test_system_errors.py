@@ -73,7 +73,7 @@ def test_a_mistake_in_kubedrill_keeps_its_traceback() -> None:
 def test_a_full_disk_is_named_although_the_write_did_not_name_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(system_errors, "_ROOM", 2**62)
+    monkeypatch.setattr(system_errors, "_MINIMUM_BYTES", 2**62)
     found = system_errors.explained(OSError(errno.ENOSPC, "No space left on device"))
     assert found is not None
     assert f"no space is left in {paths.folders()[1]}" in found.evidence
