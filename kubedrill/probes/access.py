@@ -1,4 +1,4 @@
-"""Give probes the way to an API that a kubeconfig describes."""
+"""Read from a kubeconfig how probes reach the API, and how they log in."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ class Access:
             url: another server than the kubeconfig's, such as one control plane:
                 'https://172.20.0.3:6443'. Its address must be in the server's certificate.
         """
-        found = SocketAddress.of(url or self.server, self.tls)
+        address = SocketAddress.of(url or self.server, self.tls)
         if self.login is None:
-            return found
+            return address
         return replace(
-            found,
+            address,
             login=self.login,
             server_name=self.login.server_name,
             proxy=self.login.proxy,

@@ -12,10 +12,14 @@ from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, READ, RUN_LABEL
 from kubedrill.results.probe_names import NAMES
 from kubedrill.results.run import ProbeInfo
 
-READS, PINGING, PLAIN = "pod-api", "pod-watch", "pod-watch-plain"
+# Names of the probes: reads over new connections, watches with HTTP/2 pings, and watches without.
+READS = "pod-api"
+PINGING = "pod-watch"
+PLAIN = "pod-watch-plain"
 # Seconds of silence after which client-go sends an HTTP/2 ping, and seconds that it waits for the
 # response (configureHTTP2 in k8s.io/apimachinery/pkg/util/net).
-PING_AFTER, PING_TIMEOUT = 30, 15
+PING_AFTER = 30
+PING_TIMEOUT = 15
 
 
 def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
@@ -26,29 +30,29 @@ def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
         run: the run whose writes the watches report.
     """
     selector = quote(f"{RUN_LABEL}={run}")
-    plain = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
-    pinging = {**plain, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
+    plain_target = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
+    pinging_target = {**plain_target, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
     reads = ProbeInfo(READS, NAMES[READS], interval, "read", "new")
     with_pings = ProbeInfo(PINGING, NAMES[PINGING], interval, "watch", "kept")
-    without = ProbeInfo(PLAIN, NAMES[PLAIN], interval, "watch", "kept")
+    without_pings = ProbeInfo(PLAIN, NAMES[PLAIN], interval, "watch", "kept")
     return [
         PodProbe(reads, f"{CONFIG_MAPS}/{READ}"),
-        PodProbe(with_pings, json.dumps(pinging)),
-        PodProbe(without, json.dumps(plain)),
+        PodProbe(with_pings, json.dumps(pinging_target)),
+        PodProbe(without_pings, json.dumps(plain_target)),
     ]
 
 
 def permissions() -> list[dict[str, Any]]:
     """Return the service account of the probe pod, which may read its namespace's ConfigMaps."""
     rbac = "rbac.authorization.k8s.io"
-    about = {"name": ACCOUNT, "namespace": NAMESPACE}
+    metadata = {"name": ACCOUNT, "namespace": NAMESPACE}
     rule = {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "watch"]}
     binding = {
         "roleRef": {"apiGroup": rbac, "kind": "Role", "name": ACCOUNT},
-        "subjects": [{"kind": "ServiceAccount", **about}],
+        "subjects": [{"kind": "ServiceAccount", **metadata}],
     }
     return [
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": about},
-        {"apiVersion": f"{rbac}/v1", "kind": "Role", "metadata": about, "rules": [rule]},
-        {"apiVersion": f"{rbac}/v1", "kind": "RoleBinding", "metadata": about, **binding},
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata},
+        {"apiVersion": f"{rbac}/v1", "kind": "Role", "metadata": metadata, "rules": [rule]},
+        {"apiVersion": f"{rbac}/v1", "kind": "RoleBinding", "metadata": metadata, **binding},
     ]

@@ -10,6 +10,7 @@ from kubedrill._renamed import OldName
 from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
 from kubedrill.results.run import Outcome, ProbeInfo
 
+# The outcome of a request, and its detail.
 Answered = tuple[Outcome, str]
 P = TypeVar("P")
 
@@ -46,21 +47,21 @@ class Probe(Protocol):
 
 
 def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, float], Answered]:
-    """Let `Probe.ask` send its request again, with its whole timeout,
-    if the user's login had ended.
+    """Decorate `Probe.ask`, so that it repeats its request after the user's login was renewed.
 
-    To log in may take a second. The cluster is not to blame for that.
+    The repeated request gets its whole timeout. To log in may take a second, and the cluster is not
+    to blame for that.
     """
 
     @wraps(ask)
-    def asked(probe: P, timeout: float) -> Answered:
+    def ask_until_logged_in(probe: P, timeout: float) -> Answered:
         while True:
             try:
                 return ask(probe, timeout)
             except LoginRenewed:
                 continue
 
-    return asked
+    return ask_until_logged_in
 
 
 def unanswered_read(error: Unanswered) -> Answered:
@@ -69,11 +70,12 @@ def unanswered_read(error: Unanswered) -> Answered:
     It has failed if the connection was refused or the answer was nonsense. Otherwise the outcome is
     unknown.
     """
-    return (
-        "unknown" if error.sent and not isinstance(error, WrongAnswer) else "failed"
-    ), error.what
+    if error.sent and not isinstance(error, WrongAnswer):
+        return "unknown", error.what
+    return "failed", error.what
 
 
 def brief(body: bytes, limit: int = 120) -> str:
     """Return the beginning of an answer's body, on one line."""
-    return " ".join(body[: 4 * limit].decode(errors="replace").split())[:limit]
+    beginning = body[: 4 * limit].decode(errors="replace")  # a character has up to 4 bytes
+    return " ".join(beginning.split())[:limit]

@@ -13,16 +13,16 @@ class CpuProbe(Probe):
     probe_info = ProbeInfo("cores", "the host's CPU", 1.0, "read", "kept")
 
     def __init__(self, diary: CpuLog) -> None:
-        self._diary = diary
+        self._cpu_log = diary
 
     def ask(self, timeout: float) -> Answered:
         """Add a note to the log."""
-        self._diary.note()
+        self._cpu_log.note()
         return "ok", ""
 
     def close(self) -> None:
         """Add the last note, since sampling went on until now."""
-        self._diary.note()
+        self._cpu_log.note()
 
 
 # Name of earlier releases.

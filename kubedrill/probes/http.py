@@ -115,11 +115,12 @@ class Link:
     def __init__(self, endpoint: SocketAddress, deadline: float) -> None:
         host = f"[{endpoint.host}]" if ":" in endpoint.host else endpoint.host
         self._host = endpoint.authority or f"{host}:{endpoint.port}"
-        self._login, self._prefix = endpoint.login, endpoint.prefix
-        self._presented: Mapping[str, str] = {}
+        self._login = endpoint.login
+        self._prefix = endpoint.prefix
+        self._login_headers: Mapping[str, str] = {}
         self.usable = True
         try:
-            plain = tunnel.connect(
+            tcp_socket = tunnel.connect(
                 endpoint.host,
                 endpoint.port,
                 endpoint.proxy,
@@ -128,16 +129,16 @@ class Link:
             )
         except OSError as error:
             raise Unanswered(f"connecting: {_reason(error)}", sent=False) from error
-        self._socket = plain
+        self._socket = tcp_socket
         try:
-            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if endpoint.tls is not None:
-                plain.settimeout(tunnel.left(deadline))
+                tcp_socket.settimeout(tunnel.left(deadline))
                 self._socket = endpoint.tls.wrap_socket(
-                    plain, server_hostname=endpoint.server_name or endpoint.host
+                    tcp_socket, server_hostname=endpoint.server_name or endpoint.host
                 )
         except OSError as error:
-            plain.close()
+            tcp_socket.close()
             raise Unanswered(f"TLS: {_reason(error)}", sent=False) from error
 
     def ask(
@@ -172,7 +173,7 @@ class Link:
 
     def refused(self) -> None:
         """Renew the login of the last request after a 401. Errors are those of `ask`."""
-        if self._login is not None and self._login.renew(self._presented):
+        if self._login is not None and self._login.renew(self._login_headers):
             self.close()  # a new client certificate needs a new connection
             raise LoginRenewed
 
@@ -188,19 +189,19 @@ class Link:
 
         Arguments and errors are those of `ask`.
         """
-        self._presented = self._login.headers() if self._login else {}
+        self._login_headers = self._login.headers() if self._login else {}
         lines = [f"{method} {self._prefix}{path} HTTP/1.1", f"Host: {self._host}"]
-        lines += [
-            f"{name}: {value}" for name, value in {**self._presented, **(headers or {})}.items()
-        ]
+        all_headers = {**self._login_headers, **(headers or {})}
+        lines += [f"{name}: {value}" for name, value in all_headers.items()]
         if body:
             lines.append(f"Content-Length: {len(body)}")
         request = "\r\n".join([*lines, "", ""]).encode() + body
-        if (left := deadline - time.monotonic()) <= 0:
+        seconds_left = deadline - time.monotonic()
+        if seconds_left <= 0:
             self.close()
             raise Unanswered("no time was left to send the request", sent=False)
         try:
-            self._socket.settimeout(left)
+            self._socket.settimeout(seconds_left)
             self._socket.sendall(request)
         except OSError as error:
             self.close()
@@ -221,10 +222,10 @@ class Link:
 
     def list_names(self) -> list[str]:
         """Return the host names and addresses in the server's certificate."""
-        certificate = (
-            self._socket.getpeercert() if isinstance(self._socket, ssl.SSLSocket) else None
-        )
-        return [str(entry[1]) for entry in (certificate or {}).get("subjectAltName", ())]
+        if not isinstance(self._socket, ssl.SSLSocket):
+            return []
+        certificate = self._socket.getpeercert() or {}
+        return [str(entry[1]) for entry in certificate.get("subjectAltName", ())]
 
     def shutdown(self) -> None:
         """Wake another thread that is receiving: it sees the end of the connection."""
@@ -244,7 +245,9 @@ class Link:
 
         Close the connection unless it can carry another request.
         """
-        parser, status, body = _Parser(method), 0, list[bytes]()
+        parser = _Parser(method)
+        status = 0
+        body: list[bytes] = []
         while not isinstance(event := parser.next(), h11.EndOfMessage):
             if isinstance(event, h11.Response):
                 status = event.status_code
@@ -261,9 +264,7 @@ class Link:
 
 
 class _Parser:
-    """Parser of the responses to one request: any number of informational ones (1xx),
-    then the final one.
-    """
+    """Parser of the responses to one request: informational ones (1xx), then the final one."""
 
     def __init__(self, method: str) -> None:
         self._connection = h11.Connection(h11.CLIENT, max_incomplete_event_size=MOST)
@@ -306,9 +307,7 @@ class _Parser:
         return len(self._connection.trailing_data[0])
 
     def reusable(self) -> bool:
-        """Return whether the response has ended, the server keeps the connection open,
-        and nothing else arrived.
-        """
+        """Return whether the response is complete, nothing follows it, and the server stays."""
         return self._connection.their_state is h11.DONE and not self.unread()
 
 
@@ -388,17 +387,17 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
         (content of these chunks, remaining data, whether the last chunk was among them).
     """
     parts: list[bytes] = []
-    at = 0
-    while (line_end := data.find(b"\r\n", at)) >= 0:
-        size = int(data[at:line_end].split(b";")[0], 16)
+    position = 0
+    while (line_end := data.find(b"\r\n", position)) >= 0:
+        size = int(data[position:line_end].split(b";")[0], 16)
         chunk_end = line_end + 2 + size
         if len(data) < chunk_end + 2:
             break
         if size == 0:
             return b"".join(parts), b"", True
         parts.append(data[line_end + 2 : chunk_end])
-        at = chunk_end + 2
-    return b"".join(parts), data[at:], False
+        position = chunk_end + 2
+    return b"".join(parts), data[position:], False
 
 
 # Names of earlier releases.

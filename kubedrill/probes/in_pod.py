@@ -34,8 +34,9 @@ SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
 ACCOUNT = "kubedrill-probe"
 # The program's name for each kind of probe that uses the API.
-_OF_API = {"read": "api", "watch": "watches"}
-_QUOTED = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
+_API_KINDS = {"read": "api", "watch": "watches"}
+# The program quotes an argument that it cannot use, and that may hold a token.
+_QUOTED_ARGUMENT = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
 @old_parameters(lane="probe_info")
@@ -61,7 +62,12 @@ class PodProbe:
 
     def argument(self) -> str:
         """Return the probe as an argument of the program `probe`."""
-        kind = "own" if self.own else {**_OF_API, "dns": "dns"}.get(self.probe_info.kind, "http")
+        if self.own:
+            kind = "own"
+        elif self.probe_info.kind == "dns":
+            kind = "dns"
+        else:
+            kind = _API_KINDS.get(self.probe_info.kind, "http")
         # The kubelet expands $(NAME) in a command, and turns $$ into $.
         target = f"$({self.variable})" if self.confidential else self.target.replace("$", "$$")
         return f"{kind},{self.probe_info.name},{self.probe_info.interval:g}s,{target}"
@@ -69,13 +75,11 @@ class PodProbe:
     @property
     def uses_api(self) -> bool:
         """Whether the pod needs its service account for this probe."""
-        return self.probe_info.kind in _OF_API
+        return self.probe_info.kind in _API_KINDS
 
     @property
     def variable(self) -> str:
-        """Name of the environment variable, and of the key in the Secret,
-        that holds a confidential target.
-        """
+        """Name of the environment variable, and key in the Secret, for a confidential target."""
         return self.probe_info.name.upper().replace("-", "_")
 
     # Name of earlier releases.
@@ -84,11 +88,11 @@ class PodProbe:
 
 @dataclass(frozen=True)
 class ProbePodTuning:
-    """What keeps the probe pod's requests on time while other pods take the host's CPU.
+    """Settings that keep the probe pod's requests on time while other pods take the host's CPU.
 
     Args:
-        millicores: its request, which is its weight among the pods of its node.
-        addresses: by host name, those that it need not ask DNS for.
+        millicores: the pod's CPU request, which is its weight among the pods of its node.
+        addresses: the address of each host name that the pod need not look up in DNS.
     """
 
     millicores: int = 50
@@ -120,11 +124,8 @@ class PodSamples:
 @old_parameters(lanes="probes")
 def arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
     """Return the arguments with which the program `probe` samples probes."""
-    return [
-        "-timeout",
-        f"{timeout:g}s",
-        *(probe.argument() for probe in probes if not probe.uses_api),
-    ]
+    probe_arguments = [probe.argument() for probe in probes if not probe.uses_api]
+    return ["-timeout", f"{timeout:g}s", *probe_arguments]
 
 
 def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
@@ -134,21 +135,24 @@ def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
         for probe in probes
         if probe.confidential
     }
-    about = {"name": SECRET, "namespace": NAMESPACE}
-    return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
+    if not data:
+        return None
+    metadata = {"name": SECRET, "namespace": NAMESPACE}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}
 
 
 def environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
-    """Return the fields by which a container gets the Secret of `secret`,
-    and the probes that use the API.
+    """Return a container's `envFrom` with the Secret, and its `env` with the probes of the API.
 
-    The program of an older cluster ignores these probes. As arguments, they would end it.
+    The program of an older cluster does not know these probes. It ignores the variable, but an
+    unknown argument would end it.
     """
-    fields: dict[str, Any] = (
-        {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(probes) else {}
-    )
-    if of_api := [probe.argument() for probe in probes if probe.uses_api]:
-        fields["env"] = [{"name": "PROBE_LANES", "value": "\n".join(of_api)}]
+    fields: dict[str, Any] = {}
+    if secret(probes):
+        fields["envFrom"] = [{"secretRef": {"name": SECRET}}]
+    api_arguments = [probe.argument() for probe in probes if probe.uses_api]
+    if api_arguments:
+        fields["env"] = [{"name": "PROBE_LANES", "value": "\n".join(api_arguments)}]
     return fields
 
 
@@ -173,74 +177,65 @@ def pod_manifest(
         timeout: seconds for each request.
         image: must contain the program `probe`.
     """
-    comfort = comfort or ProbePodTuning()
-    aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
+    tuning = comfort or ProbePodTuning()
+    container = {
+        "name": "probe",
+        "image": image,
+        "imagePullPolicy": "Never",
+        "command": ["/usr/local/bin/probe", *arguments(probes, timeout)],
+        **environment(probes),
+        # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
+        # would be late.
+        "resources": {"requests": {"cpu": f"{tuning.millicores}m"}},
+    }
+    aliases = [{"ip": address, "hostnames": [host]} for host, address in tuning.addresses.items()]
     uses_api = any(probe.uses_api or probe.reads_endpoints for probe in probes)
-    return to_yaml(
-        [
-            {
-                "apiVersion": "v1",
-                "kind": "Pod",
-                "metadata": {
-                    "name": name,
-                    "namespace": namespace,
-                    "labels": {"app": PROBE_LABEL, **OWNER},
-                },
-                "spec": {
-                    "nodeName": node,
-                    "hostNetwork": host_network,
-                    "automountServiceAccountToken": uses_api,
-                    **({"serviceAccountName": ACCOUNT} if uses_api else {}),
-                    "terminationGracePeriodSeconds": 1,
-                    "tolerations": [{"operator": "Exists"}],
-                    **({"hostAliases": aliases} if aliases else {}),
-                    "containers": [
-                        {
-                            "name": "probe",
-                            "image": image,
-                            "imagePullPolicy": "Never",
-                            "command": ["/usr/local/bin/probe", *arguments(probes, timeout)],
-                            **environment(probes),
-                            # Without a CPU request, the pod would be the last on its node to get
-                            # CPU, and its samples would be late.
-                            "resources": {"requests": {"cpu": f"{comfort.millicores}m"}},
-                        }
-                    ],
-                },
-            }
-        ]
-    )
+    spec: dict[str, Any] = {
+        "nodeName": node,
+        "hostNetwork": host_network,
+        "automountServiceAccountToken": uses_api,
+    }
+    if uses_api:
+        spec["serviceAccountName"] = ACCOUNT
+    spec["terminationGracePeriodSeconds"] = 1
+    spec["tolerations"] = [{"operator": "Exists"}]
+    if aliases:
+        spec["hostAliases"] = aliases
+    spec["containers"] = [container]
+    metadata = {"name": name, "namespace": namespace, "labels": {"app": PROBE_LABEL, **OWNER}}
+    return to_yaml([{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}])
 
 
 def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list[str]]:
-    """Return the lines of `log_lines`, in one list for each process:
-    a container that restarts begins a new one.
+    """Return the lines of a pod's logs, in one list for each start of its container.
+
+    Args:
+        tree: a tar archive of the node's /var/log/pods.
     """
-    found: dict[str, list[str]] = {}
+    lines_by_process: dict[str, list[str]] = {}
     # A DaemonSet appends five characters.
-    directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")
+    pod_directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         for member in tar:
-            opened = tar.extractfile(member) if directory.search(f"/{member.name}") else None
-            if opened is None:
+            if not pod_directory.search(f"/{member.name}"):
                 continue
-            content = opened.read()
+            file = tar.extractfile(member)
+            if file is None:
+                continue
+            content = file.read()
             if member.name.endswith(".gz"):
                 content = gzip.decompress(content)
             # The log of restart N is N.log; rotated parts are N.log.TIME.
-            process = str(
-                PurePath(member.name).with_name(PurePath(member.name).name.partition(".")[0])
-            )
-            found.setdefault(process, []).extend(
-                content.decode(errors="replace").splitlines(keepends=True)
-            )
-    return list(found.values())
+            path = PurePath(member.name)
+            restart = path.name.partition(".")[0]
+            process = str(path.with_name(restart))
+            lines = content.decode(errors="replace").splitlines(keepends=True)
+            lines_by_process.setdefault(process, []).extend(lines)
+    return list(lines_by_process.values())
 
 
 def tail_command(pod: str) -> list[str]:
-    """Return the command for a pod's node that prints the newest samples of
-    kubedrill's own probes.
-    """
+    """Return the command that prints the newest samples of kubedrill's own probes on a node."""
     newest = f"$(ls -t {LOGS}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
     return ["sh", "-c", f"""tail -n 5000 "{newest}" | grep -F '":"pod-' | tail -n 150"""]
 
@@ -257,21 +252,24 @@ def unwrap(lines: Iterable[str]) -> list[tuple[str, str]]:
     Returns:
         (stream, text) of each complete line. The stream is empty if a line is not in this format.
     """
-    whole: list[tuple[str, str]] = []
-    begun: dict[str, str] = {}
+    complete_lines: list[tuple[str, str]] = []
+    partial_lines: dict[str, str] = {}
     for line in lines:
         if not line.endswith("\n"):
             continue
         parts = line.rstrip("\n").split(" ", 3)
         if len(parts) < 3 or parts[1] not in ("stdout", "stderr"):
-            whole.append(("", line.rstrip("\n")))
+            complete_lines.append(("", line.rstrip("\n")))
             continue
-        stream, text = parts[1], begun.pop(parts[1], "") + (parts[3] if len(parts) == 4 else "")
-        if parts[2].split(":")[0] == "P":
-            begun[stream] = text
+        stream = parts[1]
+        tag = parts[2].split(":")[0]
+        fragment = parts[3] if len(parts) == 4 else ""
+        text = partial_lines.pop(stream, "") + fragment
+        if tag == "P":
+            partial_lines[stream] = text
         else:
-            whole.append((stream, text))
-    return whole
+            complete_lines.append((stream, text))
+    return complete_lines
 
 
 def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
@@ -280,46 +278,50 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     Args:
         started_wall: time.time() at second 0 of the run.
     """
-    probes: dict[str, list[Sample]] = {}
+    samples_by_probe: dict[str, list[Sample]] = {}
     noise: list[str] = []
-    costs: dict[float, float] = {}
+    # For each start of the program: the share of a core that it last reported for one probe.
+    overheads: dict[float, float] = {}
     version = 0
     for stream, text in unwrap(lines):
         try:
-            told = json.loads(text) if stream == "stdout" else None
-            if told and "cpu" in told:
-                costs[told["began"]] = told["cpu"] / (told["at"] - told["began"]) / told["lanes"]
-            elif told:
-                detail = stored_words.current(without_url(told["detail"]))
-                start, end = told["start"] - started_wall, told["end"] - started_wall
-                sample = Sample(start, end, told["outcome"], detail, told.get("failure", ""))
-                probes.setdefault(told["lane"], []).append(sample)
-                version = max(version, told.get("version", 1 if "mode" in told else 0))
+            record = json.loads(text) if stream == "stdout" else None
+            if record and "cpu" in record:
+                running_time = record["at"] - record["began"]
+                overheads[record["began"]] = record["cpu"] / running_time / record["lanes"]
+            elif record:
+                sample = _to_sample(record, started_wall)
+                samples_by_probe.setdefault(record["lane"], []).append(sample)
+                # Version 1 of the program did not yet name its version.
+                implied_version = 1 if "mode" in record else 0
+                version = max(version, record.get("version", implied_version))
             elif text:
                 noise.append(text)
         except (ValueError, KeyError, TypeError, ZeroDivisionError):
             noise.append(text)
-    # The probe quotes an argument that it cannot use.
-    noise = [_QUOTED.sub("", without_url(text)) for text in noise]
+    for samples in samples_by_probe.values():
+        samples.sort(key=lambda sample: sample.start)
     return PodSamples(
-        probes={
-            name: tuple(sorted(samples, key=lambda sample: sample.start))
-            for name, samples in probes.items()
-        },
-        overhead=max(costs.values(), default=0.0),
-        noise=tuple(noise),
+        probes={name: tuple(samples) for name, samples in samples_by_probe.items()},
+        overhead=max(overheads.values(), default=0.0),
+        noise=tuple(_QUOTED_ARGUMENT.sub("", without_url(text)) for text in noise),
         version=version,
     )
 
 
+def _to_sample(record: Mapping[str, Any], started_wall: float) -> Sample:
+    detail = stored_words.current(without_url(record["detail"]))
+    start = record["start"] - started_wall
+    end = record["end"] - started_wall
+    return Sample(start, end, record["outcome"], detail, record.get("failure", ""))
+
+
 def moments(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
-    """Yield when each sample was written, by the node's wall clock,
-    and the end that the probe gave it.
-    """
+    """Yield two times of each sample: when the node logged it, and its end by the probe's clock."""
     for line in lines:
-        written, _, text = line.partition(" stdout F ")
+        logged_at, _, text = line.partition(" stdout F ")
         try:
-            yield datetime.fromisoformat(written).timestamp(), float(json.loads(text)["end"])
+            yield datetime.fromisoformat(logged_at).timestamp(), float(json.loads(text)["end"])
         except (ValueError, KeyError, TypeError):
             continue  # no sample, or a part of one
 
@@ -330,16 +332,14 @@ def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSa
     Args:
         place: turns a time of the probe into seconds of the run.
     """
-    return replace(
-        samples,
-        probes={
-            name: tuple(
-                replace(sample, start=place(sample.start), end=place(sample.end))
-                for sample in probe
-            )
-            for name, probe in samples.probes.items()
-        },
-    )
+
+    def convert(sample: Sample) -> Sample:
+        return replace(sample, start=place(sample.start), end=place(sample.end))
+
+    converted = {}
+    for name, probe_samples in samples.probes.items():
+        converted[name] = tuple(convert(sample) for sample in probe_samples)
+    return replace(samples, probes=converted)
 
 
 # Names of earlier releases.

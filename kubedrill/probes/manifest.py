@@ -7,6 +7,7 @@ from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kubedrill"
 OWNER = namespaces.OWNER
+# Name of the ConfigMap that probes read.
 READ = "probe-read"
 # Label of the objects that hold one run's writes.
 RUN_LABEL = "kubedrill/run"
@@ -18,14 +19,11 @@ def manifest() -> str:
 
     To remove everything that probes leave, delete the namespace.
     """
-    return to_yaml(
-        [
-            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}},
-            {
-                "apiVersion": "v1",
-                "kind": "ConfigMap",
-                "metadata": {"name": READ, "namespace": NAMESPACE},
-                "data": {"purpose": "read by kubedrill's probes, again and again"},
-            },
-        ]
-    )
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
+    config_map = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": READ, "namespace": NAMESPACE},
+        "data": {"purpose": "read by kubedrill's probes, again and again"},
+    }
+    return to_yaml([namespace, config_map])

@@ -27,12 +27,12 @@ class Operations:
     def __init__(self, now: Callable[[], float]) -> None:
         self.now = now
         self._lock = threading.Lock()
-        self._all: list[Operation] = []
+        self._operations: list[Operation] = []
 
     def all(self) -> tuple[Operation, ...]:
         """Return all operations, in the order of their starts."""
         with self._lock:
-            return tuple(sorted(self._all, key=lambda item: item.start))
+            return tuple(sorted(self._operations, key=lambda item: item.start))
 
     def read(self, key: str, client: str, start: float, content: Content) -> None:
         """Record a read that was answered just now.
@@ -44,11 +44,9 @@ class Operations:
         """
         version, numbers = content
         revision = int(version) if version else None
-        self._add(
-            Operation(
-                key, client, "read", start, self.now(), "ok", seen=value(numbers), revision=revision
-            )
-        )
+        end = self.now()
+        seen = value(numbers)
+        self._add(Operation(key, client, "read", start, end, "ok", seen=seen, revision=revision))
 
     def write(
         self,
@@ -69,20 +67,20 @@ class Operations:
             version: the acknowledged revision; '' if it is not known.
         """
         end = self.now()
-        old, new = value(before), value((*before, number))
+        old = value(before)
+        new = value((*before, number))
         revision = int(version) if version else None
         self._add(Operation(key, client, "cas", start, end, outcome, old, new, revision=revision))
 
     def _add(self, operation: Operation) -> None:
         with self._lock:
-            self._all.append(operation)
+            self._operations.append(operation)
 
 
 def numbers_of(config_map: Mapping[str, Any]) -> tuple[int, ...]:
     """Return the numbers in a ConfigMap that holds a list of writes, in order."""
-    return tuple(
-        int(number) for number in (config_map.get("data") or {}).get("numbers", "").split()
-    )
+    data = config_map.get("data") or {}
+    return tuple(int(number) for number in data.get("numbers", "").split())
 
 
 def content(answer: HttpResponse) -> Content:
@@ -92,12 +90,12 @@ def content(answer: HttpResponse) -> Content:
         WrongAnswer: the answer is neither a ConfigMap nor the API's statement that there is none.
     """
     try:
-        found = json.loads(answer.body)
+        document = json.loads(answer.body)
         if answer.status == 404:
-            if found["kind"] == "Status" and found["reason"] == "NotFound":
+            if document["kind"] == "Status" and document["reason"] == "NotFound":
                 return "", ()
-        elif found["kind"] == "ConfigMap":
-            return str(int(found["metadata"]["resourceVersion"])), numbers_of(found)
+        elif document["kind"] == "ConfigMap":
+            return str(int(document["metadata"]["resourceVersion"])), numbers_of(document)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise WrongAnswer(brief(answer.body)) from error
     raise WrongAnswer(brief(answer.body))

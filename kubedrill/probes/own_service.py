@@ -1,4 +1,4 @@
-"""Services of the user's own: how they are named and asked, and which of their answers are good."""
+"""The user's own services: how they are named and requested, and which responses are good."""
 
 from __future__ import annotations
 
@@ -20,22 +20,26 @@ from kubedrill.probes.base import Answered, Probe, unanswered_read
 from kubedrill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
 from kubedrill.results.run import OWN, ProbeInfo
 from kubedrill.system import redaction
-from kubedrill.system.redaction import shorten_url as shown
+from kubedrill.system.redaction import shorten_url
 from kubedrill.system.wait import until
 
 _SERVICE = re.compile(
-    r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)(:(?P<port>[0-9]{1,5}))?(?P<grpc>:grpc)?(?P<path>/\S*)?"
+    r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)"
+    r"(:(?P<port>[0-9]{1,5}))?(?P<grpc>:grpc)?(?P<path>/\S*)?"
 )
 _CODES = re.compile(r"([1-5]\d\d)(?:-([1-5]\d\d))?")
 _HEADER = re.compile(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):\s*([\x20-\x7e\x80-\xff]*)")
 # Ports of Services that speak TLS, unless the Service itself says so.
-_SECURE = (443, 8443)
+_TLS_PORTS = (443, 8443)
 # Characters of a probe's name, which is also a file name.
-_LONGEST = 60
-# Seconds in which a URL must answer well before a run begins, and that one request may take.
-_FIRST, _REQUEST = 10.0, 5.0
+_LONGEST_PROBE_NAME = 60
+# Seconds in which a URL must give a good response before a run begins.
+_FIRST_RESPONSE_WITHIN = 10.0
+# Seconds that one of these first requests may take.
+_REQUEST_TIMEOUT = 5.0
 # Modes of the program `probe`: clients that keep their connections, and requests that take seconds.
-KEPT, SLOW = "kept", "slow"
+KEPT = "kept"
+SLOW = "slow"
 
 
 @dataclass(frozen=True)
@@ -79,30 +83,29 @@ class OwnService:
     @property
     def name(self) -> str:
         """Name for everything that is printed or saved. `text` and `url` may hold a token."""
-        return f"{self.label or shown(self.text)}{f' ({self.number})' if self.number > 1 else ''}"
+        name = self.label or shorten_url(self.text)
+        return f"{name} ({self.number})" if self.number > 1 else name
 
     @property
     def confidential(self) -> bool:
         """Whether requests may hold a secret."""
-        return bool(self.headers or self.body) or shown(self.text) != self.text
+        return bool(self.headers or self.body) or shorten_url(self.text) != self.text
 
     @property
     def secrets(self) -> set[str]:
         """What may be secret in the request, in each form in which another program may log it."""
         headers = [(name, value) for name, value in self.headers if name.lower() != "content-type"]
-        return redaction.list_url_secrets(self.text, headers) | redaction.list_body_secrets(
-            self.body
-        )
+        url_secrets = redaction.list_url_secrets(self.text, headers)
+        return url_secrets | redaction.list_body_secrets(self.body)
 
     @property
     def probe_name(self) -> str:
         """Name of the probe with its samples."""
         name = OWN + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
-        return (
-            name
-            if len(name) <= _LONGEST
-            else f"{name[:_LONGEST]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
-        )
+        if len(name) <= _LONGEST_PROBE_NAME:
+            return name
+        digest = hashlib.sha256(name.encode()).hexdigest()
+        return f"{name[:_LONGEST_PROBE_NAME]}-{digest[:8]}"
 
     @property
     def title(self) -> str:
@@ -123,7 +126,7 @@ class OwnService:
 
     def question(self) -> str:
         """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
-        question = {
+        fields = {
             "url": self.url,
             "good": self.good,
             "headers": dict(self.headers),
@@ -139,17 +142,17 @@ class OwnService:
             namespace, name = place(self)
             path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
             query = f"labelSelector=kubernetes.io/service-name%3D{name}"
-            question["endpoints"] = {"path": f"{path}?{query}", "port": self.held_port}
-        return json.dumps(question | {key: value for key, value in optional.items() if value})
+            fields["endpoints"] = {"path": f"{path}?{query}", "port": self.held_port}
+        return json.dumps(fields | {key: value for key, value in optional.items() if value})
 
     # Name of earlier releases.
     lane = OldName("probe_name")
 
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
-    """Return a service with a number by which its probe differs from those of others."""
-    taken = {other.probe_name for other in others}
-    while service.probe_name in taken:
+    """Return the service, numbered so that its probe's name differs from those of the others."""
+    taken_names = {other.probe_name for other in others}
+    while service.probe_name in taken_names:
         service = replace(service, number=service.number + 1)
     return service
 
@@ -163,24 +166,26 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
     """
     from requests import PreparedRequest, RequestException
 
-    made = PreparedRequest()
+    request = PreparedRequest()
     try:
-        made.prepare_url(text, None)
-        found = urlsplit(str(made.url))
-        usable = found.scheme in ("http", "https") and bool(found.hostname) and found.port != 0
+        request.prepare_url(text, None)
+        parts = urlsplit(str(request.url))
+        is_usable = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
     except (RequestException, ValueError):
-        usable = False
-    if not usable:
+        is_usable = False
+    if not is_usable:
         raise InvalidSpec(
-            f"'{shown(text)}' is no http or https URL",
+            f"'{shorten_url(text)}' is no http or https URL",
             todo=["write --url https://shop.example/health"],
         )
-    if found.username or found.password:
+    if parts.username or parts.password:
         raise InvalidSpec(
             "a URL with a password would stand in the report",
             todo=["send the login as a header: --header 'NAME: VALUE'"],
         )
-    return OwnService(text, found.geturl(), False, _codes(good), _headers(headers), host)
+    return OwnService(
+        text, parts.geturl(), False, _parse_status_codes(good), _parse_headers(headers), host
+    )
 
 
 def of_service(
@@ -189,10 +194,10 @@ def of_service(
     """Return a Service of the cluster that pods ask. `located` completes its address."""
     if not _SERVICE.fullmatch(text):
         raise InvalidSpec(
-            f"'{shown(text)}' names no Service",
+            f"'{shorten_url(text)}' names no Service",
             todo=["write NAMESPACE/NAME:PORT/PATH, such as --service shop/cart:8080/ready"],
         )
-    return OwnService(text, "", True, _codes(good), _headers(headers), host)
+    return OwnService(text, "", True, _parse_status_codes(good), _parse_headers(headers), host)
 
 
 def of_request(
@@ -201,9 +206,7 @@ def of_request(
     headers: Iterable[str] = (),
     host: str = "",
 ) -> OwnService:
-    """Return the Service of a request that was derived from its pods,
-    changed by the user's flags.
-    """
+    """Return the Service for a request that was derived from its pods, with the user's flags."""
     all_headers = [f"{name}: {value}" for name, value in request.headers]
     all_headers += headers
     service = of_service(request.address, good or GOOD, all_headers, host or request.host)
@@ -212,25 +215,20 @@ def of_request(
 
 def place(service: OwnService) -> tuple[str, str]:
     """Return the namespace and the name of a Service of the cluster."""
-    parts = _SERVICE.fullmatch(service.text)
-    assert parts, service.name
+    parts = _split_service(service)
     return parts["namespace"], parts["name"]
 
 
-def port(service: OwnService, found: Mapping[str, Any] | None) -> int:
-    """Return the port of a Service of the cluster: the one that the user names,
-    else its first one, else 80.
-    """
-    parts = _SERVICE.fullmatch(service.text)
-    assert parts, service.name
-    ports = (found or {}).get("spec", {}).get("ports") or [{"port": 80}]
-    return int(parts["port"] or ports[0]["port"])
+def port(service: OwnService, manifest: Mapping[str, Any] | None) -> int:
+    """Return the port that the user names, or else the Service's first port, or else 80."""
+    ports = _list_ports(manifest) or [{"port": 80}]
+    return int(_split_service(service)["port"] or ports[0]["port"])
 
 
-def holding(service: OwnService, found: Mapping[str, Any]) -> OwnService:
+def holding(service: OwnService, manifest: Mapping[str, Any]) -> OwnService:
     """Return a Service of the cluster with its `held_port`."""
-    names = {entry["port"]: entry.get("name", "") for entry in found["spec"].get("ports") or ()}
-    return replace(service, held_port=names.get(port(service, found)))
+    names = {entry["port"]: entry.get("name", "") for entry in manifest["spec"].get("ports") or ()}
+    return replace(service, held_port=names.get(port(service, manifest)))
 
 
 def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
@@ -240,29 +238,43 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
         found: the Service object; None if the user may not read it. Then the port is 80 unless the
             text names one.
     """
-    parts = _SERVICE.fullmatch(service.text)
-    assert parts, service.name
-    ports = {int(port["port"]): port for port in (found or {}).get("spec", {}).get("ports") or ()}
+    parts = _split_service(service)
+    ports = {int(entry["port"]): entry for entry in _list_ports(found)}
     number = port(service, found)
     if ports and number not in ports:
         raise InvalidSpec(
             f"the Service {parts['namespace']}/{parts['name']} has no port {number}",
             evidence=[f"its ports: {', '.join(map(str, ports))}"],
         )
-    about = ports.get(number, {})
-    named = number in _SECURE or "https" in (about.get("appProtocol"), about.get("name"))
-    secure = named if service.secure is None else service.secure
-    target = about.get("targetPort")
-    if found and found["spec"].get("clusterIP") == "None" and isinstance(target, int):
-        number = target  # the name leads to the pods themselves
-    scheme = ("https" if secure else "http") if parts["path"] else "tcp"
+    port_entry = ports.get(number, {})
+    uses_tls = service.secure
+    if uses_tls is None:
+        is_named_https = "https" in (port_entry.get("appProtocol"), port_entry.get("name"))
+        uses_tls = number in _TLS_PORTS or is_named_https
+    target_port = port_entry.get("targetPort")
+    if found and found["spec"].get("clusterIP") == "None" and isinstance(target_port, int):
+        number = target_port  # the name of a headless Service leads to the pods themselves
     if parts["grpc"]:
-        scheme = "grpcs" if secure else "grpc"
+        scheme = "grpcs" if uses_tls else "grpc"
+    elif parts["path"]:
+        scheme = "https" if uses_tls else "http"
+    else:
+        scheme = "tcp"
     # The pod's own search list adds the cluster's domain, whatever that is.
-    return replace(
-        service,
-        url=f"{scheme}://{parts['name']}.{parts['namespace']}:{number}{parts['path'] or ''}",
-    )
+    host = f"{parts['name']}.{parts['namespace']}"
+    return replace(service, url=f"{scheme}://{host}:{number}{parts['path'] or ''}")
+
+
+def _split_service(service: OwnService) -> re.Match[str]:
+    """Return the parts of NAMESPACE/NAME:PORT/PATH."""
+    parts = _SERVICE.fullmatch(service.text)
+    assert parts, service.name
+    return parts
+
+
+def _list_ports(manifest: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
+    spec = (manifest or {}).get("spec", {})
+    return list(spec.get("ports") or ())
 
 
 class OwnUrl(Probe):
@@ -270,65 +282,67 @@ class OwnUrl(Probe):
 
     @old_parameters(lane="probe_info")
     def __init__(self, probe_info: ProbeInfo, service: OwnService) -> None:
-        self.probe_info, self._service = probe_info, service
-        self._endpoint, self._path = _endpoint(service)
+        self.probe_info = probe_info
+        self._service = service
+        self._endpoint, self._path = _find_endpoint_and_path(service)
 
     def ask(self, timeout: float) -> Answered:
         """Send one request. See `Probe.ask`."""
+        headers = dict(self._service.headers)
         try:
-            answer = ask_once(
-                self._endpoint, "GET", self._path, timeout, dict(self._service.headers)
-            )
+            response = ask_once(self._endpoint, "GET", self._path, timeout, headers)
         except Unanswered as error:
             return unanswered_read(error)
-        return (
-            ("ok", "")
-            if self._service.is_good(answer.status)
-            else ("failed", f"returned {answer.status}")
-        )
+        if self._service.is_good(response.status):
+            return "ok", ""
+        return "failed", f"returned {response.status}"
 
 
 def require_good(service: OwnService) -> None:
     """Raise if a URL has no good answer even before anything is broken."""
-    last: list[KubedrillError] = []
+    problems: list[KubedrillError] = []
 
     def ask() -> bool:
         try:
-            head = _head(service)
+            head = _request_head(service)
         except Unanswered as error:
-            last.append(_unanswered(service, error))
+            problems.append(_explain_no_response(service, error))
             return False
         if not service.is_good(head.status):
-            last.append(_refused(service, head))
+            problems.append(_explain_bad_status(service, head))
         return service.is_good(head.status)
 
     try:
         until(
             ask,
             lambda good: (good, "no good response"),
-            within=_FIRST,
+            within=_FIRST_RESPONSE_WITHIN,
             every=1,
             what=f"a response from {service.name}",
         )
     except TimedOut:
-        raise last[-1] from None
+        raise problems[-1] from None
 
 
-def _endpoint(service: OwnService) -> tuple[SocketAddress, str]:
+def _find_endpoint_and_path(service: OwnService) -> tuple[SocketAddress, str]:
     parts = urlsplit(service.url)
+    tls_settings = tls.client() if parts.scheme == "https" else None
     endpoint = replace(
-        SocketAddress.of(service.url, tls.client() if parts.scheme == "https" else None),
+        SocketAddress.of(service.url, tls_settings),
         server_name=service.host,
         authority=service.host or parts.netloc,
         proxy=proxy.of_url(service.url),
         is_service=True,
     )
-    return endpoint, f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
+    path = parts.path or "/"
+    if parts.query:
+        path += f"?{parts.query}"
+    return endpoint, path
 
 
-def _head(service: OwnService) -> Head:
-    endpoint, path = _endpoint(service)
-    deadline = time.monotonic() + _REQUEST
+def _request_head(service: OwnService) -> Head:
+    endpoint, path = _find_endpoint_and_path(service)
+    deadline = time.monotonic() + _REQUEST_TIMEOUT
     link = Link(endpoint, deadline)
     try:
         link.send("GET", path, deadline, headers={**dict(service.headers), "Connection": "close"})
@@ -345,21 +359,22 @@ def _head(service: OwnService) -> Head:
         link.close()
 
 
-def _refused(service: OwnService, head: Head) -> KubedrillError:
-    what = f"{service.name} returns {head.status}"
-    accept = f"or count that as good: --good 200-299,{head.status}"
+def _explain_bad_status(service: OwnService, head: Head) -> KubedrillError:
+    message = f"{service.name} returns {head.status}"
+    accept_hint = f"or count that as good: --good 200-299,{head.status}"
     if 300 <= head.status < 400 and (target := head.headers.get("location")):
         return KubedrillError(
-            f"{what}: it redirects to {shown(target)}", todo=["watch that address instead", accept]
+            f"{message}: it redirects to {shorten_url(target)}",
+            todo=["watch that address instead", accept_hint],
         )
     if head.status in (401, 403):
-        login = "send one with each request: --header 'Authorization: Bearer TOKEN'"
-        return KubedrillError(f"{what}: it wants a login", todo=[login, accept])
-    return KubedrillError(what, todo=["watch another path", accept])
+        login_hint = "send one with each request: --header 'Authorization: Bearer TOKEN'"
+        return KubedrillError(f"{message}: it wants a login", todo=[login_hint, accept_hint])
+    return KubedrillError(message, todo=["watch another path", accept_hint])
 
 
-def _unanswered(service: OwnService, error: Unanswered) -> KubedrillError:
-    todo = [f"see what it says: curl --verbose {shlex.quote(shown(service.url))}"]
+def _explain_no_response(service: OwnService, error: Unanswered) -> KubedrillError:
+    todo = [f"see what it says: curl --verbose {shlex.quote(shorten_url(service.url))}"]
     if "certificate" in error.what or "hostname" in error.what.lower():
         todo = [
             (
@@ -371,19 +386,29 @@ def _unanswered(service: OwnService, error: Unanswered) -> KubedrillError:
     return KubedrillError(f"{service.name} does not respond: {error.what}", todo=todo)
 
 
-def _codes(text: str) -> tuple[tuple[int, int], ...]:
+def _parse_status_codes(text: str) -> tuple[tuple[int, int], ...]:
+    """Turn '200-299,401' into ranges with both ends."""
     if not text:
         return ((200, 299),)
-    found = [_CODES.fullmatch(span.strip()) for span in text.split(",")]
-    if not all(found):
-        raise InvalidSpec(f"'{text}' names no status codes", todo=["write --good 200-299,401"])
-    return tuple((int(span[1]), int(span[2] or span[1])) for span in found if span)
+    ranges = []
+    for part in text.split(","):
+        match = _CODES.fullmatch(part.strip())
+        if not match:
+            raise InvalidSpec(f"'{text}' names no status codes", todo=["write --good 200-299,401"])
+        first, last = match.groups()
+        ranges.append((int(first), int(last or first)))
+    return tuple(ranges)
 
 
-def _headers(texts: Iterable[str]) -> tuple[tuple[str, str], ...]:
-    found = [_HEADER.fullmatch(text) for text in texts]
-    if not all(found):  # the text may hold a secret
-        raise InvalidSpec("a header is not valid", todo=["write --header 'NAME: VALUE'"])
-    if any(span[1].lower() == "host" for span in found if span):
+def _parse_headers(texts: Iterable[str]) -> tuple[tuple[str, str], ...]:
+    """Turn each 'NAME: VALUE' into a pair."""
+    headers = []
+    for text in texts:
+        match = _HEADER.fullmatch(text)
+        if not match:
+            # The message does not quote the text, which may hold a secret.
+            raise InvalidSpec("a header is not valid", todo=["write --header 'NAME: VALUE'"])
+        headers.append((match[1], match[2]))
+    if any(name.lower() == "host" for name, _ in headers):
         raise InvalidSpec("the header Host has a flag of its own", todo=["write --host NAME"])
-    return tuple((span[1], span[2]) for span in found if span)
+    return tuple(headers)

@@ -44,52 +44,54 @@ class ApiRead(Probe):
         self._endpoint = endpoint
         self._names = itertools.cycle(names)
         self._history = history
-        self._next = threading.Lock()
-        self._turn = threading.Lock()
+        self._names_lock = threading.Lock()
+        self._lock = threading.Lock()
         self._link: Link | None = None
 
     @repeated_after_login
     def ask(self, timeout: float) -> Answered:
         """Read the next object. See `Probe.ask`."""
-        with self._next:
+        with self._names_lock:
             name = next(self._names)
+        path = f"{CONFIG_MAPS}/{name}"
         start = self._history.now() if self._history else 0.0
         try:
             if self.probe_info.connection == "kept":
-                answer = self._over_the_kept(f"{CONFIG_MAPS}/{name}", time.monotonic() + timeout)
+                answer = self._get_over_kept_connection(path, time.monotonic() + timeout)
             else:
-                answer = ask_once(self._endpoint, "GET", f"{CONFIG_MAPS}/{name}", timeout)
-            if answer.status != 200 and not (answer.status == 404 and self._history):
+                answer = ask_once(self._endpoint, "GET", path, timeout)
+            is_unwritten_list = answer.status == 404 and self._history
+            if answer.status != 200 and not is_unwritten_list:
                 return "failed", f"returned {answer.status}: {brief(answer.body)}"
-            seen = content(answer)
+            list_content = content(answer)
         except Unanswered as error:
             return unanswered_read(error)
         if self._history:
-            self._history.read(name, self.probe_info.name, start, seen)
+            self._history.read(name, self.probe_info.name, start, list_content)
         return "ok", ""
 
     def close(self) -> None:
         """Close the kept connection."""
-        with self._turn:
+        with self._lock:
             if self._link is not None:
                 self._link.close()
 
     def use(self, link: Link) -> None:
         """Keep this connection in place of the present one."""
-        with self._turn:
+        with self._lock:
             if self._link is not None:
                 self._link.close()
             self._link = link
 
-    def _over_the_kept(self, path: str, deadline: float) -> HttpResponse:
-        if not self._turn.acquire(timeout=max(deadline - time.monotonic(), 0)):
+    def _get_over_kept_connection(self, path: str, deadline: float) -> HttpResponse:
+        if not self._lock.acquire(timeout=max(deadline - time.monotonic(), 0)):
             raise Unanswered("the connection was busy with the previous request", sent=False)
         try:
             if self._link is None or not self._link.usable:
                 self._link = Link(self._endpoint, deadline)
             return self._link.ask("GET", path, deadline)
         finally:
-            self._turn.release()
+            self._lock.release()
 
 
 class ApiPing(Probe):
@@ -99,7 +101,8 @@ class ApiPing(Probe):
     """
 
     def __init__(self, probe_info: ProbeInfo, endpoints: Sequence[SocketAddress]) -> None:
-        self.probe_info, self._endpoints = probe_info, itertools.cycle(endpoints)
+        self.probe_info = probe_info
+        self._endpoints = itertools.cycle(endpoints)
 
     def ask(self, timeout: float) -> Answered:
         """Any response shows that the request has reached a server. See `Probe.ask`."""
@@ -124,23 +127,25 @@ class HttpService(Probe):
     @old_parameters(lane="probe_info")
     def __init__(self, probe_info: ProbeInfo, urls: Sequence[str], proxy: str = "") -> None:
         self.probe_info = probe_info
-        endpoints = [replace(SocketAddress.of(url), proxy=proxy, is_service=True) for url in urls]
-        self._targets = itertools.cycle(list(zip(endpoints, map(_path, urls), strict=True)))
-        self._several = len(urls) > 1
-        self._turn = threading.Lock()
+        targets = []
+        for url in urls:
+            endpoint = replace(SocketAddress.of(url), proxy=proxy, is_service=True)
+            targets.append((endpoint, _extract_path(url)))
+        self._targets = itertools.cycle(targets)
+        self._has_several_urls = len(urls) > 1
+        self._lock = threading.Lock()
 
     def ask(self, timeout: float) -> Answered:
         """Call the next URL. See `Probe.ask`."""
-        with self._turn:
+        with self._lock:
             endpoint, path = next(self._targets)
-        outcome, detail = _hello(endpoint, path, timeout)
-        return (
-            outcome,
-            detail if outcome == "ok" or not self._several else f"{endpoint.host}: {detail}",
-        )
+        outcome, detail = _call_hello(endpoint, path, timeout)
+        if outcome != "ok" and self._has_several_urls:
+            detail = f"{endpoint.host}: {detail}"
+        return outcome, detail
 
 
-def _hello(endpoint: SocketAddress, path: str, timeout: float) -> Answered:
+def _call_hello(endpoint: SocketAddress, path: str, timeout: float) -> Answered:
     try:
         answer = ask_once(endpoint, "GET", path, timeout)
     except Unanswered as error:
@@ -153,6 +158,6 @@ def _hello(endpoint: SocketAddress, path: str, timeout: float) -> Answered:
         return "failed", f"a wrong response: {brief(answer.body)}"
 
 
-def _path(url: str) -> str:
+def _extract_path(url: str) -> str:
     path = url.partition("://")[2].partition("/")[2]
     return f"/{path}"

@@ -90,9 +90,7 @@ class Recording:
 
 
 def next_number(origin: float, interval: float, now: float, last: int) -> int:
-    """Return the number of the next request: the one after `last`,
-    or the newest that is due if that is later.
-    """
+    """Return the number of the next request: the one after `last`, or a later one that is due."""
     return max(last + 1, math.floor((now - origin) / interval + 1e-9))
 
 
@@ -122,9 +120,9 @@ class Sampler:
         self._pace = pace
         self._file = file
         self._timeout = timeout
-        self._room = math.ceil(timeout / self.probe_info.interval) + 2
+        self._max_open_requests = math.ceil(timeout / self.probe_info.interval) + 2
         self._asker = asker or ThreadPoolExecutor(
-            self._room, thread_name_prefix=f"probe-{self.probe_info.name}"
+            self._max_open_requests, thread_name_prefix=f"probe-{self.probe_info.name}"
         )
         # A daemon thread, so that a program can end even if it forgets to stop the sampler.
         self._thread = threading.Thread(
@@ -133,14 +131,14 @@ class Sampler:
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._samples: list[Sample] = []
-        self._open: set[Future[None]] = set()
-        self._broken: list[str] = []
-        self._cpu = 0.0
+        self._open_requests: set[Future[None]] = set()
+        self._errors: list[str] = []
+        self._cpu_seconds = 0.0
         self._began = pace.now()
-        self._after = 0.0
-        self._due = 0
-        self._sent = 0
-        self._written = 0
+        self._first_delay = 0.0
+        self._due_count = 0
+        self._sent_count = 0
+        self._written_count = 0
         self._sink: TextIO | None = None
 
     def start(self, after: float = 0.0) -> None:
@@ -153,7 +151,7 @@ class Sampler:
             self._file.parent.mkdir(parents=True, exist_ok=True)
             self._sink = self._file.open("w")
         self._began = self._pace.now()
-        self._after = after
+        self._first_delay = after
         self._thread.start()
 
     def samples(self) -> tuple[Sample, ...]:
@@ -171,89 +169,91 @@ class Sampler:
             raise KubedrillError(f"the sampler of {self.probe_info.name} was never started")
         self.halt()
         self._thread.join(self._timeout + _GRACE)
-        _, late = concurrent.futures.wait(tuple(self._open), timeout=self._timeout + _GRACE)
+        open_requests = tuple(self._open_requests)
+        _, late = concurrent.futures.wait(open_requests, timeout=self._timeout + _GRACE)
         if self._thread.is_alive() or late:
-            self._note(f"{len(late)} requests outlasted their timeout of {self._timeout:g} s")
+            self._record_error(
+                f"{len(late)} requests outlasted their timeout of {self._timeout:g} s"
+            )
         elapsed = max(self._pace.now() - self._began, 1e-9)
         self._asker.shutdown(wait=False, cancel_futures=True)
-        own = self.probe.own_cpu()
+        probe_cpu_seconds = self.probe.own_cpu()
         self.probe.close()
         if self._sink is not None and not self._thread.is_alive():
             with self._sink:
-                self._write()
+                self._write_new_samples()
         with self._lock:
             return Recording(
                 samples=tuple(sorted(self._samples, key=lambda sample: sample.start)),
-                overhead=(self._cpu + own) / elapsed,
-                broken=tuple(self._broken),
-                missed=self._due - self._sent,
+                overhead=(self._cpu_seconds + probe_cpu_seconds) / elapsed,
+                broken=tuple(self._errors),
+                missed=self._due_count - self._sent_count,
             )
 
     def _run(self) -> None:
         try:
             self.loop()
         except BaseException as error:  # raised again, so that it is recorded and also visible
-            self._note(f"the sampler failed: {type(error).__name__}: {error}")
+            self._record_error(f"the sampler failed: {type(error).__name__}: {error}")
             raise
 
     def loop(self) -> None:
         """Send requests on schedule until stopped. This runs in the sampler's thread."""
-        flushed = self._pace.now()
-        origin = flushed + self._after
-        used = time.thread_time()
+        interval = self.probe_info.interval
+        flushed_at = self._pace.now()
+        origin = flushed_at + self._first_delay
+        cpu_before = time.thread_time()
         number = 0
-        while not self._pace.wait(
-            self._stop, origin + number * self.probe_info.interval - self._pace.now()
-        ):
+        while not self._pace.wait(self._stop, origin + number * interval - self._pace.now()):
             # After a late wake-up, send only the newest request that is due.
-            due = next_number(origin, self.probe_info.interval, self._pace.now(), number - 1)
-            self._begin()
-            if self._pace.now() - flushed >= FLUSH_EVERY:
-                self._write()
-                flushed = self._pace.now()
-            number = next_number(origin, self.probe_info.interval, self._pace.now(), due)
+            sent_number = next_number(origin, interval, self._pace.now(), number - 1)
+            self._submit_request()
+            if self._pace.now() - flushed_at >= FLUSH_EVERY:
+                self._write_new_samples()
+                flushed_at = self._pace.now()
+            number = next_number(origin, interval, self._pace.now(), sent_number)
             with self._lock:
-                self._due = number
-                self._cpu += time.thread_time() - used
-            used = time.thread_time()
+                self._due_count = number
+                self._cpu_seconds += time.thread_time() - cpu_before
+            cpu_before = time.thread_time()
 
-    def _begin(self) -> None:
+    def _submit_request(self) -> None:
         with self._lock:
-            free = len(self._open) < self._room
-        if free:
-            question = self._asker.submit(self._question)
+            has_free_worker = len(self._open_requests) < self._max_open_requests
+        if has_free_worker:
+            request = self._asker.submit(self._send_request)
             with self._lock:
-                self._sent += 1
-                self._open.add(question)
-            question.add_done_callback(self._done)
+                self._sent_count += 1
+                self._open_requests.add(request)
+            request.add_done_callback(self._finish_request)
 
-    def _question(self) -> None:
-        used = time.thread_time()
+    def _send_request(self) -> None:
+        cpu_before = time.thread_time()
         start = self._pace.now()
         outcome, detail = self.probe.ask(self._timeout)
         sample = Sample(start, self._pace.now(), outcome, detail)
         with self._lock:
             self._samples.append(sample)
-            self._cpu += time.thread_time() - used
+            self._cpu_seconds += time.thread_time() - cpu_before
 
-    def _done(self, question: Future[None]) -> None:
+    def _finish_request(self, request: Future[None]) -> None:
         with self._lock:
-            self._open.discard(question)
-        if not question.cancelled() and (error := question.exception()) is not None:
-            self._note(f"the probe failed: {type(error).__name__}: {error}")
+            self._open_requests.discard(request)
+        if not request.cancelled() and (error := request.exception()) is not None:
+            self._record_error(f"the probe failed: {type(error).__name__}: {error}")
 
-    def _note(self, what: str) -> None:
+    def _record_error(self, message: str) -> None:
         with self._lock:
-            if what not in self._broken:
-                self._broken.append(what)
+            if message not in self._errors:
+                self._errors.append(message)
 
-    def _write(self) -> None:
+    def _write_new_samples(self) -> None:
         if self._sink is None:
             return
-        new = self.samples()[self._written :]
-        self._sink.write("".join(sample.to_line() for sample in new))
+        new_samples = self.samples()[self._written_count :]
+        self._sink.write("".join(sample.to_line() for sample in new_samples))
         self._sink.flush()
-        self._written += len(new)
+        self._written_count += len(new_samples)
 
     # Name of earlier releases.
     lane = OldName("probe_info")

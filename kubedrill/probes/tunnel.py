@@ -16,11 +16,12 @@ from kubedrill.host import proxy as proxies
 
 # Seconds for which the addresses of a name are used without asking again. Ten requests a second are
 # no reason for ten queries, and the measured API is not the resolver of this host.
-_KEPT = 5.0
+_CACHE_SECONDS = 5.0
 # Bytes of a proxy's answer that are read, to find out why it does not connect.
-_REASON = 1000
+_REASON_BYTES = 1000
 _resolver = ThreadPoolExecutor(4, thread_name_prefix="resolver")
-_known: dict[str, tuple[float, list[str]]] = {}
+# For each host name: when it was resolved, and its addresses.
+_address_cache: dict[str, tuple[float, list[str]]] = {}
 # Linux's ephemeral ports, and the number of the next one that `_connect_from_fresh_port` tries.
 _PORTS = range(32768, 61000)
 _port_numbers = itertools.count(random.randrange(len(_PORTS)))
@@ -45,39 +46,42 @@ def connect(
     """
     if not proxy:
         return _connect(host, port, deadline, fresh_port=fresh_port)
-    way = urlsplit(proxy)
-    if way.scheme != "http" or not way.hostname:
-        raise OSError(f"the proxy {way.scheme}://{way.hostname} is no http:// proxy")
-    opened = _connect(way.hostname, way.port or 80, deadline)
+    proxy_url = urlsplit(proxy)
+    if proxy_url.scheme != "http" or not proxy_url.hostname:
+        raise OSError(f"the proxy {proxy_url.scheme}://{proxy_url.hostname} is no http:// proxy")
+    connection = _connect(proxy_url.hostname, proxy_url.port or 80, deadline)
     try:
-        opened.settimeout(left(deadline))
-        target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-        lines = [
-            f"CONNECT {target} HTTP/1.1",
-            f"Host: {target}",
-            *(f"{key}: {value}" for key, value in proxies.login(proxy).items()),
-        ]
-        opened.sendall("\r\n".join([*lines, "", ""]).encode())
-        with http.client.HTTPResponse(opened, method="CONNECT") as answer:
-            answer.begin()
-            if answer.status != http.client.OK:
-                why = answer.read(_REASON).decode(errors="replace").strip()
-                # The entrance of a lab in pods says so. Drills must know whether a process listens.
-                if why.endswith("connection refused"):
-                    raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
-                raise OSError(f"Tunnel connection failed: {answer.status} {answer.reason}")
+        connection.settimeout(left(deadline))
+        _request_tunnel(connection, host, port, proxy)
     except http.client.HTTPException as error:
-        opened.close()
+        connection.close()
         raise OSError(f"the proxy gave a wrong response: {type(error).__name__}") from error
     except OSError:
-        opened.close()
+        connection.close()
         raise
-    return opened
+    return connection
+
+
+def _request_tunnel(connection: socket.socket, host: str, port: int, proxy: str) -> None:
+    """Ask a proxy to CONNECT to a host. Raise OSError if it does not."""
+    target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}"]
+    lines += [f"{name}: {value}" for name, value in proxies.login(proxy).items()]
+    connection.sendall("\r\n".join([*lines, "", ""]).encode())
+    with http.client.HTTPResponse(connection, method="CONNECT") as response:
+        response.begin()
+        if response.status == http.client.OK:
+            return
+        reason = response.read(_REASON_BYTES).decode(errors="replace").strip()
+        # The proxy of a cluster in pods says so. Drills must know whether a process listens.
+        if reason.endswith("connection refused"):
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+        raise OSError(f"Tunnel connection failed: {response.status} {response.reason}")
 
 
 def _connect(host: str, port: int, deadline: float, *, fresh_port: bool = False) -> socket.socket:
     open_connection = _connect_from_fresh_port if fresh_port else socket.create_connection
-    addresses = _addresses(host, deadline)
+    addresses = _resolve(host, deadline)
     for number, address in enumerate(addresses, 1):
         try:
             # Leave time for the other addresses of the name.
@@ -105,27 +109,23 @@ def _connect_from_fresh_port(address: tuple[str, int], timeout: float) -> socket
     raise OSError(errno.EADDRINUSE, "no source port is free")
 
 
-def _addresses(host: str, deadline: float) -> list[str]:
-    """Return the addresses of a host.
-
-    A resolver that does not answer leaves those that were known.
-    """
+def _resolve(host: str, deadline: float) -> list[str]:
+    """Return the addresses of a host. If the resolver fails, return the last known ones."""
     try:
         return [str(ipaddress.ip_address(host))]
     except ValueError:
-        known_at, known = _known.get(host, (0.0, []))
-    if known and time.monotonic() < known_at + _KEPT:
-        return known
+        cached_at, cached = _address_cache.get(host, (0.0, []))
+    if cached and time.monotonic() < cached_at + _CACHE_SECONDS:
+        return cached
     # getaddrinfo has no timeout of its own.
-    asked = _resolver.submit(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
+    lookup = _resolver.submit(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
+    # Leave time to connect to a cached address.
+    timeout = left(deadline) / 2 if cached else left(deadline)
     try:
-        found = [
-            str(answer[4][0])
-            for answer in asked.result(left(deadline) / 2 if known else left(deadline))
-        ]
+        addresses = [str(socket_address[0]) for *_, socket_address in lookup.result(timeout)]
     except OSError:  # TimeoutError is an OSError
-        if not known:
+        if not cached:
             raise
-        found = known
-    _known[host] = time.monotonic(), found
-    return found
+        addresses = cached
+    _address_cache[host] = time.monotonic(), addresses
+    return addresses

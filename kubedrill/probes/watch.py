@@ -30,8 +30,8 @@ from kubedrill.probes.operations import numbers_of
 from kubedrill.probes.write import Ack
 from kubedrill.results.run import ProbeInfo
 
-_PAUSE = 0.1
-_CONNECT = 1.0
+_RECONNECT_PAUSE = 0.1
+_CONNECT_TIMEOUT = 1.0
 
 
 class Watch(Probe):
@@ -57,22 +57,22 @@ class Watch(Probe):
     ) -> None:
         self.probe_info = probe_info
         self._endpoint = endpoint
-        self._path = (
-            f"{CONFIG_MAPS}?watch=1&timeoutSeconds=3600&labelSelector={quote(f'{RUN_LABEL}={run}')}"
-        )
-        self._newest = newest
+        selector = quote(f"{RUN_LABEL}={run}")
+        self._path = f"{CONFIG_MAPS}?watch=1&timeoutSeconds=3600&labelSelector={selector}"
+        self._newest_ack = newest
         self._silence = silence
         self._recent = 5 * probe_info.interval if recent is None else recent
-        self._news = threading.Condition()
-        self._seen: dict[int, float] = {}
+        self._new_event = threading.Condition()
+        # For the number of each write: the time.monotonic() of its first event.
+        self._seen_at: dict[int, float] = {}
         self._state = "not connected yet"
         self._version = ""
         self._cpu = 0.0
         self._ending = threading.Event()
         self._link: Link | None = None
-        self._given: list[Link] = []
+        self._offered_links: list[Link] = []
         self._reader = threading.Thread(
-            target=self._read_on, name=f"watch-{probe_info.name}", daemon=True
+            target=self._keep_watching, name=f"watch-{probe_info.name}", daemon=True
         )
         self._reader.start()
 
@@ -84,39 +84,38 @@ class Watch(Probe):
         """
         if not self._reader.is_alive():
             raise KubedrillError("the thread that reads the watch has died", evidence=[self._state])
-        ack = self._newest() or self._first(timeout)
+        ack = self._newest_ack() or self._await_first_ack(timeout)
         if ack is None or time.monotonic() - ack.at > self._recent:
             return (
                 "unknown",
                 f"no write was acknowledged in the last {self._recent:g} s, "
                 "so there is nothing to see",
             )
-        with self._news:
-            self._news.wait_for(
-                lambda: ack.number in self._seen, ack.at + timeout - time.monotonic()
+        deadline = ack.at + timeout
+        with self._new_event:
+            self._new_event.wait_for(
+                lambda: ack.number in self._seen_at, deadline - time.monotonic()
             )
-            seen = self._seen.get(ack.number)
+            seen_at = self._seen_at.get(ack.number)
             state = self._state
-        if seen is None or seen > ack.at + timeout:
+        if seen_at is None or seen_at > deadline:
             return (
                 "failed",
                 f"write {ack.number} not seen {timeout:g} s after its acknowledgement ({state})",
             )
-        return "ok", f"write {ack.number} seen after {max(seen - ack.at, 0):.3f} s"
+        return "ok", f"write {ack.number} seen after {max(seen_at - ack.at, 0):.3f} s"
 
-    def _first(self, timeout: float) -> Ack | None:
-        """Wait for the first acknowledgement,
-        so that no run begins with downtime that nobody could have seen.
-        """
-        with self._news:
-            return self._news.wait_for(self._newest, timeout)
+    def _await_first_ack(self, timeout: float) -> Ack | None:
+        """Wait for the first acknowledgement, so that a run does not begin with downtime."""
+        with self._new_event:
+            return self._new_event.wait_for(self._newest_ack, timeout)
 
     def use(self, link: Link) -> None:
         """Go on watching over this connection."""
-        present = self._link
-        self._given.append(link)
-        if present is not None:
-            present.shutdown()
+        old_link = self._link
+        self._offered_links.append(link)
+        if old_link is not None:
+            old_link.shutdown()
 
     def own_cpu(self) -> float:
         """Return the seconds of CPU that reading the watch took."""
@@ -128,26 +127,27 @@ class Watch(Probe):
         link = self._link
         if link is not None:
             link.shutdown()
-        self._reader.join(_CONNECT + 1)
+        self._reader.join(_CONNECT_TIMEOUT + 1)
 
-    def _read_on(self) -> None:
+    def _keep_watching(self) -> None:
         while not self._ending.is_set():
             try:
-                self._read_one()
+                self._watch_once()
             except LoginRenewed:
                 continue
             except KubedrillError as error:
-                self._say(f"broken: {error.what}")
+                self._set_state(f"broken: {error.what}")
             except ValueError as error:
-                self._say(f"broken: a wrong response: {error}")
+                self._set_state(f"broken: a wrong response: {error}")
             self._cpu = time.thread_time()
-            self._ending.wait(_PAUSE)
+            self._ending.wait(_RECONNECT_PAUSE)
 
-    def _read_one(self) -> None:
+    def _watch_once(self) -> None:
         """Read one connection until it breaks or the server ends it."""
         since = f"&resourceVersion={self._version}" if self._version else ""
-        deadline = time.monotonic() + _CONNECT
-        link = self._link = self._given.pop() if self._given else Link(self._endpoint, deadline)
+        deadline = time.monotonic() + _CONNECT_TIMEOUT
+        link = self._offered_links.pop() if self._offered_links else Link(self._endpoint, deadline)
+        self._link = link
         try:
             if self._ending.is_set():
                 return
@@ -155,27 +155,37 @@ class Watch(Probe):
             data = b""
             while (head := parse_head(data)) is None:
                 data += self._receive(link)
-            rest, lines = data[head.body_at :], b""
+            body = data[head.body_at :]
             if head.status != 200:
                 # 410: the requested version is compacted away. A watch without a version first
                 # reports all existing objects.
                 self._version = ""
                 if head.status == 401:
                     link.refused()
-                raise ValueError(f"{head.status}: {brief(rest)}")
-            self._say("connected")
-            chunked = head.headers.get("transfer-encoding") == "chunked"
-            while True:
-                content, rest, ended = dechunk(rest) if chunked else (rest, b"", False)
-                *whole, lines = (lines + content).split(b"\n")
-                for line in whole:
-                    self._event(line)
-                if ended:
-                    self._say("ended by the server")
-                    return
-                rest += self._receive(link)
+                raise ValueError(f"{head.status}: {brief(body)}")
+            self._set_state("connected")
+            is_chunked = head.headers.get("transfer-encoding") == "chunked"
+            self._read_events(link, body, is_chunked)
+            self._set_state("ended by the server")
         finally:
             link.close()
+
+    def _read_events(self, link: Link, unparsed: bytes, is_chunked: bool) -> None:
+        """Handle each line of the body, which begins with `unparsed`, until its last chunk."""
+        partial_line = b""
+        while True:
+            if is_chunked:
+                content, unparsed, has_ended = dechunk(unparsed)
+            else:
+                content = unparsed
+                unparsed = b""
+                has_ended = False
+            *lines, partial_line = (partial_line + content).split(b"\n")
+            for line in lines:
+                self._handle_event(line)
+            if has_ended:
+                return
+            unparsed += self._receive(link)
 
     def _receive(self, link: Link) -> bytes:
         received = link.receive(time.monotonic() + self._silence)
@@ -183,20 +193,20 @@ class Watch(Probe):
             raise Unanswered("the connection was closed", sent=True)
         return received
 
-    def _event(self, line: bytes) -> None:
+    def _handle_event(self, line: bytes) -> None:
         event = json.loads(line)
-        at = time.monotonic()
+        received_at = time.monotonic()
         self._cpu = time.thread_time()
         if event["type"] == "ERROR":
             self._version = ""
             raise ValueError(f"an error event: {brief(line)}")
-        thing = event["object"]
-        self._version = thing["metadata"]["resourceVersion"]
-        with self._news:
-            for number in numbers_of(thing):
-                self._seen.setdefault(number, at)
-            self._news.notify_all()
+        config_map = event["object"]
+        self._version = config_map["metadata"]["resourceVersion"]
+        with self._new_event:
+            for number in numbers_of(config_map):
+                self._seen_at.setdefault(number, received_at)
+            self._new_event.notify_all()
 
-    def _say(self, state: str) -> None:
-        with self._news:
+    def _set_state(self, state: str) -> None:
+        with self._new_event:
             self._state = state

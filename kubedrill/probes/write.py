@@ -62,7 +62,7 @@ class _Slot:
     numbers: tuple[int, ...] = ()
     # Whether this run has ever tried to create the list.
     begun: bool = False
-    turn: threading.Lock = field(default_factory=threading.Lock)
+    lock: threading.Lock = field(default_factory=threading.Lock)
 
 
 class ApiWrite(Probe):
@@ -97,12 +97,10 @@ class ApiWrite(Probe):
         self._run = run
         self._history = history or Operations(time.monotonic)
         self._lock = threading.Lock()
-        self._last = 0
+        self._last_number = 0
         self._newest: Ack | None = None
-        self._slots = [
-            _Slot(f"probe-{run}-{n:02d}")
-            for n in range(math.ceil(timeout / probe_info.interval) + 3)
-        ]
+        slot_count = math.ceil(timeout / probe_info.interval) + 3
+        self._slots = [_Slot(f"probe-{run}-{index:02d}") for index in range(slot_count)]
 
     @repeated_after_login
     def ask(self, timeout: float) -> Answered:
@@ -116,15 +114,15 @@ class ApiWrite(Probe):
         """
         deadline = time.monotonic() + timeout
         with self._lock:
-            self._last += 1
-            number = self._last
+            self._last_number += 1
+            number = self._last_number
         slot = self._slots[number % len(self._slots)]
-        if not slot.turn.acquire(timeout=timeout):
+        if not slot.lock.acquire(timeout=timeout):
             return "failed", f"#{number}: the previous write to the same list has not ended"
         try:
             outcome, detail = self._write(slot, number, deadline)
         finally:
-            slot.turn.release()
+            slot.lock.release()
         if outcome != "ok":
             return outcome, f"#{number}: {detail}"
         with self._lock:
@@ -157,70 +155,72 @@ class ApiWrite(Probe):
         """
         deadline = time.monotonic() + timeout
         link = Link(endpoint or self._endpoint, deadline)
-        found = {}
+        numbers_by_list = {}
         try:
             for slot in self._slots:
-                answer, seen = self._get(link, slot, deadline)
-                if seen is None:
+                answer, list_content = self._get(link, slot, deadline)
+                if list_content is None:
                     raise KubedrillError(
                         "the writes of the drill could not be read back",
-                        evidence=[
-                            f"GET {slot.name} returned {answer.status}: {brief(answer.body)}"
-                        ],
+                        evidence=[f"GET {slot.name} {_describe_response(answer)}"],
                     )
-                found[slot.name] = seen[1]
+                _version, numbers = list_content
+                numbers_by_list[slot.name] = numbers
         finally:
             link.close()
-        return found
+        return numbers_by_list
 
     def _write(self, slot: _Slot, number: int, deadline: float) -> Answered:
+        """Append a number to a list. Return ('ok', the revision), or an outcome and its reason."""
         detail = "no time was left"
-        lost: Outcome = "failed"
+        outcome_of_giving_up: Outcome = "failed"
         try:
             link = Link(self._endpoint, deadline)
         except Unanswered as error:
             return "failed", error.what
         try:
             for _ in range(_TRIES):
-                if slot.version is None and (problem := self._read(link, slot, deadline)):
-                    return lost, problem
+                if slot.version is None:
+                    problem = self._refresh_slot(link, slot, deadline)
+                    if problem:
+                        return outcome_of_giving_up, problem
                 if number in slot.numbers:
                     return "ok", slot.version or "0"
                 answer = self._put(link, slot, number, deadline)
                 if answer.status in (200, 201):
                     return "ok", slot.version or "0"
+                detail = _describe_response(answer)
                 if answer.status >= 500:
                     slot.version = None
-                    return "unknown", f"returned {answer.status}: {brief(answer.body)}"
-                detail = f"returned {answer.status}: {brief(answer.body)}"
+                    return "unknown", detail
                 if answer.status not in (404, 409):
-                    return lost, detail
-                # If something on the way repeats requests, perhaps with this very write.
+                    return outcome_of_giving_up, detail
+                # If a proxy repeats requests, the conflict may be with this very write.
                 if answer.status == 409:
-                    lost = "unknown"
+                    outcome_of_giving_up = "unknown"
                 # An earlier write that had no answer has changed the list since it was read.
                 # Another read shows how.
                 slot.version = None
-            return lost, detail
+            return outcome_of_giving_up, detail
         except Unanswered as error:
             slot.version = None
-            return ("unknown" if error.sent else lost), error.what
+            if error.sent:
+                return "unknown", error.what
+            return outcome_of_giving_up, error.what
         finally:
             link.close()
 
-    def _read(self, link: Link, slot: _Slot, deadline: float) -> str:
+    def _refresh_slot(self, link: Link, slot: _Slot, deadline: float) -> str:
         """Read the present state of a slot. Return why that failed, or ''.
 
         If this read fails, nothing was written yet, so the outcome of the write is not unknown.
         """
         try:
-            answer, seen = self._get(link, slot, deadline)
-            if seen is None:
-                return (
-                    f"reading the list before the write: returned {answer.status}: "
-                    f"{brief(answer.body)}"
-                )
-            if seen[0] and not slot.begun:
+            answer, list_content = self._get(link, slot, deadline)
+            if list_content is None:
+                return f"reading the list before the write: {_describe_response(answer)}"
+            version, numbers = list_content
+            if version and not slot.begun:
                 raise KubedrillError(
                     f"the ConfigMap {slot.name} already exists, but this run has not written it",
                     todo=[
@@ -228,7 +228,8 @@ class ApiWrite(Probe):
                         f"or remove old lists: kubectl delete namespace {NAMESPACE}",
                     ],
                 )
-            slot.version, slot.numbers = seen
+            slot.version = version
+            slot.numbers = numbers
         except Unanswered as error:
             return f"reading the list before the write: {error.what}"
         return ""
@@ -242,13 +243,14 @@ class ApiWrite(Probe):
         answer = link.ask("GET", f"{CONFIG_MAPS}/{slot.name}", deadline)
         if answer.status not in (200, 404):
             return answer, None
-        seen = content(answer)
-        self._history.read(slot.name, self.probe_info.name, start, seen)
-        return answer, seen
+        list_content = content(answer)
+        self._history.read(slot.name, self.probe_info.name, start, list_content)
+        return answer, list_content
 
     def _put(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
         """Try to write, and record the outcome. If the write succeeded, update the slot."""
-        start, before = self._history.now(), slot.numbers
+        start = self._history.now()
+        before = slot.numbers
         outcome: Outcome = "unknown"
         version = ""
         try:
@@ -256,7 +258,7 @@ class ApiWrite(Probe):
             if answer.status in (200, 201):
                 slot.version, slot.numbers = content(answer)
                 version = slot.version
-            outcome = _outcome(answer.status)
+            outcome = _outcome_of_status(answer.status)
         except Unanswered as error:
             outcome = "unknown" if error.sent else "failed"
             raise
@@ -274,22 +276,26 @@ class ApiWrite(Probe):
         }
         if slot.version:
             metadata["resourceVersion"] = slot.version
-        body = json.dumps(
-            {
-                "apiVersion": "v1",
-                "kind": "ConfigMap",
-                "metadata": metadata,
-                "data": {"numbers": " ".join(map(str, (*slot.numbers, number)))},
-            }
-        ).encode()
+        numbers = [*slot.numbers, number]
+        config_map = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": metadata,
+            "data": {"numbers": " ".join(map(str, numbers))},
+        }
+        body = json.dumps(config_map).encode()
+        headers = {"Content-Type": "application/json"}
         slot.begun = True
-        method, path = (
-            ("PUT", f"{CONFIG_MAPS}/{slot.name}") if slot.version else ("POST", CONFIG_MAPS)
-        )
-        return link.ask(method, path, deadline, body, {"Content-Type": "application/json"})
+        if slot.version:
+            return link.ask("PUT", f"{CONFIG_MAPS}/{slot.name}", deadline, body, headers)
+        return link.ask("POST", CONFIG_MAPS, deadline, body, headers)
 
 
-def _outcome(status: int) -> Outcome:
+def _describe_response(response: HttpResponse) -> str:
+    return f"returned {response.status}: {brief(response.body)}"
+
+
+def _outcome_of_status(status: int) -> Outcome:
     """Return the outcome of a write with this HTTP status.
 
     A conflict is not certain: if something on the way repeats requests, the conflict may be with
@@ -301,16 +307,14 @@ def _outcome(status: int) -> Outcome:
 
 
 def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
-    """Return the writes that the samples of an ApiWrite probe describe,
-    for `writes.lost_writes`.
-    """
+    """Return the writes that the samples of an ApiWrite describe, for `writes.lost_writes`."""
     writes = []
     for sample in samples:
-        found = _DETAIL.match(sample.detail)
-        if found is None:
+        match = _DETAIL.match(sample.detail)
+        if match is None:
             raise ValueError(f"'{sample.detail}' is not the detail of a write")
-        revision = int(found[2]) if found[2] else None
-        writes.append(Write(int(found[1]), sample.start, sample.end, sample.outcome, revision))
+        revision = int(match[2]) if match[2] else None
+        writes.append(Write(int(match[1]), sample.start, sample.end, sample.outcome, revision))
     return tuple(writes)
 
 

@@ -172,7 +172,7 @@ def test_a_cluster_that_others_made(
 
 def test_a_watched_url(address: str, trusted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(trusted))
-    monkeypatch.setattr(own_service, "_FIRST", 0.1)
+    monkeypatch.setattr(own_service, "_FIRST_RESPONSE_WITHIN", 0.1)
     service = own_service.of_url(f"https://{address}/")
     if trusted.name == "ca.pem":
         own_service.require_good(service)

@@ -61,7 +61,7 @@ def shop() -> Iterator[str]:
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(own_service, "_FIRST", 0.01)
+    monkeypatch.setattr(own_service, "_FIRST_RESPONSE_WITHIN", 0.01)
 
 
 @pytest.mark.parametrize(

@@ -14,13 +14,14 @@ from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.probes import in_pod
-from kubedrill.probes.own_service import located, of_service, shown
+from kubedrill.probes.own_service import located, of_service
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario.other_clusters import remote_monitor
 from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import service_probes
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
+from kubedrill.system.redaction import shorten_url
 from kubedrill.terminal.console import Console
 
 TOKEN = "opensesame"
@@ -47,7 +48,7 @@ CART = located(
     ],
 )
 def test_what_is_shown(text: str, public: str) -> None:
-    assert shown(text) == public
+    assert shorten_url(text) == public
 
 
 def test_services_that_differ_in_a_token_have_lanes_and_limits_of_their_own() -> None:
