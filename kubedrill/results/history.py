@@ -24,13 +24,16 @@ SCHEMA = 1
 # If a probe was not sampled for more seconds, its longest gap is not known. Busy hosts delay
 # requests by less.
 _UNMEASURED = 5.0
-BRING_UP, HOLLOW = "bring-up", "hollow nodes"
+# Names of the records that are no drills.
+BRING_UP = "bring-up"
+HOLLOW = "hollow nodes"
 # Properties of nodes that no spec tells: VMs without KVM, and nodes from official packages instead
 # of Go modules.
-EMULATED, PACKAGES = "emulated", "packages"
+EMULATED = "emulated"
+PACKAGES = "packages"
 # Settings that the first words of a cluster's kind tell already, or that change no figure.
 _SUBNETS = ("pod_subnet", "service_subnet", "pod_subnet_v6", "service_subnet_v6")
-_TOLD = {
+_IGNORED_SETTINGS = {
     "name",
     "kubernetes",
     "control_planes",
@@ -79,15 +82,18 @@ class Record:
         """The figures that trends show: the duration and the judged ones, or else all."""
         if self.judged is None:
             return self.figures
-        return {
-            **self.judged,
-            **{name: self.figures[name] for name in self.figures.keys() & {"took"}},
-        }
+        figures = dict(self.judged)
+        if "took" in self.figures:
+            figures["took"] = self.figures["took"]
+        return figures
 
 
 class Kept(NamedTuple):
-    """The records, oldest first and without duplicates,
-    and the number of lines that are no records.
+    """The content of the history.
+
+    Args:
+        records: oldest first, and without duplicates.
+        passed_over: the number of lines that are no records.
     """
 
     records: tuple[Record, ...]
@@ -105,10 +111,10 @@ def append(record: Record, target: Path | None = None) -> None:
     with (target or file()).open("a+b", buffering=0) as sink:
         # A process that was killed while it wrote left half a line, which would spoil this one.
         sink.seek(max(sink.tell() - 1, 0))
-        before = "" if sink.read(1) in (b"", b"\n") else "\n"
+        missing_newline = "" if sink.read(1) in (b"", b"\n") else "\n"
         # The whole line is one write, so lines that other processes append at the same time come
         # before or after it.
-        sink.write((before + line).encode())
+        sink.write((missing_newline + line).encode())
 
 
 def read(source: Path | None = None) -> tuple[Record, ...]:
@@ -127,8 +133,10 @@ def kept(source: Path | None = None) -> Kept:
     lines = [line for line in source.read_text(errors="replace").splitlines() if line.strip()]
     adapter = TypeAdapter(Record)
     parsed = {line: _parse(line, adapter) for line in lines}
-    records = sorted(filter(None, parsed.values()), key=lambda record: record.at)
-    return Kept(tuple(records), sum(parsed[line] is None for line in lines))
+    records = [record for record in parsed.values() if record]
+    records.sort(key=lambda record: record.at)
+    invalid_lines = [line for line in lines if parsed[line] is None]
+    return Kept(tuple(records), len(invalid_lines))
 
 
 def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
@@ -148,54 +156,63 @@ def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
 
 
 def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
-    """Return the record of a drill: its duration, each recovery that it waited for,
-    and the figures of each probe.
+    """Return the record of a drill: its duration, its waits, and the figures of its probes.
 
-    These are the longest gap, and the recovery from each fault. What had not ended is left out.
+    Args:
+        made: as in `kind_of_cluster`.
+        taken: how busy the host's cores were during the run.
     """
-    titles = {probe.name: probe.title for probe in run.lanes}
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
-    gaps: dict[str, float] = {}
-    for figures in run.figures:
-        # Each control plane has a probe of its own. Of probes of the same kind, the longest gap
-        # counts.
-        title = _lasting(titles.get(figures.lane, figures.lane), spec.name)
-        if figures.samples and not any(gap.silent > _UNMEASURED for gap in figures.gaps):
-            for name, seconds in _of_probe(figures):
-                gaps[name + title] = max(seconds, gaps.get(name + title, 0.0))
-    gaps = {name: seconds for name, seconds in gaps.items() if math.isfinite(seconds)}
+    properties = [*made, f"endpoint={run.endpoint}"] if run.endpoint else made
+    figures = {
+        "took": run.duration,
+        **_measure_waits(run.steps, spec.name),
+        **_measure_probes(run, spec.name),
+    }
     return Record(
         at=run.started,
         name=run.drill,
         kubernetes=run.kubernetes,
-        cluster=kind_of_cluster(
-            spec, [*made, f"endpoint={run.endpoint}"] if run.endpoint else made
-        ),
+        cluster=kind_of_cluster(spec, properties),
         machine=kind_of_machine(run.machine),
         verdict=run.verdict,
-        figures={"took": run.duration, **_recoveries(run.steps, spec.name), **gaps},
-        **_shares(taken),
+        figures=figures,
+        **_cpu_shares(taken),
     )
 
 
-def _of_probe(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
+def _measure_probes(run: Run, cluster: str) -> dict[str, float]:
+    """Return each probe's longest gap and its recoveries, unless they had not ended."""
+    titles = {probe.name: probe.title for probe in run.lanes}
+    longest: dict[str, float] = {}
+    for figures in run.figures:
+        has_unmeasured_time = any(gap.silent > _UNMEASURED for gap in figures.gaps)
+        if not figures.samples or has_unmeasured_time:
+            continue
+        # Each control plane has a probe of its own. These get one title, and the worst counts.
+        title = _without_random_parts(titles.get(figures.lane, figures.lane), cluster)
+        for prefix, seconds in _list_probe_figures(figures):
+            name = prefix + title
+            longest[name] = max(seconds, longest.get(name, 0.0))
+    return {name: seconds for name, seconds in longest.items() if math.isfinite(seconds)}
+
+
+def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
     """Yield the figures of a probe, each with the beginning of its name.
 
-    One that had not ended is infinite.
+    An outage or a recovery that had not ended is infinite.
     """
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
-    yield (
-        "longest gap: ",
-        math.inf if figures.windows and figures.is_unfinished(end) else figures.longest,
-    )
+    is_unfinished = figures.windows and figures.is_unfinished(end)
+    yield "longest gap: ", math.inf if is_unfinished else figures.longest
     for recovery in figures.recoveries:
-        if recovery.after != "undo" and recovery.samples:
-            name = (
-                f"recovery from fault {recovery.fault}: "
-                if recovery.fault
-                else "longest recovery: "
-            )
-            yield name, math.inf if recovery.seconds is None else round(recovery.seconds, 2)
+        if recovery.after == "undo" or not recovery.samples:
+            continue
+        seconds = math.inf if recovery.seconds is None else round(recovery.seconds, 2)
+        if recovery.fault:
+            yield f"recovery from fault {recovery.fault}: ", seconds
+        else:
+            yield "longest recovery: ", seconds
 
 
 def of_bring_up(
@@ -210,13 +227,12 @@ def of_bring_up(
         machine=kind_of_machine(machine),
         verdict="passed",
         figures={"took": round(taken.seconds, 1)},
-        **_shares(taken),
+        **_cpu_shares(taken),
     )
 
 
 def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
-    """Return the kind of a cluster: '3+2 docker iptables',
-    and then each setting that is not the default.
+    """Return the kind of a cluster: '3+2 docker iptables', then each unusual setting.
 
     Figures can be compared between clusters of the same kind.
 
@@ -224,46 +240,45 @@ def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
         made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES,
             'parts=FINGERPRINT'.
     """
-    apart = ["external-etcd"] if spec.etcd == "external" else []
-    first = f"{spec.control_planes}+{spec.workers} {spec.provider} {spec.proxy_mode}"
-    return " ".join([first, *apart, *_further(spec), *made])
+    etcd = ["external-etcd"] if spec.etcd == "external" else []
+    shape = f"{spec.control_planes}+{spec.workers} {spec.provider} {spec.proxy_mode}"
+    return " ".join([shape, *etcd, *_list_unusual_settings(spec), *made])
 
 
-def _further(spec: ClusterSpec) -> Iterator[str]:
-    """Yield the settings that differ from the defaults: 'hollow=1000',
-    'extraArgs.etcd.quota-backend-bytes=1000'.
-    """
-    given = spec.model_dump(by_alias=True, exclude=_TOLD)
-    usual = dict(_flat("", ClusterSpec().model_dump(by_alias=True)))
+def _list_unusual_settings(spec: ClusterSpec) -> Iterator[str]:
+    """Yield the settings that differ from the defaults, such as 'hollow=1000'."""
+    settings = spec.model_dump(by_alias=True, exclude=_IGNORED_SETTINGS)
+    defaults = dict(_flatten("", ClusterSpec().model_dump(by_alias=True)))
     # 'auto' stands for KVM or emulation, too. `made` tells which of the two was used.
-    if given["vm"]["driver"] != "virtualbox":
-        given["vm"]["driver"] = "auto"
-    given["hostCluster"].pop("image")  # another one with each version
+    if settings["vm"]["driver"] != "virtualbox":
+        settings["vm"]["driver"] = "auto"
+    settings["hostCluster"].pop("image")  # another one with each version
     if isinstance(spec.network, NetworkPlugin):
         plugin = spec.network.without_places()
-        given["network"] = "-".join(filter(None, [plugin.chart, plugin.version, plugin.digest]))
-    imported = given.pop("imported")
-    given |= {key: imported.get(key) for key in ("files", "edits", "corefile")}
+        settings["network"] = "-".join(filter(None, [plugin.chart, plugin.version, plugin.digest]))
+    imported = settings.pop("imported")
+    settings |= {key: imported.get(key) for key in ("files", "edits", "corefile")}
     for key in ("nodes", "extraVolumes", "files", "edits", "corefile"):
         # These are too long to read. A hash is enough to tell them apart.
-        if long := given.pop(key):
-            given[key] = sha256(json.dumps(long, sort_keys=True).encode()).hexdigest()[:8]
-    for key, value in _flat("", given):
-        if value != usual.get(key):
+        if long_value := settings.pop(key):
+            settings[key] = sha256(json.dumps(long_value, sort_keys=True).encode()).hexdigest()[:8]
+    for key, value in _flatten("", settings):
+        if value != defaults.get(key):
             yield f"{key}={value}"
 
 
-def _flat(before: str, value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    for key, inner in value.items():
-        if isinstance(inner, Mapping):
-            yield from sorted(_flat(f"{before}{key}.", inner))
+def _flatten(prefix: str, settings: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield each value of nested mappings with its path: 'extraArgs.etcd.quota-backend-bytes'."""
+    for key, value in settings.items():
+        if isinstance(value, Mapping):
+            yield from sorted(_flatten(f"{prefix}{key}.", value))
         else:
-            yield f"{before}{key}", str(inner)
+            yield f"{prefix}{key}", str(value)
 
 
-def _shares(taken: Taken | None) -> dict[str, Any]:
-    known = {"busy": taken.busy, "stolen": taken.stolen} if taken else {}
-    return {name: round(share, 3) for name, share in known.items() if share is not None}
+def _cpu_shares(taken: Taken | None) -> dict[str, Any]:
+    shares = {"busy": taken.busy, "stolen": taken.stolen} if taken else {}
+    return {name: round(share, 3) for name, share in shares.items() if share is not None}
 
 
 def kind_of_machine(text: str) -> str:
@@ -271,35 +286,38 @@ def kind_of_machine(text: str) -> str:
 
     Figures of one kind can be compared.
     """
-    cores, memory, cgroup = (
-        re.search(pattern, text) for pattern in (r"\d+ cores", r"(\d+) MiB", r"cgroup v\d")
-    )
-    size = f"{round(int(memory[1]) / 1024)} GiB" if memory else ""
-    return ", ".join(part for part in (cores and cores[0], size, cgroup and cgroup[0]) if part)
+    parts = []
+    if cores := re.search(r"\d+ cores", text):
+        parts.append(cores[0])
+    if memory := re.search(r"(\d+) MiB", text):
+        parts.append(f"{round(int(memory[1]) / 1024)} GiB")
+    if cgroup := re.search(r"cgroup v\d", text):
+        parts.append(cgroup[0])
+    return ", ".join(parts)
 
 
-def _lasting(text: str, cluster: str) -> str:
+def _without_random_parts(text: str, cluster: str) -> str:
     """Return a text without the parts that differ in each run."""
-    return _NODE.sub(r"\1", _POD.sub("", text.replace(f"{cluster}-", "")))
+    text = text.replace(f"{cluster}-", "")
+    text = _POD.sub("", text)
+    return _NODE.sub(r"\1", text)
 
 
-def _recoveries(steps: Iterable[Step], cluster: str) -> dict[str, float]:
+def _measure_waits(steps: Iterable[Step], cluster: str) -> dict[str, float]:
     """Return the seconds of each wait since the first fault, by what was awaited.
 
     Repeated waits are numbered.
     """
-    found: dict[str, float] = {}
+    seconds_by_wait: dict[str, float] = {}
     for step in steps:
-        if (
-            step.kind != "wait"
-            or step.measured is None
-            or step.phase not in ("fault", "heal", "converge")
-        ):
+        is_after_fault = step.phase in ("fault", "heal", "converge")
+        if step.kind != "wait" or step.measured is None or not is_after_fault:
             continue
-        text = _lasting(step.text, cluster)
-        name, number = text, 1
-        while name in found:
+        text = _without_random_parts(step.text, cluster)
+        name = text
+        number = 1
+        while name in seconds_by_wait:
             number += 1
             name = f"{text} ({number})"
-        found[name] = round(step.measured, 2)
-    return found
+        seconds_by_wait[name] = round(step.measured, 2)
+    return seconds_by_wait

@@ -17,7 +17,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Literal
 
@@ -27,7 +27,7 @@ FILE = "operations.jsonl"
 # The value of a missing object.
 NOTHING = ""
 # At most this many operations that cannot be explained are described.
-_TOLD = 3
+_MOST_DESCRIBED = 3
 
 
 @dataclass(frozen=True)
@@ -84,24 +84,23 @@ def complete(operations: Sequence[Operation], restored: Restored | None) -> tupl
     end = max(max(operation.end for operation in operations), restored.at)
     values = {operation.key: NOTHING for operation in operations}
     for operation in sorted(operations, key=lambda operation: operation.revision or 0):
-        if (
-            operation.outcome == "ok"
-            and operation.revision is not None
-            and operation.revision <= restored.revision
-        ):
+        is_in_snapshot = operation.revision is not None and operation.revision <= restored.revision
+        if operation.outcome == "ok" and is_in_snapshot:
             values[operation.key] = operation.after if operation.kind == "cas" else operation.seen
-    restore = Operation("", "the restore", "restore", restored.at, end, "ok")
-    return (*operations, *(replace(restore, key=key, after=values[key]) for key in sorted(values)))
+    restores = [
+        Operation(key, "the restore", "restore", restored.at, end, "ok", after=values[key])
+        for key in sorted(values)
+    ]
+    return (*operations, *restores)
 
 
 def document(operations: Sequence[Operation], timeout: float) -> str:
     """Return the history in the checker's format (images/components/porcupine/cmd/linearizable)."""
-    return json.dumps(
-        {"timeout": timeout, "operations": [_given(operation) for operation in operations]}
-    )
+    entries = [_to_checker_format(operation) for operation in operations]
+    return json.dumps({"timeout": timeout, "operations": entries})
 
 
-def _given(operation: Operation) -> dict[str, Any]:
+def _to_checker_format(operation: Operation) -> dict[str, Any]:
     return {
         "key": operation.key,
         "client": operation.client,
@@ -119,8 +118,10 @@ def judgement(
     answer: Mapping[str, Any], operations: Sequence[Operation], timeout: float
 ) -> Judgement:
     """Return the checker's verdict on the operations that it was given, in the same order."""
-    judged = Counter((operation.kind, operation.outcome) for operation in operations)
-    reads, writes, unknown = judged["read", "ok"], judged["cas", "ok"], judged["cas", "unknown"]
+    counts = Counter((operation.kind, operation.outcome) for operation in operations)
+    reads = counts["read", "ok"]
+    writes = counts["cas", "ok"]
+    unknown = counts["cas", "unknown"]
     measured = (
         f"{answer['keys']} objects, {reads} reads, {writes} writes acknowledged, "
         f"{unknown} of unknown outcome"
@@ -129,47 +130,47 @@ def judgement(
         case "unknown":
             measured += f": not decided within {timeout:g} s ({answer['key']})"
         case "not linearizable":
-            measured += f": {_reason(answer, operations)}"
+            measured += f": {_explain_violation(answer, operations)}"
     return Judgement(answer["result"], measured, reads, writes)
 
 
-def _reason(answer: Mapping[str, Any], operations: Sequence[Operation]) -> str:
-    stuck = sorted(
-        (operations[number] for number in answer.get("stuck", ())),
-        key=lambda operation: operation.start,
-    )
-    told = "; ".join(map(_told, stuck[:_TOLD])) + (
-        f"; and {len(stuck) - _TOLD} more" if len(stuck) > _TOLD else ""
-    )
+def _explain_violation(answer: Mapping[str, Any], operations: Sequence[Operation]) -> str:
+    """Return how far the checker could order the operations, and which ones then did not fit."""
+    stuck = [operations[number] for number in answer.get("stuck", ())]
+    stuck.sort(key=lambda operation: operation.start)
+    descriptions = [_describe_operation(operation) for operation in stuck[:_MOST_DESCRIBED]]
+    if len(stuck) > _MOST_DESCRIBED:
+        descriptions.append(f"and {len(stuck) - _MOST_DESCRIBED} more")
+    ordered_count = len(answer.get("order", ()))
     return (
-        f"{len(answer.get('order', ()))} operations on {answer['key']} fit into one order, "
-        "which ends with "
-        f"{_shown(answer['state'])}; these do not fit: {told}"
+        f"{ordered_count} operations on {answer['key']} fit into one order, "
+        f"which ends with {_quote_value(answer['state'])}; "
+        f"these do not fit: {'; '.join(descriptions)}"
     )
 
 
-def _told(operation: Operation) -> str:
-    what = {
-        "read": f"a read that saw {_shown(operation.seen)}",
-        "cas": f"a write that changed {_shown(operation.before)} to {_shown(operation.after)}",
-        "restore": f"the restore of {_shown(operation.after)}",
+def _describe_operation(operation: Operation) -> str:
+    before = _quote_value(operation.before)
+    after = _quote_value(operation.after)
+    action = {
+        "read": f"a read that saw {_quote_value(operation.seen)}",
+        "cas": f"a write that changed {before} to {after}",
+        "restore": f"the restore of {after}",
     }[operation.kind]
-    return f"{what} ({operation.client}, {operation.start:.2f} to {operation.end:.2f} s)"
+    return f"{action} ({operation.client}, {operation.start:.2f} to {operation.end:.2f} s)"
 
 
-def _shown(state: str) -> str:
+def _quote_value(state: str) -> str:
     return f"'{state}'" if state else "nothing"
 
 
 def save(operations: Iterable[Operation], folder: Path) -> None:
-    """Write operations to a run's directory, one JSON line each,
-    so that the run can be judged again.
-    """
-    (folder / FILE).write_text(
-        "".join(f"{json.dumps(asdict(operation))}\n" for operation in operations)
-    )
+    """Write operations to a run's directory, so that the run can be judged again."""
+    lines = [json.dumps(asdict(operation)) + "\n" for operation in operations]
+    (folder / FILE).write_text("".join(lines))
 
 
 def load(folder: Path) -> tuple[Operation, ...]:
     """Return the operations that `save` wrote, or raise OSError, ValueError or TypeError."""
-    return tuple(Operation(**json.loads(line)) for line in (folder / FILE).read_text().splitlines())
+    lines = (folder / FILE).read_text().splitlines()
+    return tuple(Operation(**json.loads(line)) for line in lines)

@@ -47,7 +47,7 @@ class Live:
 class Present(NamedTuple):
     """The part of `Live` that changes while a drill runs.
 
-    `started` does if somebody sets the wall clock.
+    `started` changes if somebody sets the wall clock.
     """
 
     phase: str
@@ -65,29 +65,37 @@ def going_on(
 
     Yield a function that updates the file after a change.
     """
-    turn = threading.Lock()
+    lock = threading.Lock()
     file = folder / FILE
 
-    def tell() -> None:
+    def update_file() -> None:
         # A drill must not fail because this file, which is only for observers, cannot be written.
-        with turn, contextlib.suppress(OSError):
+        with lock, contextlib.suppress(OSError):
             phase, steps, waiting, probes, started = present()
-            content = replace(about, phase=phase, waiting=waiting, started=started or about.started)
-            content = replace(content, steps=tuple(steps[-_STEPS:]), lanes=tuple(probes))
+            content = replace(
+                about,
+                phase=phase,
+                waiting=waiting,
+                started=started or about.started,
+                steps=tuple(steps[-_STEPS:]),
+                lanes=tuple(probes),
+            )
             paths.write_whole(file, json.dumps(asdict(content)) + "\n")
 
     try:
-        yield tell
+        yield update_file
     finally:
-        with turn, contextlib.suppress(OSError):
+        with lock, contextlib.suppress(OSError):
             file.unlink(missing_ok=True)
 
 
 def read(folder: Path) -> Live | None:
-    """Return the running drill of a directory; None if the drill has ended,
-    or if another version wrote the file.
+    """Return the running drill of a directory.
+
+    None if the drill has ended, or if another version wrote the file.
     """
     try:
-        return cast("Live", from_json(Live, json.loads((folder / FILE).read_text())))
+        content = json.loads((folder / FILE).read_text())
+        return cast("Live", from_json(Live, content))
     except (OSError, ValueError, TypeError, KeyError):
         return None

@@ -9,8 +9,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+# The reason of a verdict that the cells decided: '2 failed, 1 undecided of 12 cells'.
 _COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
-# By the beginning of a row's request.
+# The kind of a row, by the beginning of its request.
 _KINDS = {
     "only connects": "connection",
     "health check": "health",
@@ -20,6 +21,7 @@ _KINDS = {
     "slow ": "slow",
     "GET through": "route",
 }
+# The rows that are checks, and no Services.
 _CHECKS = ("the event ends", "--verify")
 # Each kind of limit in `Cell.allowed`, with the unit of its number.
 _LIMITS = {
@@ -28,43 +30,56 @@ _LIMITS = {
     "latency": (r"p99 of at most ([\d,.]+) ms", 0.001),
     "recovery": (r"recovery within (\S+) s", 1),
 }
+# The beginning of a note with measured figures.
 _MEASURED = re.compile(r"longest outage |\d+ of |p99 |no request was|it was already down")
+# The problems of an event: a blocked drain, a lost object, and changed keys of a Secret.
 _BLOCKED = re.compile(r"the drain of |.*(PodDisruptionBudget|budget|cannot be drained)")
 _LOST = re.compile(r"the (\w+ \S+) (?:is gone|was made anew), and")
 _CHANGED = re.compile(r"(?:^|; )([^;]+?) of the (Secret \S+) changed, while")
 
 
 def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a saved cell with all values of today's."""
+    """Return a saved cell with all fields that a cell has today."""
+    notes = list(cell.get("notes", ()))
     if cell.get("problem") == "harmed" and "harms" not in cell:
-        return {**cell, "harms": read_harms("".join(cell.get("notes", ())[:1]))}
+        return {**cell, "harms": read_harms(notes[0] if notes else "")}
     if "kind" in cell:
         return dict(cell)
-    notes = list(cell.get("notes", ()))
-    added: dict[str, Any] = {"causes": notes, "limits": _read_limits(cell.get("allowed", ""))}
-    added["kind"] = "request"
-    for beginning, kind in _KINDS.items():
-        if cell.get("request", "").startswith(beginning):
-            added["kind"] = kind
+    added: dict[str, Any] = {
+        "causes": notes,
+        "limits": _read_limits(cell.get("allowed", "")),
+        "kind": _read_kind(cell.get("request", "")),
+    }
     if cell["service"] in _CHECKS:
         added["kind"] = "check"
         added["problem"] = _read_problem(cell["service"], notes[0]) if notes else ""
     if cell["state"] == "undecided":
-        note = next(filter(_MEASURED.match, notes), "too little was measured")
+        measured_notes = (note for note in notes if _MEASURED.match(note))
+        note = next(measured_notes, "too little was measured")
         added["doubt"] = note.rpartition("; ")[2]
     # The figures were those of one kind of connection.
-    kept = (cell.get("kept_requests", 0), cell.get("kept_failed", 0))
-    if any(kept) and kept != (cell["requests"], cell["failed"]):
-        added |= {"requests": cell["requests"] + kept[0], "failed": cell["failed"] + kept[1]}
+    kept_requests = cell.get("kept_requests", 0)
+    kept_failed = cell.get("kept_failed", 0)
+    has_kept_connections = kept_requests or kept_failed
+    if has_kept_connections and (kept_requests, kept_failed) != (cell["requests"], cell["failed"]):
+        added["requests"] = cell["requests"] + kept_requests
+        added["failed"] = cell["failed"] + kept_failed
     return {**cell, **added}
+
+
+def _read_kind(request: str) -> str:
+    for beginning, kind in _KINDS.items():
+        if request.startswith(beginning):
+            return kind
+    return "request"
 
 
 def _read_limits(allowed: str) -> dict[str, float]:
     allowed = allowed.replace("no failed request", "no outage over 0 s")
     limits = {}
     for kind, (pattern, unit) in _LIMITS.items():
-        if found := re.search(pattern, allowed):
-            limits[kind] = float(found[1].replace(",", "")) * unit
+        if match := re.search(pattern, allowed):
+            limits[kind] = float(match[1].replace(",", "")) * unit
     return limits
 
 
@@ -78,7 +93,7 @@ def _read_problem(check: str, note: str) -> str:
 
 
 def upgrade_evidence(saved: dict[str, Any]) -> None:
-    """Add all values of today's to the content of a rehearsal.json."""
+    """Add the fields that a rehearsal.json has today to the content of an older one."""
     saved["limits"]["baseline"] = list(map(upgrade_cell, saved["limits"]["baseline"]))
     for run in saved.get("later_runs", ()):
         run.setdefault("by_cells", is_decided_by_cells(run))
@@ -94,11 +109,15 @@ def upgrade_evidence(saved: dict[str, Any]) -> None:
 def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
     """Return whether the cells of a saved run explain its verdict."""
     states = {cell["state"] for cell in saved.get("cells", ())}
+    if saved["verdict"] == "failed":
+        return "failed" in states
     if saved["verdict"] != "inconclusive":
-        return "failed" in states if saved["verdict"] == "failed" else bool(states)
+        return bool(states)
     reason = saved["reason"]
-    of_cells = [item["text"] for item in saved.get("requirements", ()) if "event" in item["rule"]]
-    return "undecided" in states and bool(_COUNTS.match(reason) or reason.startswith((*of_cells,)))
+    requirements = saved.get("requirements", ())
+    cell_requirements = tuple(item["text"] for item in requirements if "event" in item["rule"])
+    is_about_cells = bool(_COUNTS.match(reason)) or reason.startswith(cell_requirements)
+    return "undecided" in states and is_about_cells
 
 
 def read_harms(problem: str) -> list[str]:

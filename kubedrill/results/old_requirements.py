@@ -16,6 +16,7 @@ _DOUBTS = (
     r"; (\d+ samples, \d+ are needed)",
     r"; (\d+ requests are needed)",
 )
+# For each kind of requirement, where its measured text has the values of `Requirement.found`.
 _NUMBERS = {
     "failures": r"(?P<failed>\d+) of (?P<sent>\d+) \((?P<measured>[\d.]+) %\)",
     "latency": r"p99 (?:(?P<measured>[\d,.]+) ms|unknown, since (?P<failed>\d+))",
@@ -34,18 +35,21 @@ def read_found(requirement: Requirement) -> Mapping[str, Any]:
     match = re.match(_NUMBERS[requirement.kind], stored_words.current(requirement.measured))
     if match is None:
         return {}
-    found: dict[str, Any] = {}
+    values: dict[str, Any] = {}
     for key, text in match.groupdict().items():
         if key in ("lanes", "titles", "sleeps"):
-            found[key] = [text]
+            values[key] = [text]
         else:
-            found[key] = text and float(text.replace(",", ""))
-    if requirement.kind == "latency" and found["measured"]:
-        found["measured"] /= 1000
+            values[key] = float(text.replace(",", "")) if text else None
+    if requirement.kind == "latency" and values["measured"]:
+        values["measured"] /= 1000  # from milliseconds
     if requirement.kind == "within":
-        found["what"], _, limit = requirement.text.rpartition(" within ")
-        found["limit"] = float(limit.removesuffix(" s")) if found["what"] else 0
-    return found if found.get("what", True) else {}
+        subject, _, limit = requirement.text.rpartition(" within ")
+        if not subject:
+            return {}
+        values["what"] = subject
+        values["limit"] = float(limit.removesuffix(" s"))
+    return values
 
 
 def read_doubt(requirement: Requirement) -> str:
@@ -63,7 +67,9 @@ def is_decided_by_requirements(run: Run) -> bool:
     """Return `Run.by_requirements`, also for an old report."""
     if run.by_requirements is not None:
         return run.by_requirements
-    rest = reason = run.bare_reason if run.notes else run.reason
+    reason = run.bare_reason if run.notes else run.reason
+    # The requirements have decided if the reason has nothing besides them.
+    rest = reason
     for requirement in run.requirements:
         if not requirement.ok:
             rest = rest.replace(f"{requirement.text}: {requirement.measured}", "")

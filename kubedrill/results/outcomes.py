@@ -1,4 +1,4 @@
-"""How each drill ended that a command was asked for, also if it has no report."""
+"""The outcome of each drill that a command was asked to run, even if it left no report."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ class DrillOutcome:
         cause: as in `Run.cause`.
         run_number: counts the runs of `--repeat` from 1; 0 for a drill that runs once.
         job: the job of the matrix; '' in other commands.
-        evidence: with `advice`, the further lines of the error that kept the drill from beginning.
+        evidence: the evidence of the error that kept the drill from beginning.
+        advice: the suggestions of that error.
     """
 
     drill: str

@@ -44,15 +44,14 @@ def check(
     Raises:
         KubedrillError: the checker cannot be built, or did not understand its input.
     """
-    given = linearizability.complete(operations, restored)
-    history = linearizability.document(given, timeout)
+    all_operations = linearizability.complete(operations, restored)
+    history = linearizability.document(all_operations, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
-    brought = next(
-        (build for build in loaded.builds() if COMPONENT in build.description.programs), None
-    )
-    if brought and not processor.is_the_same():
-        program = brought.directory / COMPONENT / PROGRAM
-        result = _in_container(brought.built().node_image, program, history, folder)
+    builds = (build for build in loaded.builds() if COMPONENT in build.description.programs)
+    loaded_build = next(builds, None)
+    if loaded_build and not processor.is_the_same():
+        program = loaded_build.directory / COMPONENT / PROGRAM
+        result = _run_in_container(loaded_build.built().node_image, program, history, folder)
     else:
         program = ensure(say)
         command = [str(program), "-picture", str(folder / PICTURE)]
@@ -63,13 +62,13 @@ def check(
             evidence=result.output.splitlines()[-3:],
             todo=[f"run the checker yourself: {program} -h"],
         )
-    judged = linearizability.judgement(json.loads(result.stdout), given, timeout)
-    if judged.result != "not linearizable":
-        return judged
-    return replace(judged, measured=f"{judged.measured} (drawn in {PICTURE})")
+    judgement = linearizability.judgement(json.loads(result.stdout), all_operations, timeout)
+    if judgement.result != "not linearizable":
+        return judgement
+    return replace(judgement, measured=f"{judgement.measured} (drawn in {PICTURE})")
 
 
-def _in_container(image: str, program: Path, history: str, directory: Path) -> shell.Result:
+def _run_in_container(image: str, program: Path, history: str, directory: Path) -> shell.Result:
     """Run the checker of a loaded build, which is for Linux.
 
     Otherwise a Mac would need Go for it.
@@ -77,15 +76,14 @@ def _in_container(image: str, program: Path, history: str, directory: Path) -> s
     from kubedrill.providers import files
     from kubedrill.providers.docker.docker_client import BUILDER, Docker
 
-    given = files.tar_of(
-        {PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)}
-    )
+    contents = {PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)}
+    archive = files.tar_of(contents)
     result, _ = Docker().run_once(
         image,
         ["sh", "-c", f"touch /{PICTURE} && /{PROGRAM} -picture /{PICTURE} </history"],
         host={},
         labels={BUILDER: COMPONENT},
-        archives=[("/", given)],
+        archives=[("/", archive)],
         fetch=f"/{PICTURE}",
         into=directory / PICTURE,
     )

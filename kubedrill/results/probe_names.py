@@ -1,6 +1,4 @@
-"""The one name by which people know each of kubedrill's own probes,
-and what the probe stands for.
-"""
+"""For each of kubedrill's own probes: the name that people see, and the clients it stands for."""
 
 from __future__ import annotations
 

@@ -34,6 +34,7 @@ CellState = Literal[
     "not played",
     "not measured",
 ]
+# Why a run or a requirement has no verdict: only because the host was busy, or for another reason.
 Cause = Literal["", "busy", "other"]
 # Who took the cores: a CPU limit, other programs, or the cluster's own nodes.
 Overload = Literal["", "limit", "others", "nodes"]
@@ -42,8 +43,8 @@ Window = tuple[float, float]
 # The beginning of the name of each probe that samples a service of the user's.
 OWN = "own-"
 # Keys that are left out of a report if they are empty.
-_OF_REHEARSALS = ("cells", "with_fixes", "left_out", "later_controllers")
-_OF_SOME_DRILLS = (
+_REHEARSAL_KEYS = ("cells", "with_fixes", "left_out", "later_controllers")
+_KEYS_OF_SOME_DRILLS = (
     "summary",
     "readings",
     "endpoint",
@@ -53,11 +54,11 @@ _OF_SOME_DRILLS = (
     "tasks",
     "plugin",
 )
-_OF_COMMANDS = ("command", "cluster_flags", "previous", "background")
-_OPTIONAL = (
-    *_OF_REHEARSALS,
-    *_OF_SOME_DRILLS,
-    *_OF_COMMANDS,
+_COMMAND_KEYS = ("command", "cluster_flags", "previous", "background")
+_OPTIONAL_KEYS = (
+    *_REHEARSAL_KEYS,
+    *_KEYS_OF_SOME_DRILLS,
+    *_COMMAND_KEYS,
     "failed_requests",
     "lanes_in_reason",
     "overload",
@@ -141,9 +142,7 @@ class FaultSpan:
 
 @dataclass(frozen=True)
 class ClusterEvent:
-    """An event that the cluster itself reported: an Event object,
-    or a change of a node's condition.
-    """
+    """An Event object of the cluster, or a change of a node's condition."""
 
     time: float
     subject: str
@@ -162,8 +161,11 @@ class Phase:
 
 @dataclass(frozen=True)
 class Restored:
-    """A restore of etcd during a run: the snapshot's newest revision,
-    and when the old store was replaced.
+    """A restore of etcd during a run.
+
+    Args:
+        revision: the newest revision in the snapshot.
+        at: when the old store was replaced.
     """
 
     revision: int
@@ -210,8 +212,9 @@ class Requirement:
 
 @dataclass(frozen=True)
 class Gap:
-    """An outage of a probe with its bounds, or a time in which an outage could have gone unseen
-    (judge/outages.py).
+    """An outage of a probe with its bounds, or a time in which one could have gone unseen.
+
+    judge/outages.py finds the gaps.
 
     Args:
         since: the outage began no earlier.
@@ -287,6 +290,7 @@ class ProbeFigures:
     Older reports lack those from `gaps` on, and the p99.
 
     Args:
+        lane: the name of the probe.
         windows: the times in which nothing succeeded. `downtime` is their sum.
         latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'p99', 'max'}}, of
             successful samples.
@@ -341,7 +345,7 @@ class Cell:
         downtime: the longest outage, which lasted from `at_least` to `at_most`.
         p99: of the latency of successful requests; None without any.
         missed: the kinds of limits that were missed for certain, also if a baseline excuses that.
-        rules: those of the check-up whose findings may explain the cell.
+        rules: the rules of `checkup` whose findings may explain the cell.
         notes: these findings with their fixes, and what else the figures do not tell.
         request: what the row sends, in words.
         allowed: the cell's limits, in words.
@@ -354,8 +358,8 @@ class Cell:
         failures: by kind (failures.py), how often requests and containers failed. Empty in older
             reports.
         problem: the kind of reason why a check failed.
-        causes: those of the `notes` that may explain the failures.
-        warnings: those of the `notes` that name a container that failed without failing the cell.
+        causes: the `notes` that may explain the failures.
+        warnings: the `notes` that name a container that failed without failing the cell.
         doubt: why the cell is undecided.
         recovery: the longest time from a fault until requests stopped failing; None in older
             reports.
@@ -449,6 +453,7 @@ class Run:
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
         bare_reason: `reason` without the notes, if there are any. Read it with `notes.bare`.
         failed_requests: the note on failed requests, if `notes` has one.
+        lanes: the probes that were sampled. 'lane' is the stored word for a probe.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
         parts: what the nodes were made of. Empty if an older release made the cluster or the
             report.
@@ -464,12 +469,11 @@ class Run:
         later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
         overload: who took the cores, if `cause` is 'busy' and that is known.
         placement: by watched Service and node, the number of ready pods before the first fault.
-        tasks: those of the user's runbook.
-        background: those of the `notes` that only explain. The terminal prints them with
-            `--verbose`.
+        tasks: the tasks of the user's runbook.
+        background: the `notes` that only explain. The terminal prints them with `--verbose`.
         version: of kubedrill, with its commit if that is known.
         command: repeats the run. All that may be a secret is masked.
-        cluster_flags: those with which a command names the cluster.
+        cluster_flags: the flags with which a command names the cluster.
         previous: the directory, beside this one, of the last run of the same `command`.
         plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
             among the `parts`.
@@ -525,7 +529,9 @@ class Run:
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a directory, and return that file's path."""
     file = folder / "report.json"
-    content = {key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL}
+    content = {
+        key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL_KEYS
+    }
     if not run.cells:
         del content["by_cells"]
     file.write_text(json.dumps({"schema": SCHEMA, **content}, indent=1) + "\n")
@@ -555,27 +561,32 @@ def load(folder: Path) -> Run:
 
 
 def from_json(kind: Any, value: Any) -> Any:
-    """Return parsed JSON as a dataclass or tuple.
+    """Convert parsed JSON to the type `kind`, with all dataclasses and tuples within it.
 
-    It checks no value: a user's drill may have stored any.
+    No value is checked, since a user's drill may have stored any.
     """
     if isinstance(kind, type) and is_dataclass(kind):
-        types = _list_fields(kind)
-        return kind(**{key: from_json(types.get(key), value[key]) for key in value})
+        field_types = _get_field_types(kind)
+        fields = {name: from_json(field_types.get(name), value[name]) for name in value}
+        return kind(**fields)
     if get_origin(kind) is tuple:
-        return tuple(from_json(get_args(kind)[0], item) for item in value)
+        item_type = get_args(kind)[0]
+        return tuple(from_json(item_type, item) for item in value)
     if get_origin(kind) is Mapping:
-        return {key: from_json(get_args(kind)[1], value[key]) for key in value}
+        item_type = get_args(kind)[1]
+        return {key: from_json(item_type, value[key]) for key in value}
     return value
 
 
-_list_fields = cache(get_type_hints)
+_get_field_types = cache(get_type_hints)
 
 
 def _migrate_rule(requirement: dict[str, Any]) -> None:
-    """Older versions kept the state of a requirement in its rule."""
+    """Move the state of a requirement out of its rule, where older versions kept it."""
     rule = requirement["rule"]
-    requirement |= {key: rule.pop(key) for key in ("excuse", "proven") if key in rule}
+    for key in ("excuse", "proven"):
+        if key in rule:
+            requirement[key] = rule.pop(key)
     cause = rule.pop("cause", "other")
     if not rule.pop("decided", True):
         requirement["undecided"] = cause
@@ -584,22 +595,22 @@ def _migrate_rule(requirement: dict[str, Any]) -> None:
 def _migrate_sentences(run: dict[str, Any]) -> None:
     """Add the values that reports of older versions have only in the words of reason and notes."""
     notes = run.get("notes", ())
-    reason = run["reason"].removesuffix("".join(f"; {note}" for note in notes))
-    named = [
-        item["rule"] for item in run["requirements"] if not item["ok"] and item["text"] in reason
-    ]
-    run["lanes_in_reason"] = [rule["lane"] for rule in named if "lane" in rule]
+    appended_notes = "".join(f"; {note}" for note in notes)
+    reason = run["reason"].removesuffix(appended_notes)
+    probes_in_reason = []
+    for requirement in run["requirements"]:
+        is_in_reason = not requirement["ok"] and requirement["text"] in reason
+        if is_in_reason and "lane" in requirement["rule"]:
+            probes_in_reason.append(requirement["rule"]["lane"])
+    run["lanes_in_reason"] = probes_in_reason
     run["bare_reason"] = reason if notes else ""
-    run["failed_requests"] = next(
-        (note for note in notes if note.startswith("failed requests in the whole run")), ""
-    )
+    failure_notes = [note for note in notes if note.startswith("failed requests in the whole run")]
+    run["failed_requests"] = failure_notes[0] if failure_notes else ""
 
 
 @old_parameters(lane="probe")
 def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
-    """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each,
-    and return that file's path.
-    """
+    """Write a probe's samples to samples/PROBE.jsonl, one a line, and return that file's path."""
     file = samples_file(folder, probe)
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text("".join(sample.to_line() for sample in samples))
@@ -614,9 +625,7 @@ def samples_file(folder: Path, probe: str) -> Path:
 
 @old_parameters(lane="probe")
 def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
-    """Return the samples of a probe that `write_samples` wrote,
-    up to the first line that was cut off.
-    """
+    """Return the samples that `write_samples` wrote, up to the first line that was cut off."""
     samples = []
     for line in samples_file(folder, probe).read_text().splitlines():
         try:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-_TODAY = (
+_REPLACEMENTS = (
     (r"^longest gap:", "longest outage:"),
     (r"^answered (?=\d)", "returned "),
     (r"\ban answer\b", "a response"),
@@ -29,9 +29,7 @@ _TODAY = (
 
 
 def current(text: str) -> str:
-    """Return the name of a figure, finding, phase or part, or the detail of a sample,
-    as a person reads it.
-    """
-    for old, new in _TODAY:
+    """Return a stored text in today's words: a figure, finding, phase, part or sample's detail."""
+    for old, new in _REPLACEMENTS:
         text = re.sub(old, new, text)
     return text
