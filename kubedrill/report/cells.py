@@ -12,8 +12,9 @@ from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words import cell_sentences, notes, sentences
 from kubedrill.report.formatting import milliseconds
 from kubedrill.results.run import Cell, Run
-from kubedrill.terminal.terminal_text import markdown as plain
+from kubedrill.terminal.terminal_text import markdown as escape
 
+# Why a node's crash costs requests even with the best manifests.
 UNAVOIDABLE = (
     "requests go to dead pods until their node is NotReady, whatever the manifests say; "
     f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
@@ -41,20 +42,22 @@ class CellTable:
 
     @classmethod
     def of(cls, cells: Sequence[Cell]) -> CellTable:
-        """Arrange cells in the order of their first mention; checks, which name no Service,
-        come last.
-        """
-        found = {(cell.service, cell.event): cell for cell in cells}
+        """Arrange cells in the order of their first mention. The rows of checks come last."""
+        cells_by_position = {(cell.service, cell.event): cell for cell in cells}
         checks = {cell.service for cell in cells if cell.kind == cell_sentences.CHECK}
         events = list(dict.fromkeys(cell.event for cell in cells))
-        services = sorted(dict.fromkeys(cell.service for cell in cells), key=checks.__contains__)
-        return cls(
-            events, [(name, [found.get((name, event)) for event in events]) for name in services]
-        )
+        row_names = list(dict.fromkeys(cell.service for cell in cells))
+        row_names.sort(key=lambda name: name in checks)
+        rows = []
+        for name in row_names:
+            row = [cells_by_position.get((name, event)) for event in events]
+            rows.append((name, row))
+        return cls(events, rows)
 
     def request(self, name: str) -> str:
         """Return what a row sends; '' for a check, and in reports of older versions."""
-        return next((cell.request for cell in dict(self.rows)[name] if cell), "")
+        row = dict(self.rows)[name]
+        return next((cell.request for cell in row if cell), "")
 
     def texts(self) -> list[list[str]]:
         """Return the rows for a terminal: the name, the request, and a line for each event."""
@@ -66,11 +69,11 @@ def line(cell: Cell | None) -> str:
     if cell is None:
         return ""
     if not cell.requests or cell.state in ("not hit", "not measured", "suffers"):
-        return _word(cell)
-    return f"{_word(cell)} {_deciding_figure(cell)}".strip()
+        return _state_word(cell)
+    return f"{_state_word(cell)} {_deciding_figure(cell)}".strip()
 
 
-def _word(cell: Cell) -> str:
+def _state_word(cell: Cell) -> str:
     if is_shallow_pass(cell):
         return _SHALLOW_WORDS[cell.kind]
     return _WORDS.get(cell.state, cell.state)
@@ -104,16 +107,16 @@ def _deciding_figure(cell: Cell) -> str:
         return f"{cell.crash_share:.0f}% for {cell.crash_seconds:.0f} s"
     if cell.downtime >= 1 or cell.kind == "pods":
         digits = 0 if cell.downtime >= 10 else 1  # five events must fit 100 columns
-        return f"down {'' if cell.has_recovered else '>'}{cell.downtime:.{digits}f} s"
+        more_than = "" if cell.has_recovered else ">"
+        return f"down {more_than}{cell.downtime:.{digits}f} s"
     return f"{cell.failed} lost"
 
 
 def legend(cells: Sequence[Cell]) -> list[str]:
     """Return what each event allows, and the meaning of the states that the cells have."""
-    lines = [
-        f"{where} must have: {allowed}" for allowed, where in _group(cells, _list_limits).items()
-    ]
-    return lines + list_meanings(cells)
+    places_by_limit = _locate_texts(cells, _list_limits)
+    limit_lines = [f"{place} must have: {limit}" for limit, place in places_by_limit.items()]
+    return limit_lines + list_meanings(cells)
 
 
 def list_meanings(cells: Sequence[Cell]) -> list[str]:
@@ -121,7 +124,7 @@ def list_meanings(cells: Sequence[Cell]) -> list[str]:
     meanings = {}
     for cell in cells:
         if is_shallow_pass(cell):
-            meanings[_word(cell)] = f"only {cell_sentences.SHALLOW[cell.kind]} had to work"
+            meanings[_state_word(cell)] = f"only {cell_sentences.SHALLOW[cell.kind]} had to work"
         elif cell.state in _MEANINGS:
             meanings[cell.state] = _MEANINGS[cell.state]
     return [f"{word}: {meaning}" for word, meaning in meanings.items()]
@@ -133,34 +136,31 @@ def _list_limits(cell: Cell) -> Sequence[str]:
 
 def causes(cells: Sequence[Cell]) -> dict[str, str]:
     """Return each note once, with the cells that it explains. Those of failed cells come first."""
-    return _group(
-        sorted(cells, key=lambda cell: cell.state != "failed"),
-        lambda cell: cell.notes,
-        name_rows=True,
-    )
+    failed_first = sorted(cells, key=lambda cell: cell.state != "failed")
+    return _locate_texts(failed_first, lambda cell: cell.notes, name_rows=True)
 
 
-def _group(
+def _locate_texts(
     cells: Sequence[Cell], texts_of: Callable[[Cell], Sequence[str]], *, name_rows: bool = False
 ) -> dict[str, str]:
-    """Return where each text stands.
+    """Return for each text the cells that have it: 'drain, crash', or 'shop/cart in drain'.
 
-    An event's rows are named if its texts differ, or with `name_rows`.
+    The rows of an event are named if the event has several texts, or with `name_rows`.
     """
     rows_by_text: dict[str, dict[str, list[str]]] = {}
     for cell in cells:
         for text in texts_of(cell):
-            rows_by_text.setdefault(text, {}).setdefault(cell.event, []).append(cell.service)
+            rows_by_event = rows_by_text.setdefault(text, {})
+            rows_by_event.setdefault(cell.event, []).append(cell.service)
     places = {}
     for text, rows_by_event in rows_by_text.items():
-        events_by_rows: dict[str, list[str]] = {}
+        events_by_prefix: dict[str, list[str]] = {}
         for event, rows in rows_by_event.items():
-            is_alone = sum(event in others for others in rows_by_text.values()) == 1
-            whose = "" if is_alone and not name_rows else f"{', '.join(rows)} in "
-            events_by_rows.setdefault(whose, []).append(event)
-        places[text] = "; ".join(
-            f"{whose}{', '.join(events)}" for whose, events in events_by_rows.items()
-        )
+            text_count = sum(event in events for events in rows_by_text.values())
+            prefix = f"{', '.join(rows)} in " if name_rows or text_count > 1 else ""
+            events_by_prefix.setdefault(prefix, []).append(event)
+        groups = [prefix + ", ".join(events) for prefix, events in events_by_prefix.items()]
+        places[text] = "; ".join(groups)
     return places
 
 
@@ -168,71 +168,84 @@ def lines(cell: Cell | None) -> list[str]:
     """Return the state and all figures of a cell."""
     if cell is None:
         return [""]
-    word, p99 = _word(cell), f"p99 {milliseconds(cell.p99)}"
+    word = _state_word(cell)
+    p99 = f"p99 {milliseconds(cell.p99)}"
     if not cell.requests or cell.state in ("not hit", "not measured"):
         return [word]
     if not cell.failed:
-        return [
-            word
-            if cell_sentences.CONTROLLER in cell.missed or cell.kind == "pods"
-            else f"{word} {p99}"
-        ]
-    return [
+        if cell_sentences.CONTROLLER in cell.missed or cell.kind == "pods":
+            return [word]
+        return [f"{word} {p99}"]
+    texts = [
         f"{word} down {cell.downtime:.1f} s",
         f"({cell.at_least:.1f} to {cell.at_most:.1f} s)",
-        *_recovery(cell),
+        *_describe_recovery(cell),
         f"{cell.failed} of {cell.requests} failed",
-        *filter(None, [failures.describe(cell.failures)]),
-        *([p99] if cell.p99 is not None else []),
-        *cell.rules,
     ]
+    if kinds_of_failures := failures.describe(cell.failures):
+        texts.append(kinds_of_failures)
+    if cell.p99 is not None:
+        texts.append(p99)
+    return [*texts, *cell.rules]
 
 
-def _recovery(cell: Cell) -> list[str]:
+def _describe_recovery(cell: Cell) -> list[str]:
     if cell.recovery is None or cell.kind == "slow":
         return []
-    return [f"{'recovery after' if cell.has_recovered else 'no recovery in'} {cell.recovery:.1f} s"]
+    if cell.has_recovered:
+        return [f"recovery after {cell.recovery:.1f} s"]
+    return [f"no recovery in {cell.recovery:.1f} s"]
 
 
 def change(run: Run) -> str:
     """Return how many cells the fixes have changed."""
-    after = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
-    bad = [(cell.service, cell.event) for cell in run.cells if cell.state in ("failed", "known")]
-    new = [key for key, state in after.items() if state == "failed" and key not in bad]
-    if not bad and not new:
+    states_with_fixes = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
+    failed_before = [
+        (cell.service, cell.event) for cell in run.cells if cell.state in ("failed", "known")
+    ]
+    newly_failed = [
+        key
+        for key, state in states_with_fixes.items()
+        if state == "failed" and key not in failed_before
+    ]
+    if not failed_before and not newly_failed:
         return "with the fixes, no cell fails either"
-    fixed = sum(after.get(key) == "ok" for key in bad)
-    return f"with the fixes, {fixed} of {len(bad)} failed cells pass" + (
-        f", and {len(new)} others fail" if new else ""
-    )
+    fixed = sum(states_with_fixes.get(key) == "ok" for key in failed_before)
+    sentence = f"with the fixes, {fixed} of {len(failed_before)} failed cells pass"
+    if newly_failed:
+        sentence += f", and {len(newly_failed)} others fail"
+    return sentence
 
 
 def markdown(run: Run) -> str:
     """Return the result for a pull request or a job's summary."""
-    first = sentences.verdict(run)
-    parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(first), ""]
+    verdict = escape(sentences.verdict(run))
+    parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", verdict, ""]
     for columns, rows in controllers.list_tables(run):
-        parts += [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
-        parts += [*(f"| {' | '.join(map(plain, row))} |" for row in rows), ""]
-    parts += _markdown(run.cells)
+        parts.append(f"| {' | '.join(columns)} |")
+        parts.append("|---" * len(columns) + "|")
+        parts += [f"| {' | '.join(map(escape, row))} |" for row in rows]
+        parts.append("")
+    parts += _markdown_table(run.cells)
     if run.with_fixes:
-        parts += [f"#### {change(run).capitalize()}", "", *_markdown(run.with_fixes)]
-    parts += [*(f"- {plain(note)}" for note in (*sentences.details(run), *run.notes)), ""]
+        parts += [f"#### {change(run).capitalize()}", "", *_markdown_table(run.with_fixes)]
+    parts += [f"- {escape(note)}" for note in (*sentences.details(run), *run.notes)]
+    parts.append("")
     if run.cells:
         small_print = [notes.bare(run), *legend([*run.cells, *run.with_fixes])]
-        parts.append(f"<sub>{'<br>'.join(map(plain, small_print))}</sub>")
+        parts.append(f"<sub>{'<br>'.join(map(escape, small_print))}</sub>")
     return "\n".join([*parts, ""])
 
 
-def _markdown(cells: Sequence[Cell]) -> Iterator[str]:
+def _markdown_table(cells: Sequence[Cell]) -> Iterator[str]:
     table = CellTable.of(cells)
     if cells:
-        yield f"| row | request | {' | '.join(map(plain, table.events))} |"
+        yield f"| row | request | {' | '.join(map(escape, table.events))} |"
         yield "|---" * (len(table.events) + 2) + "|"
     for name, request, *texts in table.texts():
-        states = [plain(text).replace("FAIL", "**FAIL**") for text in texts]
-        yield f"| {plain(name)} | {plain(request)} | {' | '.join(states)} |"
+        states = [escape(text).replace("FAIL", "**FAIL**") for text in texts]
+        yield f"| {escape(name)} | {escape(request)} | {' | '.join(states)} |"
     yield ""
     for cause, where in causes(cells).items():
-        yield f"- {plain(cause)}<br>*{plain(where)}*"
+        yield f"- {escape(cause)}<br>*{escape(where)}*"
     yield ""

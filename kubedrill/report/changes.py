@@ -25,9 +25,14 @@ from kubedrill.host.cpu import DISTURBED
 from kubedrill.results import stored_words
 from kubedrill.results.history import Record
 
-EARLIER, FEWEST = 30, 10
+# The most and the fewest earlier values that the newest ones are compared with.
+EARLIER = 30
+FEWEST = 10
+# A series has ended if it has no value within this time before its machine's newest run.
 LATELY = timedelta(days=7)
-SHARE, SECONDS = 0.10, 0.5
+# A change must exceed both this share of the median, and these seconds.
+SHARE = 0.10
+SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -43,8 +48,12 @@ class Key:
 
 @dataclass(frozen=True)
 class Point:
-    """Value of a series in seconds, with start, verdict and version of its run,
-    and the host's share of the cores.
+    """One value of a series, in seconds.
+
+    Args:
+        at: when its run began.
+        version: of Kubernetes.
+        stolen: the share of the cores that the hypervisor took, 0 to 1.
     """
 
     at: str
@@ -79,16 +88,12 @@ class Series:
 
     @property
     def disturbed(self) -> bool:
-        """Return whether the newest value says little,
-        because the host took too much of the cores meanwhile.
-        """
+        """Return whether the host took so much of the cores that the newest value says little."""
         return self.points[-1].disturbed
 
     @property
     def short(self) -> bool:
-        """Return whether an undisturbed newest value has too few earlier values to be
-        compared with.
-        """
+        """Return whether the newest value is undisturbed, but has too few earlier values."""
         return not self.disturbed and len(self.earlier) < FEWEST
 
 
@@ -132,76 +137,88 @@ class Change:
             f"{self.key.name} on {self.key.cluster}, Kubernetes {self.key.minor}: "
             f"{self.key.figure}: {self.now:.1f} s, "
             f"{word} than {self.median:.1f} s (median of {self.runs} earlier runs: "
-            f"{self.lowest:.1f} to "
-            f"{self.highest:.1f} s)"
+            f"{self.lowest:.1f} to {self.highest:.1f} s)"
         )
 
 
 def series(records: Iterable[Record]) -> list[Series]:
     """Return all figures as series, in the order in which the series first appear."""
-    found: dict[Key, Series] = {}
+    series_by_key: dict[Key, Series] = {}
     for record in records:
         if record.verdict == "inconclusive":
             continue
         for figure, value in record.trend_figures.items():
             name = stored_words.current(figure)
-            key = Key(
-                record.machine, record.name, record.cluster, name, minor_of(record.kubernetes)
-            )
-            trend = found.setdefault(key, Series(key))
-            trend.points.append(
-                Point(record.at, value, record.verdict, record.kubernetes, record.stolen)
-            )
-    return list(found.values())
+            minor = minor_of(record.kubernetes)
+            key = Key(record.machine, record.name, record.cluster, name, minor)
+            point = Point(record.at, value, record.verdict, record.kubernetes, record.stolen)
+            series_by_key.setdefault(key, Series(key)).points.append(point)
+    return list(series_by_key.values())
 
 
 def change_of(one: Series) -> Change | None:
     """Return the change of a series, or None if it has none or cannot be judged."""
     if one.disturbed or one.short:
         return None
-    earlier, newest = one.earlier, one.newest
-    median, lowest, highest = statistics.median(earlier), min(earlier), max(earlier)
-    beyond = min(newest) > highest or max(newest) < lowest
-    if not beyond or abs(newest[-1] - median) <= max(SHARE * median, SECONDS):
+    earlier = one.earlier
+    newest = one.newest
+    median = statistics.median(earlier)
+    is_beyond_all = min(newest) > max(earlier) or max(newest) < min(earlier)
+    is_large = abs(newest[-1] - median) > max(SHARE * median, SECONDS)
+    if not (is_beyond_all and is_large):
         return None
-    return Change(one.key, newest[-1], median, lowest, highest, len(earlier))
+    return Change(one.key, newest[-1], median, min(earlier), max(earlier), len(earlier))
 
 
 def going_on(found: Sequence[Series]) -> list[Series]:
-    """Return the series that have not ended: the last run of their kind measured them,
-    and was not long ago.
-    """
-    runs: dict[Key, str] = {}
-    machines: dict[str, str] = {}
-    for series in found:
-        last, kind = series.points[-1].at, replace(series.key, figure="")
-        runs[kind] = max(runs.get(kind, ""), last)
-        machines[series.key.machine] = max(machines.get(series.key.machine, ""), last)
-    return [
-        series
-        for series in found
-        if series.points[-1].at == runs[replace(series.key, figure="")]
-        and _days(machines[series.key.machine]) - _days(series.points[-1].at) <= LATELY
-    ]
+    """Return the series that have not ended: a recent run, the last of its kind, measured them."""
+    last_run_of_kind: dict[Key, str] = {}
+    last_run_on_machine: dict[str, str] = {}
+    for trend in found:
+        measured_at = trend.points[-1].at
+        kind = _kind_of_run(trend)
+        machine = trend.key.machine
+        last_run_of_kind[kind] = max(last_run_of_kind.get(kind, ""), measured_at)
+        last_run_on_machine[machine] = max(last_run_on_machine.get(machine, ""), measured_at)
+    current = []
+    for trend in found:
+        measured_at = trend.points[-1].at
+        if measured_at != last_run_of_kind[_kind_of_run(trend)]:
+            continue
+        age = _to_day(last_run_on_machine[trend.key.machine]) - _to_day(measured_at)
+        if age <= LATELY:
+            current.append(trend)
+    return current
 
 
-def _days(at: str) -> datetime:
+def _kind_of_run(trend: Series) -> Key:
+    """Return the key that all figures of the same runs share."""
+    return replace(trend.key, figure="")
+
+
+def _to_day(at: str) -> datetime:
     return datetime.fromisoformat(at[:10])
 
 
 def changes(records: Iterable[Record]) -> list[Change]:
     """Return all changes beyond the noise, the relatively largest first."""
-    found = [
-        change for trend in going_on(series(records)) if (change := change_of(trend)) is not None
-    ]
-    return sorted(
-        found, key=lambda change: -abs(change.now - change.median) / max(change.median, SECONDS)
-    )
+    all_changes = []
+    for trend in going_on(series(records)):
+        change = change_of(trend)
+        if change is not None:
+            all_changes.append(change)
+    return sorted(all_changes, key=_relative_size, reverse=True)
+
+
+def _relative_size(change: Change) -> float:
+    return abs(change.now - change.median) / max(change.median, SECONDS)
 
 
 def counted(records: Iterable[Record]) -> Counted:
     """Count the newest values, and those that are not judged, by reason."""
-    found = going_on(series(records))
+    trends = going_on(series(records))
     return Counted(
-        len(found), sum(series.disturbed for series in found), sum(series.short for series in found)
+        series=len(trends),
+        disturbed=sum(trend.disturbed for trend in trends),
+        short=sum(trend.short for trend in trends),
     )

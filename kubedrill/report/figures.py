@@ -11,7 +11,9 @@ from kubedrill.judge.words.requirement_sentences import describe_recovery, subje
 from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Recovery, Run
 
+# The states of a requirement, the worst first.
 STATES = ("not met", "undecided", "met")
+# Before, during and after the faults.
 PERIODS = ("before", "during", "after")
 COLUMNS = (
     "samples",
@@ -36,6 +38,7 @@ class Row:
         cells: a text for each of COLUMNS.
         windows: start, end and duration of each time without a success, and of each time in which
             no request was sent.
+        suffered: whether the probe had any downtime.
         recoveries: a line for each fault and undo after which requests failed.
     """
 
@@ -49,12 +52,11 @@ class Row:
 
 
 def table(run: Run) -> tuple[Row, ...]:
-    """Return a row for each probe, even if it has no figures, and for all figures,
-    even if they have no probe.
-    """
-    return tuple(
-        _build_row(subject(run, name), name, probe, figures) for name, probe, figures in paired(run)
-    )
+    """Return a row for each probe of a run, even if its description or its figures are missing."""
+    rows = []
+    for name, probe, figures in paired(run):
+        rows.append(_build_row(subject(run, name), name, probe, figures))
+    return tuple(rows)
 
 
 def paired(run: Run) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
@@ -87,9 +89,9 @@ def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFig
     recoveries = tuple(
         _describe_one_recovery(recovery) for recovery in figures.recoveries if recovery.failed
     )
-    return Row(
-        name, title, note, cells, tuple(_list_outages(figures)), bool(figures.downtime), recoveries
-    )
+    outages = tuple(_list_outages(figures))
+    was_down = bool(figures.downtime)
+    return Row(name, title, note, cells, outages, was_down, recoveries)
 
 
 def _describe_longest_outage(figures: ProbeFigures) -> str:
@@ -111,31 +113,24 @@ def _describe_one_recovery(recovery: Recovery) -> str:
     duration_text = f"still failing after {seconds(recovery.lasted)}"
     if recovery.seconds is not None:
         upper_bound = "" if recovery.at_most is None else f", at most {seconds(recovery.at_most)}"
-        duration_text = (
-            f"{seconds(recovery.seconds)} (at least {seconds(recovery.at_least)}{upper_bound})"
-        )
-    return (
-        f"After {causes[recovery.after]} at {moment(recovery.start)}: {duration_text}; "
-        f"{failures_text}"
-    )
+        bounds = f"at least {seconds(recovery.at_least)}{upper_bound}"
+        duration_text = f"{seconds(recovery.seconds)} ({bounds})"
+    cause = causes[recovery.after]
+    return f"After {cause} at {moment(recovery.start)}: {duration_text}; {failures_text}"
 
 
 def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
-        yield from (
-            (moment(start), moment(end), seconds(end - start)) for start, end in figures.windows
-        )
+        for start, end in figures.windows:
+            yield moment(start), moment(end), seconds(end - start)
     for gap in figures.gaps:
         if gap.bad and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"
         elif gap.bad:
             yield moment(gap.start), moment(gap.end), bounded(gap.measured, gap.longest)
         elif gap.silent:
-            yield (
-                moment(gap.since),
-                moment(gap.end),
-                f"no request was sent; an outage of up to {seconds(gap.longest)} is possible",
-            )
+            remark = f"no request was sent; an outage of up to {seconds(gap.longest)} is possible"
+            yield moment(gap.since), moment(gap.end), remark
 
 
 def _describe_latency(figures: ProbeFigures, period: str) -> str:

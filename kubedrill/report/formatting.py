@@ -21,9 +21,7 @@ VERDICTS = {
 
 
 def seconds(value: float | None) -> str:
-    """Format a time in seconds, only as precisely as is useful: '0.24 s', '83.2 s',
-    '4 min 10 s'.
-    """
+    """Format seconds only as precisely as is useful: '0.24 s', '83.2 s', '4 min 10 s'."""
     if value is None or not math.isfinite(value):
         return NOTHING
     if value == 0:
@@ -38,14 +36,15 @@ def seconds(value: float | None) -> str:
 
 def bounded(measured: float, longest: float) -> str:
     """Format a measured time, and the longest time that is possible: '1.27 s, at most 2.30 s'."""
-    said, most = seconds(measured), seconds(longest)
-    return said if longest <= measured or said == most else f"{said}, at most {most}"
+    measured_text = seconds(measured)
+    longest_text = seconds(longest)
+    if longest <= measured or measured_text == longest_text:
+        return measured_text
+    return f"{measured_text}, at most {longest_text}"
 
 
 def moment(value: float) -> str:
-    """Format a moment of the run, in seconds since its start, always with one decimal:
-    '143.2 s'.
-    """
+    """Format the seconds since the start of the run, always with one decimal: '143.2 s'."""
     return f"{value:.1f} s" if math.isfinite(value) else NOTHING
 
 
@@ -63,7 +62,8 @@ def percent(share: float) -> str:
 
 def count(number: int, one: str, many: str = "") -> str:
     """Format a number and its noun: '1 sample', '2 samples'."""
-    return f"{number:,} {one if number == 1 else many or one + 's'}"
+    plural = many or f"{one}s"
+    return f"{number:,} {one if number == 1 else plural}"
 
 
 def parsed(started: str) -> datetime | None:
@@ -72,10 +72,10 @@ def parsed(started: str) -> datetime | None:
     A time without a zone is UTC.
     """
     try:
-        when = datetime.fromisoformat(started)
+        start = datetime.fromisoformat(started)
     except ValueError:
         return None
-    return when if when.tzinfo else when.replace(tzinfo=UTC)
+    return start if start.tzinfo else start.replace(tzinfo=UTC)
 
 
 def calendar(started: str) -> str:
@@ -83,8 +83,8 @@ def calendar(started: str) -> str:
 
     Text that is not an ISO 8601 time stays as it is.
     """
-    when = parsed(started)
-    return f"{when:%Y-%m-%d %H:%M:%S} {when.tzname()}" if when else started
+    start = parsed(started)
+    return f"{start:%Y-%m-%d %H:%M:%S} {start.tzname()}" if start else started
 
 
 def shortened(text: str, limit: int) -> str:

@@ -13,8 +13,9 @@ from kubedrill.results.run import OWN, Window
 
 Condition = Literal["up", "down", "etcd down", "ready", "stopping", "its node is down"]
 # More rows would push the faults out of sight. The details of a large cluster are in observed.json.
-_MOST_NODES, _MOST_PODS = 10, 8
-# Seconds. A shorter time is the difference between two looks, and no event.
+_MOST_NODES = 10
+_MOST_PODS = 8
+# Seconds. A shorter time is no event: a node and its etcd are not observed at the same moment.
 _SHORTEST = 0.3
 
 
@@ -33,21 +34,25 @@ def list_rows(history: ClusterHistory, probes: Collection[str]) -> list[HistoryR
     of Services to which nothing has happened.
     """
     users_probes = [probe for probe in probes if probe.startswith(OWN)]
-    pods = [
-        pod for pod in history.pods if set(pod.probes) & set(users_probes or probes) and pod.ready
-    ]
-    hit_probes = {probe for pod in pods if _was_hit(pod, history) for probe in pod.probes}
+    wanted_probes = set(users_probes or probes)
+    pods = [pod for pod in history.pods if pod.ready and wanted_probes & set(pod.probes)]
+    hit_probes: set[str] = set()
+    for pod in pods:
+        if _was_hit(pod, history):
+            hit_probes.update(pod.probes)
     pods = [pod for pod in pods if hit_probes & set(pod.probes)]
     shown_pods = sorted(pods, key=lambda pod: not _was_hit(pod, history))[:_MOST_PODS]
     shown_pods.sort(key=lambda pod: (pod.probes, pod.ready[0][0]))
 
     nodes = [_describe_node(node, history) for node in history.nodes]
     hit_nodes = [row for row in nodes if row.times["down"] or row.times["etcd down"]]
-    return [*(_describe_pod(pod, history) for pod in shown_pods), *hit_nodes[:_MOST_NODES]]
+    pod_rows = [_describe_pod(pod, history) for pod in shown_pods]
+    return pod_rows + hit_nodes[:_MOST_NODES]
 
 
 def _was_hit(pod: ObservedPod, history: ClusterHistory) -> bool:
-    return bool(pod.stopping or pod.ready[1:] or history.list_node_downtimes(pod.node))
+    was_unready_in_between = len(pod.ready) > 1
+    return bool(pod.stopping or was_unready_in_between or history.list_node_downtimes(pod.node))
 
 
 def _describe_pod(pod: ObservedPod, history: ClusterHistory) -> HistoryRow:
@@ -65,13 +70,12 @@ def _describe_pod(pod: ObservedPod, history: ClusterHistory) -> HistoryRow:
 def _describe_node(node: str, history: ClusterHistory) -> HistoryRow:
     down = history.list_node_downtimes(node)
     without_etcd = observed.select(history.members.get(node, ()), "down")
-    only_etcd = [
-        time for time in windows.subtract(without_etcd, down) if time[1] - time[0] >= _SHORTEST
-    ]
+    only_etcd = []
+    for start, end in windows.subtract(without_etcd, down):
+        if end - start >= _SHORTEST:
+            only_etcd.append((start, end))
     up = windows.subtract(observed.select(history.nodes[node], "up"), only_etcd)
-    title = (
-        f"node {node}, with etcd"
-        if node in history.members and "etcd" not in node
-        else f"node {node}"
-    )
+    title = f"node {node}"
+    if node in history.members and "etcd" not in node:
+        title += ", with etcd"
     return HistoryRow(title, {"up": up, "down": down, "etcd down": only_etcd})

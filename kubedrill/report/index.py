@@ -14,7 +14,7 @@ from kubedrill.judge.words import sentences
 from kubedrill.judge.words.requirement_sentences import shorten_nodes
 from kubedrill.report import combinations, formatting
 from kubedrill.report.page import write_static
-from kubedrill.results import run as history
+from kubedrill.results import run as runs
 
 
 @old_signature("kubedrill._compat.old_forms:init_with_figure")
@@ -59,14 +59,13 @@ def index(folder: Path) -> Path:
             todo=["write an index of all runs: invoke report --list"],
         )
     folder.mkdir(parents=True, exist_ok=True)
-    found = sorted(
-        (entry(file, folder) for file in folder.rglob("report.json")), key=lambda item: item.folder
-    )
-    found.sort(key=lambda item: item.when, reverse=True)
+    entries = [entry(file, folder) for file in folder.rglob("report.json")]
+    entries.sort(key=lambda item: item.folder)
+    entries.sort(key=lambda item: item.when, reverse=True)
     return write_static(
         "index.html",
         folder / "index.html",
-        entries=found,
+        entries=entries,
         trends=(folder / "trends.html").exists(),
         combinations=(folder / combinations.PAGE).exists(),
     )
@@ -74,34 +73,30 @@ def index(folder: Path) -> Path:
 
 def entry(file: Path, folder: Path) -> IndexEntry:
     """Return the entry of a report.json. If the report is broken, the entry names the problem."""
-    place = file.parent.relative_to(folder).as_posix()
-    target = file.parent / "index.html"
-    link = quote(Path(os.path.relpath(target if target.exists() else file, folder)).as_posix())
+    run_directory = file.parent.relative_to(folder).as_posix()
+    page = file.parent / "index.html"
+    target = page if page.exists() else file
+    link = quote(Path(os.path.relpath(target, folder)).as_posix())
     try:
-        return _read(history.load(file.parent), place, link, file)
+        return _describe_run(runs.load(file.parent), run_directory, link, file)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
-        written = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
-        return IndexEntry(
-            written,
-            place,
-            link,
-            problem=f"{type(error).__name__}: {formatting.shortened(str(error), 200)}",
-        )
+        written_at = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
+        problem = f"{type(error).__name__}: {formatting.shortened(str(error), 200)}"
+        return IndexEntry(written_at, run_directory, link, problem)
 
 
-def _read(run: history.Run, place: str, link: str, file: Path) -> IndexEntry:
+def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> IndexEntry:
     if run.verdict not in formatting.VERDICTS:
         raise ValueError(f"unknown verdict {run.verdict!r}")
+    reason_lines = [sentences.verdict(run), *sentences.details(run)]
     return IndexEntry(
         when=formatting.parsed(run.started) or datetime.min.replace(tzinfo=UTC),
-        folder=place,
+        folder=run_directory,
         link=link,
         drill=run.drill,
         title=run.title,
         verdict=run.verdict,
-        reason="\n".join(
-            shorten_nodes(run, line) for line in [sentences.verdict(run), *sentences.details(run)]
-        ),
+        reason="\n".join(shorten_nodes(run, line) for line in reason_lines),
         started=formatting.calendar(run.started),
         duration=formatting.seconds(run.duration),
         kubernetes=run.kubernetes,

@@ -17,7 +17,17 @@ from kubedrill.terminal.program_name import hinted
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
 FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+# The element that marks a test case, by the verdict of a run and by the state of a cell.
 ELEMENT = {"failed": "failure", "inconclusive": "error"}
+_ELEMENT_OF_STATE = {
+    "failed": "failure",
+    "undecided": "error",
+    "not hit": "skipped",
+    "not played": "skipped",
+    "not measured": "skipped",
+}
+# The attribute of a suite that counts each of these elements.
+_COUNTERS = {"failure": "failures", "error": "errors", "skipped": "skipped"}
 
 
 def xml(run: Run) -> bytes:
@@ -44,36 +54,16 @@ def xml(run: Run) -> bytes:
     properties = ElementTree.SubElement(suite, "properties")
     for name, value in _list_properties(run):
         ElementTree.SubElement(properties, "property", name=_clean(name), value=_clean(value))
-    case = ElementTree.SubElement(
-        suite,
-        "testcase",
-        classname="kubedrill.drills",
-        name=_clean(run.drill),
-        time=f"{run.duration:.3f}",
-    )
-    if element := ELEMENT.get(run.verdict):
-        problem = ElementTree.SubElement(
-            case, element, message=_clean(run.reason), type=run.verdict
-        )
-        unmet_lines = [
-            f"{requirement.state}: {requirement.text} (measured: {requirement.measured})"
-            for requirement in run.requirements
-            if not requirement.ok
-        ]
-        problem.text = _clean("\n".join([run.reason, *unmet_lines]))
-    ElementTree.SubElement(case, "system-out").text = _clean(
-        "\n".join(map(_format_step, run.steps))
-    )
+    _add_drill_case(suite, run)
     for cell in run.cells:
-        _add_case(
-            suite, (cell.service, cell.event), cell.state, ", ".join(cells.lines(cell)), cell.notes
-        )
+        message = ", ".join(cells.lines(cell))
+        _add_case(suite, cell.service, cell.event, cell.state, message, cell.notes)
     for drill, requirements in controllers.group_by_drill(run).items():
         for item, state in controllers.list_verdicts(requirements):
             kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
-            _add_case(suite, (item.name, f"{drill}: {kind}"), state, item.describe(), ())
+            _add_case(suite, item.name, f"{drill}: {kind}", state, item.describe())
     for event, reason in run.left_out.items():
-        _add_case(suite, ("kubedrill.events", event), "not played", f"left out: {reason}", ())
+        _add_case(suite, "kubedrill.events", event, "not played", f"left out: {reason}")
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
@@ -88,48 +78,62 @@ def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
     counts = dict.fromkeys(("tests", "failures", "errors", "skipped"), "0")
     suite = ElementTree.SubElement(suites, "testsuite", {"name": "kubedrill", **counts})
     for outcome in unfinished:
-        class_name = ".".join(filter(None, ("kubedrill.drills", outcome.job)))
-        name = (
-            f"{outcome.drill} (run {outcome.run_number})" if outcome.run_number else outcome.drill
-        )
+        class_name = f"kubedrill.drills.{outcome.job}" if outcome.job else "kubedrill.drills"
+        name = outcome.drill
+        if outcome.run_number:
+            name += f" (run {outcome.run_number})"
         state: CellState = "not played" if outcome.verdict == outcomes.SKIPPED else "undecided"
-        message = ": ".join(filter(None, (outcome.verdict, outcome.reason)))
-        _add_case(suite, (class_name, name), state, message, ())
+        message = f"{outcome.verdict}: {outcome.reason}" if outcome.reason else outcome.verdict
+        _add_case(suite, class_name, name, state, message)
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="us-ascii", xml_declaration=True)
     return document.decode() + "\n"
 
 
+def _add_drill_case(suite: ElementTree.Element, run: Run) -> None:
+    """Add the test case of the whole run, with its event log as output."""
+    case = ElementTree.SubElement(
+        suite,
+        "testcase",
+        classname="kubedrill.drills",
+        name=_clean(run.drill),
+        time=f"{run.duration:.3f}",
+    )
+    if tag := ELEMENT.get(run.verdict):
+        problem = ElementTree.SubElement(case, tag, message=_clean(run.reason), type=run.verdict)
+        unmet_lines = [
+            f"{requirement.state}: {requirement.text} (measured: {requirement.measured})"
+            for requirement in run.requirements
+            if not requirement.ok
+        ]
+        problem.text = _clean("\n".join([run.reason, *unmet_lines]))
+    event_log = "\n".join(_format_step(step) for step in run.steps)
+    ElementTree.SubElement(case, "system-out").text = _clean(event_log)
+
+
 def _add_case(
     suite: ElementTree.Element,
-    names: tuple[str, str],
+    class_name: str,
+    name: str,
     state: CellState,
     message: str,
-    notes: Sequence[str],
+    notes: Sequence[str] = (),
 ) -> None:
-    """Add the test case of a cell, a controller or an event.
-
-    `names` are those of its class and its own.
-    """
-    elements = {
-        "failed": "failure",
-        "undecided": "error",
-        "not hit": "skipped",
-        "not played": "skipped",
-    }
-    elements["not measured"] = "skipped"
+    """Add the test case of a cell, a controller or an event, and count it in the suite."""
     case = ElementTree.SubElement(
-        suite, "testcase", classname=_clean(names[0]), name=_clean(names[1])
+        suite, "testcase", classname=_clean(class_name), name=_clean(name)
     )
-    if element := elements.get(state):
-        ElementTree.SubElement(case, element, message=_clean(message)).text = _clean(
-            "\n".join(notes)
-        )
+    _increment(suite, "tests")
+    if tag := _ELEMENT_OF_STATE.get(state):
+        problem = ElementTree.SubElement(case, tag, message=_clean(message))
+        problem.text = _clean("\n".join(notes))
+        _increment(suite, _COUNTERS[tag])
     else:
         ElementTree.SubElement(case, "system-out").text = _clean(message)
-    for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
-        if count:
-            suite.set(count, str(int(suite.attrib[count]) + 1))
+
+
+def _increment(suite: ElementTree.Element, counter: str) -> None:
+    suite.set(counter, str(int(suite.attrib[counter]) + 1))
 
 
 def _list_properties(run: Run) -> Iterator[tuple[str, str]]:
@@ -140,20 +144,18 @@ def _list_properties(run: Run) -> Iterator[tuple[str, str]]:
     yield "title", run.title
     yield "kubernetes", run.kubernetes
     yield "machine", run.machine
-    for item in run.figures:
+    for figures in run.figures:
         for key in ("samples", "failed", "unknown"):
-            yield f"{item.lane}.{key}", str(getattr(item, key))
+            yield f"{figures.lane}.{key}", str(getattr(figures, key))
         for key in ("downtime", "longest", "at_most", "stalled", "overhead"):
-            yield f"{item.lane}.{key}", f"{getattr(item, key):.3f}"
-        yield from _list_recoveries(item)
+            yield f"{figures.lane}.{key}", f"{getattr(figures, key):.3f}"
+        yield from _list_recoveries(figures)
         for period in PERIODS:
-            for key, value in item.latency.get(period, {}).items():
-                yield f"{item.lane}.latency.{period}.{key}", f"{value:.4f}"
+            for key, value in figures.latency.get(period, {}).items():
+                yield f"{figures.lane}.latency.{period}.{key}", f"{value:.4f}"
     for number, requirement in enumerate(run.requirements, 1):
-        yield (
-            f"requirement.{number}",
-            f"{requirement.text}: {requirement.measured} ({requirement.state})",
-        )
+        result = f"{requirement.text}: {requirement.measured} ({requirement.state})"
+        yield f"requirement.{number}", result
     for prefix, values in (("target", run.targets), ("cluster", run.cluster), ("fact", run.facts)):
         for key, text in plain(values):
             yield f"{prefix}.{key}", text
@@ -167,10 +169,8 @@ def _list_recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
             missing = "unknown" if recovery.is_cut_short else "never"
             yield name, missing if recovery.seconds is None else f"{recovery.seconds:.3f}"
             yield f"{name}.at_least", f"{recovery.at_least:.3f}"
-            yield (
-                f"{name}.at_most",
-                "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}",
-            )
+            at_most = "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}"
+            yield f"{name}.at_most", at_most
             yield f"{name}.failed", str(recovery.failed)
 
 

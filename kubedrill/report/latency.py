@@ -16,7 +16,7 @@ from kubedrill.results.run import OWN, Run, Sample
 # is lost.
 POINTS = 400
 # Probes that are drawn at first, besides the user's own. A click in the legend shows the others.
-_FIRST = ("api-write", "service", "pod-service")
+_SHOWN_AT_FIRST = ("api-write", "service", "pod-service")
 # Okabe and Ito's colours, which people with any colour vision tell apart, on light and on dark
 # paper.
 _COLOURS = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00")
@@ -28,35 +28,24 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
 
     None if no request succeeded.
     """
-    shared = timeline.figure["layout"]
+    timeline_layout = timeline.figure["layout"]
+    _start, end = timeline_layout["xaxis"]["range"]
     # A watch gets its events without a request.
-    asked = {probe.name for probe in run.lanes if probe.kind != "watch"}
-    lines = {
-        name: points(its, shared["xaxis"]["range"][1])
-        for name, its in samples.items()
-        if name in asked
-    }
-    drawn = sorted((name for name in lines if lines[name]), key=lambda name: not _is_first(name))
-    if not drawn:
+    probes_with_requests = {probe.name for probe in run.lanes if probe.kind != "watch"}
+    lines = {}
+    for name, probe_samples in samples.items():
+        line = points(probe_samples, end) if name in probes_with_requests else []
+        if line:
+            lines[name] = line
+    if not lines:
         return None
-    data = [
-        {
-            "type": "scatter",
-            "mode": "lines",
-            "name": html.escape(subject(run, name), quote=False),
-            "x": [at for at, _ in lines[name]],
-            "y": [took for _, took in lines[name]],
-            "visible": True if _is_first(name) or not _is_first(drawn[0]) else "legendonly",
-            "line": {
-                "width": 1.5,
-                "color": _COLOURS[number % len(_COLOURS)],
-                "dash": _DASHES[number // len(_COLOURS) % len(_DASHES)],
-            },
-            "hovertemplate": "%{y:.1f} ms at %{x:.1f} s<extra></extra>",
-        }
-        for number, name in enumerate(drawn)
+    names = sorted(lines, key=lambda name: not _is_shown_at_first(name))
+    visible_names = [name for name in names if _is_shown_at_first(name)] or names
+    traces = [
+        _draw_line(subject(run, name), lines[name], number, is_visible=name in visible_names)
+        for number, name in enumerate(names)
     ]
-    own = {
+    layout = {
         "height": 420,
         "margin": {**MARGIN, "l": 60},
         "showlegend": True,
@@ -70,31 +59,47 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
         },
         "annotations": [],
     }
-    return {"data": data, "layout": shared | own}
+    return {"data": traces, "layout": timeline_layout | layout}
+
+
+def _draw_line(
+    title: str, line: Sequence[tuple[float, float | None]], number: int, *, is_visible: bool
+) -> Part:
+    """Return the trace of one probe. Its number selects the colour and the dash."""
+    return {
+        "type": "scatter",
+        "mode": "lines",
+        "name": html.escape(title, quote=False),
+        "x": [seconds for seconds, _ in line],
+        "y": [milliseconds for _, milliseconds in line],
+        "visible": True if is_visible else "legendonly",
+        "line": {
+            "width": 1.5,
+            "color": _COLOURS[number % len(_COLOURS)],
+            "dash": _DASHES[number // len(_COLOURS) % len(_DASHES)],
+        },
+        "hovertemplate": "%{y:.1f} ms at %{x:.1f} s<extra></extra>",
+    }
 
 
 def points(samples: Sequence[Sample], end: float) -> list[tuple[float, float | None]]:
-    """Return (seconds of the run, milliseconds) of a line.
+    """Return the points of a probe's line, as (seconds of the run, milliseconds).
 
-    None stands for failures; empty if all failed.
+    The milliseconds are None where all requests failed. If none ever succeeded, the list is empty.
     """
-    parts: dict[int, list[Sample]] = {}
-    for item in sorted(samples, key=lambda sample: sample.start):
-        parts.setdefault(int(item.start / end * POINTS), []).append(item)
+    bins: dict[int, list[Sample]] = {}
+    for sample in sorted(samples, key=lambda sample: sample.start):
+        bins.setdefault(int(sample.start / end * POINTS), []).append(sample)
     line: list[tuple[float, float | None]] = []
-    for part in parts.values():
-        slowest = max(
-            (sample.end - sample.start for sample in part if sample.outcome == "ok"), default=None
-        )
-        # A logarithmic axis has no 0.
-        line.append(
-            (
-                round(part[0].start, 2),
-                None if slowest is None else max(round(1000 * slowest, 1), 0.1),
-            )
-        )
-    return line if any(took for _, took in line) else []
+    for bin_samples in bins.values():
+        latencies = [sample.end - sample.start for sample in bin_samples if sample.outcome == "ok"]
+        slowest = None
+        if latencies:
+            slowest = max(round(1000 * max(latencies), 1), 0.1)  # a logarithmic axis has no 0
+        line.append((round(bin_samples[0].start, 2), slowest))
+    has_success = any(slowest for _, slowest in line)
+    return line if has_success else []
 
 
-def _is_first(name: str) -> bool:
-    return name in _FIRST or name.startswith(OWN)
+def _is_shown_at_first(name: str) -> bool:
+    return name in _SHOWN_AT_FIRST or name.startswith(OWN)

@@ -30,6 +30,7 @@ from kubedrill.terminal.program_name import hinted
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
 
+# For each style of the page, the marks that get it.
 _TONES = {
     "passed": ("met", "PASS"),
     "failed": ("not met", "FAIL"),
@@ -98,16 +99,16 @@ def write_static(name: str, file: Path, **values: object) -> Path:
 
 
 def policy(scripts: Sequence[str]) -> str:
-    """Return the page's content security policy: only these scripts may run,
-    and no request may be sent.
+    """Return a content security policy that allows only these scripts, and no request.
 
     All text is escaped when it is put into the page. If that ever fails, a script in a pod's name
     would still not run.
     """
-    digests = [
-        base64.b64encode(hashlib.sha256(script.encode()).digest()).decode() for script in scripts
-    ]
-    script_sources = " ".join(f"'sha256-{digest}'" for digest in digests) or "'none'"
+    hashes = []
+    for script in scripts:
+        digest = hashlib.sha256(script.encode()).digest()
+        hashes.append(f"'sha256-{base64.b64encode(digest).decode()}'")
+    script_sources = " ".join(hashes) or "'none'"
     return (
         f"default-src 'none'; script-src {script_sources}; style-src 'unsafe-inline'; "
         "img-src data: blob:"
@@ -131,8 +132,8 @@ def _environment() -> Environment:
         "seconds": formatting.seconds,
         "moment": formatting.moment,
         "calendar": formatting.calendar,
+        "current": stored_words.current,
     }
-    environment.filters["current"] = stored_words.current
     return environment
 
 
@@ -168,11 +169,12 @@ def _as_script(source: str) -> Markup:
 
 def _list_main_probes(run: Run, summary: RunSummary) -> list[str]:
     """Return the probes of the summary's rows, then others that were judged, or else all."""
-    of_rows = [row.probe for row in summary.rows]
+    in_summary = [row.probe for row in summary.rows]
     judged = [requirement.rule.get("lane") for requirement in run.requirements]
     sampled = [name for name, _, _ in figures.paired(run)]
-    users = [name for name in sampled if words.is_users(run, name)]
-    main_probes = [name for name in dict.fromkeys([*of_rows, *users, *judged]) if name in sampled]
+    users_probes = [name for name in sampled if words.is_users(run, name)]
+    candidates = dict.fromkeys([*in_summary, *users_probes, *judged])
+    main_probes = [name for name in candidates if name in sampled]
     return main_probes or sampled
 
 
@@ -182,20 +184,21 @@ def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
         run.requirements, key=lambda requirement: figures.STATES.index(requirement.state)
     )
     titles = figures.titles(run)
-    named = []
+    described = []
     for requirement in ordered:
         probe = requirement.rule.get("lane", "")
-        wanted = requirement.text
+        text = requirement.text
         if probe in titles:
-            wanted = wanted.replace(titles[probe], words.subject(run, probe), 1)
-        named.append((wanted, requirement))
-    return named
+            text = text.replace(titles[probe], words.subject(run, probe), 1)
+        described.append((text, requirement))
+    return described
 
 
 def _choose_tone(text: str) -> str:
     """Return the style of a mark, or of a cell that begins or ends with one."""
     for tone, marks in _TONES.items():
-        if text in marks or any(text.startswith(f"{mark} ") for mark in marks if mark.isupper()):
+        prefixes = tuple(f"{mark} " for mark in marks if mark.isupper())
+        if text in marks or text.startswith(prefixes):
             return tone
     return "failed" if text.endswith("FAIL") else ""
 
@@ -211,14 +214,16 @@ def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
 def _list_properties(run: Run) -> list[tuple[str, str]]:
     parts = stored_words.current(", ".join(part.words() for part in run.parts))
     parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
-    return [
+    properties = [
         ("Drill", run.drill),
         ("Started", formatting.calendar(run.started)),
         ("Took", formatting.seconds(run.duration)),
         ("Kubernetes", run.kubernetes),
         ("Machine", run.machine),
-        *([("Parts", parts_text)] if run.parts else []),
     ]
+    if run.parts:
+        properties.append(("Parts", parts_text))
+    return properties
 
 
 def _describe_lateness(step: Step) -> str:
@@ -231,32 +236,33 @@ def _describe_lateness(step: Step) -> str:
 
 
 def _describe_fault(run: Run, fault: FaultSpan) -> dict[str, str]:
-    healed_at = fault.healed
+    if fault.healed is None:
+        healed = "not healed"
+        lasted = "to the end"
+    else:
+        healed = formatting.moment(fault.healed)
+        lasted = formatting.seconds(fault.healed - fault.injected)
     return {
         "name": fault.name,
         "target": words.shorten_nodes(run, fault.target),
         "role": fault.role,
         "injected": formatting.moment(fault.injected),
-        "healed": "not healed" if healed_at is None else formatting.moment(healed_at),
-        "lasted": "to the end"
-        if healed_at is None
-        else formatting.seconds(healed_at - fault.injected),
+        "healed": healed,
+        "lasted": lasted,
     }
 
 
 def _list_zoom_ranges(run: Run, end: float) -> list[tuple[str, float, float]]:
-    """Return the ranges that the timeline can zoom to with a click: each event or fault,
-    with a margin.
-    """
+    """Return the ranges to which a click zooms the timeline: each event or fault, with a margin."""
+
+    def widen(title: str, start: float, stop: float, margin: float) -> tuple[str, float, float]:
+        return title, max(0.0, start - margin), min(end, stop + margin)
+
     if events := rehearsed_events(run):
-        return [
-            (event.name, max(0.0, event.start - 2), min(end, event.end + 2)) for event in events
-        ]
-    views = []
+        return [widen(event.name, event.start, event.end, margin=2) for event in events]
+    ranges = []
     for number, fault in enumerate(run.faults, 1):
         until = end if fault.healed is None else fault.healed
         margin = max(2.0, 0.25 * (until - fault.injected))
-        views.append(
-            (f"Fault {number}", max(0.0, fault.injected - margin), min(end, until + margin))
-        )
-    return views
+        ranges.append(widen(f"Fault {number}", fault.injected, until, margin))
+    return ranges

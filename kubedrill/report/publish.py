@@ -14,17 +14,22 @@ def share(runs: Path) -> int:
 
     The content security policy of these pages then also allows scripts from their own server. A
     second call does no harm.
+
+    Returns:
+        The number of pages that were changed.
     """
-    text = library()
-    held = f"<script>{text}</script>"
-    (runs / LIBRARY).write_text(text, encoding="utf-8")
-    smaller = 0
+    source = library()
+    inline_script = f"<script>{source}</script>"
+    (runs / LIBRARY).write_text(source, encoding="utf-8")
+    changed_pages = 0
     for page in sorted(runs.rglob("*.html")):
         content = page.read_text(encoding="utf-8")
-        if held not in content:
+        if inline_script not in content:
             continue
-        up = "../" * len(page.parent.relative_to(runs).parts)
-        content = content.replace(held, f'<script src="{up}{LIBRARY}"></script>', 1)
+        path_to_root = "../" * len(page.parent.relative_to(runs).parts)
+        content = content.replace(
+            inline_script, f'<script src="{path_to_root}{LIBRARY}"></script>', 1
+        )
         page.write_text(content.replace("script-src ", "script-src 'self' ", 1), encoding="utf-8")
-        smaller += 1
-    return smaller
+        changed_pages += 1
+    return changed_pages

@@ -9,12 +9,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from kubedrill.results.run import Outcome, Sample
 
 # Number of stretches that a probe may have before neighbours are merged. More could not be told
 # apart on a screen, and would slow it down.
 LIMIT = 400
+# The outcomes, the worst first.
 WORST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
 # Number of a probe's intervals that may pass without a request before that shows as a gap.
 PATIENCE = 1.5
@@ -43,6 +45,13 @@ class Segment:
     details: tuple[tuple[str, int], ...]
 
 
+class _Stretch(NamedTuple):
+    """The samples of a segment, and its end."""
+
+    samples: list[Sample]
+    end: float
+
+
 def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> tuple[Segment, ...]:
     """Return the stretches of a probe, in order and without overlap.
 
@@ -52,65 +61,56 @@ def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> 
         limit: the approximate maximum of stretches. Beyond it, neighbours are merged, and the worst
             outcome wins.
     """
-    stretches = _split_into_stretches(
-        sorted(samples, key=lambda sample: sample.start), interval or 1.0
-    )
+    sorted_samples = sorted(samples, key=lambda sample: sample.start)
+    stretches = _split_into_stretches(sorted_samples, interval or 1.0)
     if len(stretches) > limit:
         stretches = _merge_stretches(stretches, limit)
-    return tuple(_build_segment(part, end) for part, end in stretches)
+    return tuple(_build_segment(stretch) for stretch in stretches)
 
 
-def _split_into_stretches(
-    sorted_samples: Sequence[Sample], interval: float
-) -> list[tuple[list[Sample], float]]:
-    """Split samples where the outcome changes or requests pause.
-
-    Return each stretch with its end.
-    """
-    stretches: list[tuple[list[Sample], float]] = []
+def _split_into_stretches(sorted_samples: Sequence[Sample], interval: float) -> list[_Stretch]:
+    """Split samples where the outcome changes or requests pause."""
+    stretches = []
     current: list[Sample] = []
     latest_end = 0.0
     for sample in sorted_samples:
-        follows_gap = (
-            sample.start > max(latest_end, current[-1].start + interval) + PATIENCE * interval
-            if current
-            else False
-        )
-        if current and (follows_gap or sample.outcome != current[-1].outcome):
-            stretches.append((current, latest_end if follows_gap else sample.start))
-            current = []
+        if current:
+            previous = current[-1]
+            expected_at = max(latest_end, previous.start + interval)
+            follows_gap = sample.start > expected_at + PATIENCE * interval
+            if follows_gap or sample.outcome != previous.outcome:
+                stretches.append(_Stretch(current, latest_end if follows_gap else sample.start))
+                current = []
         current.append(sample)
         latest_end = max(latest_end, sample.end)
     if current:
-        stretches.append((current, latest_end))
+        stretches.append(_Stretch(current, latest_end))
     return stretches
 
 
-def _merge_stretches(
-    stretches: list[tuple[list[Sample], float]], limit: int
-) -> list[tuple[list[Sample], float]]:
-    """Divide the time into `limit` equal bins,
-    and join the stretches that begin in the same one.
-    """
-    first_start = stretches[0][0][0].start
-    width = (stretches[-1][1] - first_start) / limit or 1.0
-    bins: dict[int, tuple[list[Sample], float]] = {}
-    for part, end in stretches:
-        key = int((part[0].start - first_start) / width)
-        earlier_samples = bins[key][0] if key in bins else []
-        bins[key] = ([*earlier_samples, *part], end)
+def _merge_stretches(stretches: list[_Stretch], limit: int) -> list[_Stretch]:
+    """Divide the time into `limit` equal bins, and join the stretches that begin in the same."""
+    first_start = stretches[0].samples[0].start
+    bin_width = (stretches[-1].end - first_start) / limit or 1.0
+    bins: dict[int, _Stretch] = {}
+    for stretch in stretches:
+        index = int((stretch.samples[0].start - first_start) / bin_width)
+        earlier_samples = bins[index].samples if index in bins else []
+        bins[index] = _Stretch(earlier_samples + stretch.samples, stretch.end)
     return list(bins.values())
 
 
-def _build_segment(part: Sequence[Sample], end: float) -> Segment:
-    counts = Counter(sample.outcome for sample in part)
-    latencies = sorted(sample.end - sample.start for sample in part)
+def _build_segment(stretch: _Stretch) -> Segment:
+    counts = Counter(sample.outcome for sample in stretch.samples)
+    outcomes = [outcome for outcome in WORST if counts[outcome]]
+    latencies = sorted(sample.end - sample.start for sample in stretch.samples)
+    details = Counter(sample.detail for sample in stretch.samples if sample.detail)
     return Segment(
-        start=part[0].start,
-        end=end,
-        outcome=next(outcome for outcome in WORST if counts[outcome]),
-        counts=tuple((outcome, counts[outcome]) for outcome in WORST if counts[outcome]),
+        start=stretch.samples[0].start,
+        end=stretch.end,
+        outcome=outcomes[0],
+        counts=tuple((outcome, counts[outcome]) for outcome in outcomes),
         median=latencies[len(latencies) // 2],
         slowest=latencies[-1],
-        details=tuple(Counter(sample.detail for sample in part if sample.detail).most_common(3)),
+        details=tuple(details.most_common(3)),
     )

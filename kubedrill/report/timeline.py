@@ -25,17 +25,19 @@ from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import FaultSpan, Outcome, Phase, ProbeFigures, Run, Sample
 
 # Pixels. A wide screen has the labels of a row beside its bars, and a narrow one above them.
-ROW, NARROW_ROW = 30, 48
+ROW = 30
+NARROW_ROW = 48
 MARGIN = {"l": 8, "r": 8, "t": 22, "b": 44}
-_BESIDE = {"l": 372, "r": 100}
+_MARGIN_FOR_LABELS = {"l": 372, "r": 100}
 # Characters in a line of a label beside the bars.
-_LINE = 54
-# Position of the label (on a narrow screen) and the bar in a row, measured from its top (a row has
-# the height 1), and the height of a bar. Bars of trouble are higher than the others.
-LABEL, BAR = 0.2, 0.66
+_LABEL_LINE_LENGTH = 54
+# Positions of the label (on a narrow screen) and of the bar, from the top of a row of height 1.
+LABEL = 0.2
+BAR = 0.66
+# The height of a bar. Bars of trouble are higher than the others.
 HEIGHT: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
 # The height of a bar with a name in it.
-_NAMED = 0.68
+_NAMED_BAR_HEIGHT = 0.68
 PATTERN: dict[Outcome, str] = {"ok": "", "failed": "/", "unknown": "."}
 # Faults that are closer to each other than this share of the run have one mark. On a phone, two
 # marks would cover each other.
@@ -51,6 +53,7 @@ _TONES: dict[Condition, str] = {
     "its node is down": "failed",
 }
 
+# A piece of a Plotly figure, such as a trace, an annotation or a layout.
 Part = dict[str, Any]
 
 
@@ -110,18 +113,14 @@ def timeline(
 def other_probes(
     run: Run, samples: Mapping[str, Sequence[Sample]], drawn: Sequence[str]
 ) -> Timeline:
-    """Draw what `timeline` leaves out: the probes that are not `drawn`, phases,
-    and the cluster's events.
-    """
+    """Draw what `timeline` leaves out: probes that are not `drawn`, phases, and cluster events."""
     rows: list[_Row] = []
-    merged = _add_probes(
-        rows, run, samples, [name for name, _, _ in paired(run) if name not in drawn]
-    )
+    probes = [name for name, _, _ in paired(run) if name not in drawn]
+    merged = _add_probes(rows, run, samples, probes)
     phases = [replace(phase, name=stored_words.current(phase.name)) for phase in run.phases]
     rows.append(_draw_phases("Phases", "phases", phases, len(rows)))
-    rows.append(
-        _Row("Cluster events", str(len(run.events) or "none"), [_draw_events(run, len(rows))])
-    )
+    event_marks = _draw_events(run, len(rows))
+    rows.append(_Row("Cluster events", str(len(run.events) or "none"), [event_marks]))
     return _assemble(run, rows, extent(run, samples), merged, borders=run.phases)
 
 
@@ -132,10 +131,10 @@ def _add_probes(
     names: Sequence[str],
 ) -> list[str]:
     """Add a row for each probe. Return the titles of those whose stretches were merged."""
-    known = {name: (probe, figures) for name, probe, figures in paired(run)}
+    probes_by_name = {name: (probe, figures) for name, probe, figures in paired(run)}
     merged_titles = []
     for name in names:
-        probe, figures = known[name]
+        probe, figures = probes_by_name[name]
         stretches = segments(samples.get(name, ()), probe.interval if probe else 0.0)
         title = subject(run, name)
         free_times = on_purpose.list_free_times(run, name)
@@ -175,10 +174,11 @@ def _assemble(
 ) -> Timeline:
     rows = rows or [_Row("Nothing was sampled", "", [])]
     marks = [] if run.cells else _draw_fault_marks(run, end)
-    side_labels = [
-        label for number, row in enumerate(rows) for label in _labels_beside(row, number)
-    ]
-    traces = [trace for row in rows for trace in row.traces]
+    side_labels = []
+    traces = []
+    for number, row in enumerate(rows):
+        side_labels += _labels_beside(row, number)
+        traces += row.traces
     figure = {
         "data": traces,
         "layout": _build_layout(run, len(rows), end, side_labels + marks, borders),
@@ -196,19 +196,21 @@ def rehearsed_events(run: Run) -> list[Phase]:
     """Return when each event of a rehearsal was judged; none for a drill."""
     spans: dict[str, list[float]] = {}
     for requirement in run.requirements:
-        event, between = requirement.rule.get("event"), requirement.rule.get("between")
+        event = requirement.rule.get("event")
+        between = requirement.rule.get("between")
         if event and between:
             spans.setdefault(event, []).extend(between)
     return [Phase(event, min(times), max(times)) for event, times in spans.items()]
 
 
 def extent(run: Run, samples: Mapping[str, Sequence[Sample]]) -> float:
-    """Return the end of the timeline in seconds: the end of the run,
-    or of the last thing that was seen after it.
-    """
-    ends = [sample.end for probe in samples.values() for sample in probe]
-    ends += [event.time for event in run.events] + [phase.end for phase in run.phases]
-    return max([run.duration, *ends]) or 1.0
+    """Return the end of the timeline: that of the run, or of the last thing seen after it."""
+    ends = [run.duration]
+    for probe_samples in samples.values():
+        ends += [sample.end for sample in probe_samples]
+    ends += [event.time for event in run.events]
+    ends += [phase.end for phase in run.phases]
+    return max(ends) or 1.0
 
 
 def fault_name(fault: FaultSpan) -> str:
@@ -219,7 +221,7 @@ def fault_name(fault: FaultSpan) -> str:
 def _draw_phases(title: str, name: str, phases: Sequence[Phase], row: int) -> _Row:
     lines = [[phase.name, f"{moment(phase.start)} to {moment(phase.end)}"] for phase in phases]
     spans = [(phase.start, phase.end) for phase in phases]
-    bars = _draw_bars(name, spans, lines, row, _NAMED, "$phase")
+    bars = _draw_bars(name, spans, lines, row, _NAMED_BAR_HEIGHT, "$phase")
     bars["marker"]["color"] = [
         "$phase" if number % 2 else "$phase-other" for number in range(len(phases))
     ]
@@ -245,9 +247,8 @@ def _draw_history(history_row: HistoryRow, row: int) -> _Row:
             for start, end in spans
         ]
         tone = _TONES[condition]
-        bars = _draw_bars(
-            f"{history_row.title} {condition}", spans, lines, row, _NAMED, f"${tone}-fill"
-        )
+        name = f"{history_row.title} {condition}"
+        bars = _draw_bars(name, spans, lines, row, _NAMED_BAR_HEIGHT, f"${tone}-fill")
         bars["marker"]["line"] = {"color": f"${tone}-text", "width": 1}
         traces.append(_with_texts(bars, [condition] * len(spans)))
     return _Row(history_row.title, "", traces)
@@ -285,26 +286,19 @@ def _draw_outcome(
     """Return the bars of those stretches of a probe that have one outcome."""
     matching_stretches = [stretch for stretch in stretches if stretch.outcome == outcome]
     spans = [(stretch.start, stretch.end) for stretch in matching_stretches]
-    name = f"{probe} {outcome}"
-    part = _draw_bars(
-        name,
-        spans,
-        [_describe_stretch(title, stretch) for stretch in matching_stretches],
-        row,
-        HEIGHT[outcome],
-        f"${outcome}",
-    )
+    lines = [_describe_stretch(title, stretch) for stretch in matching_stretches]
+    bars = _draw_bars(f"{probe} {outcome}", spans, lines, row, HEIGHT[outcome], f"${outcome}")
     # The outline keeps trouble of 0.1 s visible in a run of 4 minutes.
-    part["marker"]["line"] = {"color": f"${outcome}", "width": 1 if outcome == "ok" else 2}
+    bars["marker"]["line"] = {"color": f"${outcome}", "width": 1 if outcome == "ok" else 2}
     if PATTERN[outcome]:
-        part["marker"]["pattern"] = {
+        bars["marker"]["pattern"] = {
             "shape": PATTERN[outcome],
             "fgcolor": "$pattern",
             "size": 7,
             "solidity": 0.2,
+            "bgcolor": f"${outcome}",
         }
-        part["marker"]["pattern"]["bgcolor"] = f"${outcome}"
-    return part
+    return bars
 
 
 def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) -> str:
@@ -322,16 +316,11 @@ def _describe_stretch(title: str, stretch: Segment) -> list[str]:
         f"responded in {milliseconds(stretch.median)} (median), "
         f"{milliseconds(stretch.slowest)} (slowest)"
     )
-    return [
-        title,
-        (
-            f"{stretch.outcome}: {moment(stretch.start)} to {moment(stretch.end)} "
-            f"({seconds(stretch.end - stretch.start)})"
-        ),
-        ", ".join(f"{number:,} {outcome}" for outcome, number in stretch.counts),
-        latency_text,
-        *(f"{number:,} x {shortened(detail, 160)}" for detail, number in stretch.details),
-    ]
+    duration = seconds(stretch.end - stretch.start)
+    time_text = f"{stretch.outcome}: {moment(stretch.start)} to {moment(stretch.end)} ({duration})"
+    counts_text = ", ".join(f"{number:,} {outcome}" for outcome, number in stretch.counts)
+    details = [f"{number:,} x {shortened(detail, 160)}" for detail, number in stretch.details]
+    return [title, time_text, counts_text, latency_text, *details]
 
 
 def _draw_events(run: Run, row: int) -> Part:
@@ -365,6 +354,7 @@ def _draw_bars(
     height: float,
     colour: str,
 ) -> Part:
+    """Return a trace with a bar for each span. `lines` has the tooltip of each bar."""
     return {
         "type": "bar",
         "orientation": "h",
@@ -381,7 +371,7 @@ def _draw_bars(
 
 def _labels_beside(row: _Row, number: int) -> list[Part]:
     """Return the title left of the bars, in up to two lines, and the result right of them."""
-    lines = textwrap.wrap(row.title, _LINE, max_lines=2, placeholder=" …")
+    lines = textwrap.wrap(row.title, _LABEL_LINE_LENGTH, max_lines=2, placeholder=" …")
     title = _label("<br>".join(map(_escape, lines)), number + BAR)
     title |= {"xanchor": "right", "xshift": -8, "align": "right"}
     if len(lines) > 1:
@@ -472,7 +462,7 @@ def _build_layout(
     ]
     return {
         "height": rows * ROW + MARGIN["t"] + MARGIN["b"],
-        "margin": MARGIN | _BESIDE,
+        "margin": MARGIN | _MARGIN_FOR_LABELS,
         "barmode": "overlay",
         "showlegend": False,
         "hovermode": "closest",
@@ -513,8 +503,13 @@ def _build_layout(
 
 
 def _format_tooltip(lines: Sequence[str]) -> str:
-    wrapped_lines = [_escape(part) for line in lines for part in textwrap.wrap(line, 46) or [""]]
-    return "<br>".join([f"<b>{wrapped_lines[0]}</b>", *wrapped_lines[1:]]) if wrapped_lines else ""
+    wrapped_lines = []
+    for line in lines:
+        wrapped_lines += textwrap.wrap(line, 46) or [""]
+    if not wrapped_lines:
+        return ""
+    heading, *rest = map(_escape, wrapped_lines)
+    return "<br>".join([f"<b>{heading}</b>", *rest])
 
 
 def _escape(text: str) -> str:

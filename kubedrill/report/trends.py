@@ -15,9 +15,11 @@ from kubedrill.report.changes import Change, Key, Point, Series
 from kubedrill.report.page import write_static
 from kubedrill.results.history import Record
 
-# Size of a chart in the units of its viewBox. Lines differ in colour and dash: the classes line-0
-# to line-3 of trends.html.
-WIDTH, HEIGHT, EDGE = 320, 72, 6
+# Size and margin of a chart, in the units of its viewBox.
+WIDTH = 320
+HEIGHT = 72
+EDGE = 6
+# Lines differ in colour and dash: the classes line-0 to line-3 of trends.html.
 STYLES = 4
 
 
@@ -49,7 +51,12 @@ class ChartLine:
 
 @dataclass(frozen=True)
 class Chart:
-    """Chart of one figure over time."""
+    """Chart of one figure over time.
+
+    Args:
+        top: the label of the largest value.
+        first: the date at the left end; `last` is that at the right end.
+    """
 
     figure: str
     top: str
@@ -71,13 +78,13 @@ class ChartGroup:
 
 def write(records: Sequence[Record], file: Path) -> list[Change]:
     """Write the page, and return the changes that it names."""
-    found = noise.changes(records)
+    changes = noise.changes(records)
     file.parent.mkdir(parents=True, exist_ok=True)
     write_static(
         "trends.html",
         file,
-        blocks=blocks(records, found),
-        changes=[str(change) for change in found],
+        blocks=blocks(records, changes),
+        changes=[str(change) for change in changes],
         runs=len(records),
         nothing=formatting.NOTHING,
         width=WIDTH,
@@ -86,7 +93,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         fewest=noise.FEWEST,
         most=round(100 * DISTURBED),
     )
-    return found
+    return changes
 
 
 def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[ChartGroup]:
@@ -94,96 +101,105 @@ def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[Ch
 
     For each machine, bring-ups come first, then drills by name.
     """
-    named = {change.key: change for change in changes}
+    changes_by_key = {change.key: change for change in changes}
+    # By machine, name and cluster, and then by figure: a series for each Kubernetes minor.
     grouped: dict[tuple[str, str, str], dict[str, list[Series]]] = {}
     for series in noise.series(records):
-        where = (series.key.machine, series.key.name, series.key.cluster)
-        grouped.setdefault(where, {}).setdefault(series.key.figure, []).append(series)
-    order = sorted(
-        grouped, key=lambda where: (where[0], where[1] != "bring-up", where[1], where[2])
+        key = series.key
+        series_by_figure = grouped.setdefault((key.machine, key.name, key.cluster), {})
+        series_by_figure.setdefault(key.figure, []).append(series)
+    groups = []
+    for (machine, name, cluster), series_by_figure in grouped.items():
+        charts = [
+            _draw_chart(figure, all_series, changes_by_key)
+            for figure, all_series in series_by_figure.items()
+        ]
+        title = f"{name}, {cluster} ({machine})"
+        groups.append(ChartGroup(title, tuple(charts), name, cluster, machine))
+    groups.sort(
+        key=lambda group: (group.machine, group.name != "bring-up", group.name, group.cluster)
     )
-    return [
-        ChartGroup(
-            f"{name}, {cluster} ({machine})",
-            tuple(
-                _chart(figure, series, named)
-                for figure, series in grouped[machine, name, cluster].items()
-            ),
-            name,
-            cluster,
-            machine,
-        )
-        for machine, name, cluster in order
-    ]
+    return groups
 
 
-def _chart(figure: str, series: Sequence[Series], named: Mapping[Key, Change]) -> Chart:
-    moments = [_moment(point) for trend in series for point in trend.points]
-    first, last = min(moments), max(moments)
-    top = max(point.value for trend in series for point in trend.points)
-    ordered = sorted(series, key=lambda trend: [int(part) for part in trend.key.minor.split(".")])
+@dataclass(frozen=True)
+class _Axes:
+    """The range of a chart: its first and last time, in seconds since 1970, and its top value."""
+
+    first: float
+    last: float
+    top: float
+
+    def locate(self, point: Point) -> tuple[float, float]:
+        """Return x and y of a point in the viewBox."""
+        duration = self.last - self.first
+        x_share = (_timestamp(point) - self.first) / duration if duration > 0 else 0.5
+        y_share = point.value / self.top if self.top else 0.0
+        x = EDGE + x_share * (WIDTH - 2 * EDGE)
+        y = HEIGHT - EDGE - y_share * (HEIGHT - 2 * EDGE)
+        return round(x, 1), round(y, 1)
+
+
+def _draw_chart(figure: str, all_series: Sequence[Series], changes: Mapping[Key, Change]) -> Chart:
+    points: list[Point] = []
+    for series in all_series:
+        points += series.points
+    timestamps = [_timestamp(point) for point in points]
+    axes = _Axes(min(timestamps), max(timestamps), top=max(point.value for point in points))
+    lines = []
+    for number, series in enumerate(sorted(all_series, key=_version_numbers)):
+        lines.append(_draw_line(series, number % STYLES, axes, changes.get(series.key)))
     return Chart(
         figure,
-        formatting.seconds(top),
-        f"{datetime.fromtimestamp(first, UTC):%Y-%m-%d}",
-        f"{datetime.fromtimestamp(last, UTC):%Y-%m-%d}",
-        tuple(
-            _line(trend, number % STYLES, first, last, top, named.get(trend.key))
-            for number, trend in enumerate(ordered)
-        ),
+        top=formatting.seconds(axes.top),
+        first=f"{datetime.fromtimestamp(axes.first, UTC):%Y-%m-%d}",
+        last=f"{datetime.fromtimestamp(axes.last, UTC):%Y-%m-%d}",
+        lines=tuple(lines),
     )
 
 
-def _line(
-    series: Series, style: int, first: float, last: float, top: float, beyond: Change | None
-) -> ChartLine:
-    def place(point: Point) -> tuple[float, float]:
-        across = (_moment(point) - first) / (last - first) if last > first else 0.5
-        up = point.value / top if top else 0.0
-        return round(EDGE + across * (WIDTH - 2 * EDGE), 1), round(
-            HEIGHT - EDGE - up * (HEIGHT - 2 * EDGE), 1
-        )
+def _version_numbers(series: Series) -> list[int]:
+    return [int(part) for part in series.key.minor.split(".")]
 
-    dots = tuple(
-        (
-            *place(point),
-            f"{formatting.calendar(point.at)}, {point.version}: "
-            f"{formatting.seconds(point.value)}{_stolen(point)}",
-            point.verdict == "failed",
-        )
-        for point in series.points
-    )
-    earlier = series.earlier
-    usual = ""
-    if earlier:
-        lowest, highest = formatting.seconds(min(earlier)), formatting.seconds(max(earlier))
-        usual = f"{formatting.seconds(statistics.median(earlier))}, {lowest} to {highest}"
-    change = "disturbed" if series.disturbed else ""
-    if beyond is not None:
-        change = "slower" if beyond.now > beyond.median else "faster"
+
+def _draw_line(series: Series, style: int, axes: _Axes, change: Change | None) -> ChartLine:
+    dots = []
+    for point in series.points:
+        x, y = axes.locate(point)
+        dots.append((x, y, _describe_point(point), point.verdict == "failed"))
+    remark = "disturbed" if series.disturbed else ""
+    if change is not None:
+        remark = "slower" if change.now > change.median else "faster"
     return ChartLine(
         minor=series.key.minor,
         style=style,
         path=" ".join(f"{x},{y}" for x, y, _, _ in dots),
-        dots=dots,
+        dots=tuple(dots),
         newest=formatting.seconds(series.points[-1].value),
-        usual=usual or formatting.NOTHING,
+        usual=_describe_usual(series.earlier),
         runs=len(dots),
-        change=change,
+        change=remark,
     )
 
 
-def _stolen(point: Point) -> str:
-    return (
-        f", {formatting.percent(point.stolen)} of the cores taken by the host"
-        if point.stolen is not None
-        else ""
-    )
+def _describe_usual(values: Sequence[float]) -> str:
+    """Return the median and the range of some seconds."""
+    if not values:
+        return formatting.NOTHING
+    median = formatting.seconds(statistics.median(values))
+    return f"{median}, {formatting.seconds(min(values))} to {formatting.seconds(max(values))}"
 
 
-def _moment(point: Point) -> float:
-    when = formatting.parsed(point.at)
-    return when.timestamp() if when else 0.0
+def _describe_point(point: Point) -> str:
+    text = f"{formatting.calendar(point.at)}, {point.version}: {formatting.seconds(point.value)}"
+    if point.stolen is not None:
+        text += f", {formatting.percent(point.stolen)} of the cores taken by the host"
+    return text
+
+
+def _timestamp(point: Point) -> float:
+    start = formatting.parsed(point.at)
+    return start.timestamp() if start else 0.0
 
 
 # Names of earlier releases.

@@ -8,6 +8,7 @@ from dataclasses import replace
 from kubedrill.judge.ranking import STEP
 from kubedrill.report.summary.model import Grid, LimitGroup, LimitRow
 
+# The name of a row with the values of the previous run.
 ROW_NAME = "  before"
 
 
@@ -25,8 +26,10 @@ def add_to_grids(grids: Sequence[Grid], earlier: Sequence[Grid]) -> list[Grid]:
     """Return tables in which each row that has changed is followed by its earlier values."""
     compared = []
     for grid in grids:
-        alike = [old for old in earlier if (old.title, old.columns) == (grid.title, grid.columns)]
-        old_rows = alike[0].rows if alike else ()
+        matching_grids = [
+            old for old in earlier if (old.title, old.columns) == (grid.title, grid.columns)
+        ]
+        old_rows = matching_grids[0].rows if matching_grids else ()
         rows = []
         for number, row in enumerate(grid.rows):
             rows.append(row)
@@ -44,16 +47,13 @@ def _find_namesake(
 ) -> tuple[str, ...] | None:
     """Return the old row for one of the rows. Rows of the same name are matched in their order."""
     name = rows[number][0]
-    place = sum(row[0] == name for row in rows[:number])
+    earlier_namesakes = sum(row[0] == name for row in rows[:number])
     namesakes = [row for row in old_rows if row[0] == name]
-    return namesakes[place] if place < len(namesakes) else None
+    return namesakes[earlier_namesakes] if earlier_namesakes < len(namesakes) else None
 
 
 def _compare(row: LimitRow, earlier: LimitRow | None) -> str:
-    """Return the earlier value.
-
-    It is called better or worse only if the bounds are a step apart.
-    """
+    """Return the earlier value, with 'better' or 'worse' if the bounds are at least STEP apart."""
     if earlier is None or not earlier.measured:
         return ""
     if row.figure and earlier.figure:

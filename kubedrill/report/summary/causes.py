@@ -1,7 +1,4 @@
-"""Say why a drill has missed a limit, as far as its history shows that, and what to do next.
-
-Pure.
-"""
+"""Say why a drill missed a limit, if its history shows that, and what to do next. Pure."""
 
 from __future__ import annotations
 
@@ -45,9 +42,11 @@ def explain(
     """Return why the requests of a probe have missed a limit."""
     probe = missed.rule.get("lane", "")
     window = missed.rule.get("between") or (0, float("inf"))
-    failed = outages.select_failed(outages.select(samples.get(probe, ()), window))
+    samples_in_window = outages.select(samples.get(probe, ()), window)
+    failed = outages.select_failed(samples_in_window)
     pods = [pod for pod in history.pods if probe in pod.probes]
-    if failed and (cause := _blame_pods(run, pods, failed, history)):
+    cause = _blame_pods(run, pods, failed, history) if failed else ""
+    if cause:
         counts = Counter(map(failures.kind_of, failed))
         return Explained(f"{cause} ({failures.describe(counts)})")
     if explanation := missed.found.get("explanation"):
@@ -58,9 +57,7 @@ def explain(
 
 
 def suggest_checkups(run: Run) -> list[NextStep]:
-    """Return a `checkup` for each namespace in which a Service of the user's lost too
-    many requests.
-    """
+    """Return a `checkup` for each namespace in which a user's Service lost too many requests."""
     namespaces = []
     for figures in run.figures:
         limits = on_purpose.list_limits(run, figures.lane)
@@ -76,11 +73,13 @@ def suggest_checkups(run: Run) -> list[NextStep]:
 
 
 def _list_cluster_flags(run: Run) -> Sequence[str]:
-    """Reports of older versions have no flags, but the cluster's name or its context."""
+    """Return the flags that name the cluster. Older reports have only its name or its context."""
+    if run.cluster_flags:
+        return run.cluster_flags
     for key in ("name", "context"):
-        if not run.cluster_flags and key in run.cluster:
+        if key in run.cluster:
             return [f"--{key}", str(run.cluster[key])]
-    return run.cluster_flags
+    return ()
 
 
 def _blame_pods(
@@ -90,48 +89,53 @@ def _blame_pods(
     history: ClusterHistory,
 ) -> str:
     """Return what happened to the pods that served before requests began to fail."""
-    began = failed[0].start
-    failing = [(began - _LAG, failed[-1].end + _LAG)]
+    first_failure_at = failed[0].start
+    failing_times = [(first_failure_at - _LAG, failed[-1].end + _LAG)]
     fault_starts = [fault.injected for fault in run.faults if fault.injected <= failed[0].end]
-    undisturbed = max(fault_starts, default=began - _LAG)
-    serving = [pod for pod in pods if outages.is_within(undisturbed, pod.ready)]
+    last_calm_moment = max(fault_starts, default=first_failure_at - _LAG)
+    serving = [pod for pod in pods if outages.is_within(last_calm_moment, pod.ready)]
 
-    dead = [
-        pod for pod in serving if windows.overlap(history.list_node_downtimes(pod.node), failing)
-    ]
+    dead = [pod for pod in serving if _was_down(pod.node, failing_times, history)]
     if dead:
-        lost = f"{_count_pods(dead, serving)} ran on {_list_nodes(dead)}, which was down"
-        return lost if dead == serving else f"{lost}, but Kubernetes went on sending requests there"
+        cause = f"{_count_pods(dead, serving)} ran on {_list_nodes(dead)}, which was down"
+        if dead == serving:
+            return cause
+        return f"{cause}, but Kubernetes went on sending requests there"
 
-    stopped = [pod for pod in serving if pod.stopping and pod.stopping[0] <= began + _LAG]
+    deleted_by = first_failure_at + _LAG
+    stopped = [pod for pod in serving if pod.stopping and pod.stopping[0] <= deleted_by]
     if not stopped:
         return ""
-    place = "left the drained" if _was_drained(run, stopped) else "stopped on"
-    moved = f"{_count_pods(stopped, serving)} {place} {_list_nodes(stopped)}"
+    verb = "left the drained" if _was_drained(run, stopped) else "stopped on"
+    cause = f"{_count_pods(stopped, serving)} {verb} {_list_nodes(stopped)}"
     if stopped != serving:
-        is_meanwhile = windows.overlap([pod.stopping for pod in stopped if pod.stopping], failing)
-        return f"requests failed while {moved}" if is_meanwhile else ""
-    halfway = (began + failed[-1].start) / 2
-    if any(outages.is_within(halfway, pod.ready) for pod in pods if pod not in serving):
-        return f"{moved}, and the new pod counted as ready before it responded"
-    return f"{moved} before a new pod was ready"
+        stopping_times = [pod.stopping for pod in stopped if pod.stopping]
+        if windows.overlap(stopping_times, failing_times):
+            return f"requests failed while {cause}"
+        return ""
+    halfway = (first_failure_at + failed[-1].start) / 2
+    new_pods = [pod for pod in pods if pod not in serving]
+    if any(outages.is_within(halfway, pod.ready) for pod in new_pods):
+        return f"{cause}, and the new pod counted as ready before it responded"
+    return f"{cause} before a new pod was ready"
+
+
+def _was_down(node: str, times: Sequence[Window], history: ClusterHistory) -> bool:
+    return bool(windows.overlap(history.list_node_downtimes(node), times))
 
 
 def _was_drained(run: Run, pods: Sequence[ObservedPod]) -> bool:
-    drained = {
-        words.shorten_nodes(run, fault.target) for fault in run.faults if fault.name == "drain"
-    }
-    return {pod.node for pod in pods} <= drained
+    drains = [fault for fault in run.faults if fault.name == "drain"]
+    drained_nodes = {words.shorten_nodes(run, drain.target) for drain in drains}
+    return all(pod.node in drained_nodes for pod in pods)
 
 
-def _count_pods(some: Sequence[ObservedPod], serving: Sequence[ObservedPod]) -> str:
+def _count_pods(affected: Sequence[ObservedPod], serving: Sequence[ObservedPod]) -> str:
     if len(serving) == 1:
         return "its only pod"
-    return (
-        f"all its {len(some)} pods"
-        if some == serving
-        else f"{len(some)} of its {len(serving)} pods"
-    )
+    if affected == serving:
+        return f"all its {len(affected)} pods"
+    return f"{len(affected)} of its {len(serving)} pods"
 
 
 def _list_nodes(pods: Sequence[ObservedPod]) -> str:
@@ -142,23 +146,19 @@ def _blame_balancer(
     run: Run, missed: Requirement, failing: Window, history: ClusterHistory
 ) -> Explained:
     """Blame the load balancer if a node was down, and each other API server kept the limit."""
-    down = [
-        node
-        for node in history.nodes
-        if windows.overlap(history.list_node_downtimes(node), [failing])
-    ]
-    if not down:
+    dead_nodes = [node for node in history.nodes if _was_down(node, [failing], history)]
+    if not dead_nodes:
         return Explained()
-    dead_probes = {node.replace("control-plane", "cp") for node in down}
-    direct = [figures for figures in run.figures if figures.lane.startswith("cp-")]
-    survivors = [figures for figures in direct if figures.lane not in dead_probes]
-    were_down = f"{' and '.join(down)} {'was' if len(down) == 1 else 'were'} down"
-    if not survivors or survivors == direct:
+    # The probe cp-N calls the API server of control-plane-N directly.
+    dead_probes = {node.replace("control-plane", "cp") for node in dead_nodes}
+    direct_probes = [figures for figures in run.figures if figures.lane.startswith("cp-")]
+    survivors = [figures for figures in direct_probes if figures.lane not in dead_probes]
+    were_down = f"{' and '.join(dead_nodes)} {'was' if len(dead_nodes) == 1 else 'were'} down"
+    if not survivors or survivors == direct_probes:
         return Explained(were_down)
     for figures in survivors:
-        failed_seconds = sum(
-            end - start for start, end in windows.overlap(figures.windows, [failing])
-        )
+        shared_outages = windows.overlap(figures.windows, [failing])
+        failed_seconds = sum(end - start for start, end in shared_outages)
         if failed_seconds > missed.rule.get("at_most", 0):
             return Explained(f"{were_down}, and the other API servers failed meanwhile, too")
     cause = (

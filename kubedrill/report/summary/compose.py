@@ -33,18 +33,7 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
         groups = before.add_to_groups(groups, limit_table.list_all_rows(previous))
         grids = before.add_to_grids(grids, _list_grids(previous))
 
-    sentence = sentences.verdict(run)
-    explained = Explained()
-    if agents := lost_agents.find_missed(run):
-        cure = lost_agents.advise(agents.found)
-        explained = Explained(lost_agents.CAUSE, NextStep(cure) if cure else None)
-    elif deciding := _find_deciding_limit(run):
-        explained = causes.explain(run, deciding, surroundings.samples, surroundings.history)
-        sentence = sentence.replace(f"; {deciding.found.get('explanation')}", "")
-    elif flawed := flaws.find_missed(run):
-        explained = Explained(step=NextStep("; ".join(flawed.found["cures"])))
-    elif lost_settings.has_any(run):
-        explained = Explained(cause=lost_settings.CAUSE, step=NextStep(lost_settings.CURE))
+    sentence, explained = _explain_verdict(run, surroundings)
     all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]
     if explained.cause and not all_causes:
         all_causes = [explained.cause]
@@ -65,9 +54,26 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
     )
 
 
+def _explain_verdict(run: Run, surroundings: Surroundings) -> tuple[str, Explained]:
+    """Return the sentence of the verdict, and its cause with the next step."""
+    sentence = sentences.verdict(run)
+    if agents_requirement := lost_agents.find_missed(run):
+        cure = lost_agents.advise(agents_requirement.found)
+        return sentence, Explained(lost_agents.CAUSE, NextStep(cure) if cure else None)
+    if limit := _find_deciding_limit(run):
+        explained = causes.explain(run, limit, surroundings.samples, surroundings.history)
+        # The cause gets a line of its own.
+        return sentence.replace(f"; {limit.found.get('explanation')}", ""), explained
+    if flaw_requirement := flaws.find_missed(run):
+        cures = "; ".join(flaw_requirement.found["cures"])
+        return sentence, Explained(step=NextStep(cures))
+    if lost_settings.has_any(run):
+        return sentence, Explained(lost_settings.CAUSE, NextStep(lost_settings.CURE))
+    return sentence, Explained()
+
+
 def _list_grids(run: Run) -> list[Grid]:
-    tables: list[tuple[Sequence[str], Sequence[Sequence[str]]]]
-    tables = [
+    tables: list[tuple[Sequence[str], Sequence[Sequence[str]]]] = [
         *controllers.list_tables(run),
         *failovers.list_tables(run),
         *readings.list_tables(run),
@@ -89,21 +95,23 @@ def _find_deciding_limit(run: Run) -> Requirement | None:
     if run.verdict != "failed" or run.cells:
         return None
     first = next(iter(sentences.list_unmet(run)), None)
-    return first if first and first.state == "not met" and "lane" in first.rule else None
+    if first and first.state == "not met" and "lane" in first.rule:
+        return first
+    return None
 
 
 def _list_failover_causes(run: Run) -> list[str]:
     """Return the settings that explain the first failover that was too slow."""
-    for requirement in sentences.list_unmet(run) if run.verdict == "failed" else ():
+    if run.verdict != "failed":
+        return []
+    for requirement in sentences.list_unmet(run):
         if failover := failovers.find(run, requirement):
             return list(failover.causes)
     return []
 
 
 def _list_details(run: Run) -> list[str]:
-    """Return the further lines of the verdict,
-    but for those that the table or the causes repeat.
-    """
+    """Return the further lines of the verdict, unless the table or the causes repeat them."""
     repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
     for requirement in run.requirements:
         has_row = "lane" in requirement.rule and not failovers.find(run, requirement)
@@ -115,8 +123,9 @@ def _list_details(run: Run) -> list[str]:
 def _list_next_steps(run: Run, explained: Explained, *, has_cause: bool) -> list[NextStep]:
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
-    checkups = [] if run.cells else causes.suggest_checkups(run)
-    steps = [*([explained.step] if explained.step else []), *checkups]
+    steps = [explained.step] if explained.step else []
+    if not run.cells:
+        steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps
     if run.verdict == "inconclusive":
@@ -130,11 +139,11 @@ def _list_notes(run: Run) -> list[str]:
 
 
 def _list_failures_after_undo(run: Run) -> list[str]:
-    """Name the failures of the user's Services that began after an undo,
-    if no row covers that time.
-    """
+    """Name the failures of the user's Services after an undo, if no row covers that time."""
+    if run.cells:
+        return []
     notes = []
-    for figures in () if run.cells else run.figures:
+    for figures in run.figures:
         limits = on_purpose.list_limits(run, figures.lane)
         is_uncovered = bool(limits) and all(limit.rule.get("between") for limit in limits)
         failed = sum(recovery.failed for recovery in figures.recoveries if recovery.after == "undo")
@@ -147,13 +156,13 @@ def _list_failures_after_undo(run: Run) -> list[str]:
 def _describe_origin(run: Run) -> str:
     cluster = run.cluster.get("name") or run.cluster.get("context")
     place = f" on {cluster}" if cluster else ""
-    if source := (run.cluster.get("imported") or {}).get("like"):
+    imported = run.cluster.get("imported") or {}
+    if source := imported.get("like"):
         place = f" on a twin of {source}"
     version = f", kubedrill {run.version}" if run.version else ""
     plugin = f", {run.plugin}" if run.plugin else ""
-    return (
-        f"{run.drill}{place}, Kubernetes {run.kubernetes}{plugin}, {_describe_start(run)}{version}"
-    )
+    start = _describe_start(run)
+    return f"{run.drill}{place}, Kubernetes {run.kubernetes}{plugin}, {start}{version}"
 
 
 def _describe_start(run: Run) -> str:

@@ -20,7 +20,6 @@ def list_figures(run: Run) -> dict[str, float]:
             figures.append((row.label, row.figure.value))
     worst: dict[str, float] = {}
     for label, seconds in figures:
-        worst[label] = max(
-            round(seconds, 2) if math.isfinite(seconds) else seconds, worst.get(label, 0)
-        )
+        rounded = round(seconds, 2) if math.isfinite(seconds) else seconds
+        worst[label] = max(rounded, worst.get(label, 0))
     return {label: seconds for label, seconds in worst.items() if math.isfinite(seconds)}

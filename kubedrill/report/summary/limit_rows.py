@@ -1,7 +1,4 @@
-"""Make one row of the table of limits from a requirement, or from an outage without a limit.
-
-Pure.
-"""
+"""Make a row of the table of limits from a requirement, or an outage without a limit. Pure."""
 
 from __future__ import annotations
 
@@ -24,30 +21,32 @@ _FAILED = "failed requests"
 def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
     """Return the row of a requirement; None if it was met, and has no figure."""
     mark = _MARKS[requirement.state]
-    found = read_found(requirement)
+    values = read_found(requirement)
     if figures := words.find_figures(run, requirement):
         return _of_requests(run, requirement, figures)
-    if requirement.kind == "within" and found:
-        seconds, limit = found["measured"], found["limit"]
+    if requirement.kind == "within" and values:
+        seconds = values["measured"]
+        limit = values["limit"]
         return LimitRow(
             mark,
-            words.in_past(found["what"]),
+            words.in_past(values["what"]),
             words.seconds(seconds, limit),
             f"{limit:g} s",
             figure=Measurement.exact(seconds),
             share_used=seconds / limit if limit else 0,
         )
     # A restore loses newer writes on purpose, which one number cannot say.
-    if requirement.kind == "writes" and found and "restored" not in requirement.rule:
-        lost = f"{found['lost']:.0f} of {found['acknowledged']:.0f}"
-        if requirement.ok or found["lost"]:
+    if requirement.kind == "writes" and values and "restored" not in requirement.rule:
+        lost = f"{values['lost']:.0f} of {values['acknowledged']:.0f}"
+        if requirement.ok or values["lost"]:
             return LimitRow(mark, "writes lost", lost, "0", share_used=1)
     return None if requirement.ok else LimitRow(mark, requirement.text)
 
 
 def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
-    """Return the longest outage of a probe without a limit, its recovery if that is longer,
-    and its failures.
+    """Return the rows of a probe without a limit: its longest outage, and its failures.
+
+    Its recovery gets a row, too, if it took longer than that outage.
     """
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     is_unfinished = end > start and figures.is_unfinished(end)
@@ -56,9 +55,8 @@ def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     length = _describe_seconds(end - start, is_unfinished=is_unfinished)
     rows = [_make_row(run, figures.lane, "no limit", _OUTAGE, length, figure=figure)]
     if words.describe_lasting(words.recoveries_in(figures, None), figures.longest):
-        rows.append(
-            _make_row(run, figures.lane, "no limit", _RECOVERY, words.describe_recovery(figures))
-        )
+        recovery = words.describe_recovery(figures)
+        rows.append(_make_row(run, figures.lane, "no limit", _RECOVERY, recovery))
     failed = f"{figures.bad} of {figures.samples}"
     return [*rows, _make_row(run, figures.lane, "no limit", _FAILED, failed)]
 
@@ -70,37 +68,38 @@ def of_intended_outage(run: Run, outage: IntendedOutage) -> LimitRow:
 
 
 def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:
-    probe, mark = figures.lane, _MARKS[requirement.state]
-    found = read_found(requirement)
+    """Return the row of a limit on the requests of a probe."""
+    probe = figures.lane
+    mark = _MARKS[requirement.state]
+    values = read_found(requirement)
     limit = requirement.rule.get("at_most", 0)
     if requirement.kind == "no-failure":
         return _make_row(run, probe, mark, _FAILED, f"{figures.bad} of {figures.samples}", "0")
     if requirement.kind == FAILURES:
-        share = f"{found['measured']:.1f} %" if found else "unknown"
+        share = f"{values['measured']:.1f} %" if values else "unknown"
         return _make_row(run, probe, mark, _FAILED, share, f"{limit:g} %")
     if requirement.kind == LATENCY:
-        p99 = "unknown" if found.get("measured") is None else milliseconds(found["measured"])
+        p99 = "unknown" if values.get("measured") is None else milliseconds(values["measured"])
         return _make_row(run, probe, mark, "p99 latency", p99, milliseconds(limit))
     if requirement.kind == RECOVERY_TIME:
         quantity = _RECOVERY
-        is_unfinished = found["measured"] is None
-        seconds = found["at_least"] if is_unfinished else found["measured"]
+        is_unfinished = values["measured"] is None
+        seconds = values["at_least"] if is_unfinished else values["measured"]
         figure = Measurement(
-            from_stored(found["measured"]), found["at_least"], from_stored(found["at_most"])
+            from_stored(values["measured"]), values["at_least"], from_stored(values["at_most"])
         )
     else:
         quantity = _OUTAGE
         gaps = outages.counted(figures, requirement.rule.get("between"))
         figure = outages.measure_longest(gaps)
         seconds = words.outage(run, requirement)
-        is_unfinished = any(
-            figures.is_unfinished(gap.end) for gap in gaps if gap.bad and gap.measured == seconds
-        )
+        longest_gaps = [gap for gap in gaps if gap.bad and gap.measured == seconds]
+        is_unfinished = any(figures.is_unfinished(gap.end) for gap in longest_gaps)
     measured = _describe_seconds(seconds, limit, is_unfinished=is_unfinished)
     # The host may have caused an undecided figure, so it proves no change.
-    bounded = None if requirement.state == "undecided" else figure
+    comparable = None if requirement.state == "undecided" else figure
     share_used = seconds / limit if limit else 0
-    return _make_row(run, probe, mark, quantity, measured, f"{limit:g} s", bounded, share_used)
+    return _make_row(run, probe, mark, quantity, measured, f"{limit:g} s", comparable, share_used)
 
 
 def _describe_seconds(seconds: float, limit: float | None = None, *, is_unfinished: bool) -> str:

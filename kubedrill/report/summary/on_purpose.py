@@ -37,6 +37,7 @@ def list_intended(run: Run) -> list[IntendedOutage]:
     A drill that limits the downtime of a probe in some parts of the run has chosen to leave the
     other parts free. An outage counts if it would miss each limit, and if it was begun by a fault
     that no limit is about.
+
     An outage of the user's own Service is never called intended, nor one of a run that broke off.
     """
     if run.cells or run.ended:
@@ -53,7 +54,7 @@ def list_intended(run: Run) -> list[IntendedOutage]:
             faults = _list_faults_at_start(run, gap)
             if faults and not _is_limited(run, number_faults(run)[faults[0]]):
                 outages.append(IntendedOutage(figures.lane, gap.start, gap.end, faults))
-    return sorted(outages, key=lambda outage: outage.start - outage.end)
+    return sorted(outages, key=lambda outage: outage.end - outage.start, reverse=True)
 
 
 def list_free_times(run: Run, probe: str) -> list[Window]:
@@ -73,21 +74,27 @@ def list_free_times(run: Run, probe: str) -> list[Window]:
 def _covers(limit: Requirement, gap: Gap) -> bool:
     """Return whether an outage began in the part of the run for which a limit holds."""
     between = limit.rule.get("between")
-    return not between or bool(gap.start < between[1] and gap.begun >= between[0])
+    if not between:
+        return True
+    start, end = between
+    return bool(gap.start < end and gap.begun >= start)
 
 
 def _is_limited(run: Run, fault: FaultSpan) -> bool:
+    """Return whether a fault was injected in a part of the run that a requirement is about."""
     periods = [requirement.rule.get("between") for requirement in run.requirements]
     return any(start <= fault.injected < end for start, end in filter(None, periods))
 
 
 def _list_faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
-    """Return the numbers of the newest fault in place when an outage began,
-    and of those undone with it.
+    """Return the numbers of the faults that caused an outage.
+
+    These are the newest fault in place when the outage began, and all that were undone with it.
     """
     faults = number_faults(run)
     begun = [fault for fault in faults.values() if fault.injected <= gap.begun]
     in_place = [fault for fault in begun if fault.healed is None or fault.healed > gap.start]
     if not in_place:
         return ()
-    return tuple(number for number, fault in faults.items() if fault.healed == in_place[-1].healed)
+    newest = in_place[-1]
+    return tuple(number for number, fault in faults.items() if fault.healed == newest.healed)

@@ -16,13 +16,15 @@ from kubedrill.results.run import Cell, Run
 # The causes get so many lines of so many columns. With them, six Services fit 30 lines.
 _CAUSE_LINES = 8
 _COLUMNS = 100
-_NAMES = {cell_sentences.COMPLETES: "(event completed)"}
-_MORE = "to test real requests, add --service NAMESPACE/NAME:PORT/PATH, or a client of your own"
+_ROW_NAMES = {cell_sentences.COMPLETES: "(event completed)"}
+_HOW_TO_TEST_REQUESTS = (
+    "to test real requests, add --service NAMESPACE/NAME:PORT/PATH, or a client of your own"
+)
 
 
 def list_grids(run: Run) -> list[Grid]:
     """Return the table of a rehearsal, and the one with the fixes; nothing for a drill."""
-    grids = [_build_grid(run.cells, "")] if _list_telling_cells(run) else []
+    grids = [_build_grid(run.cells, "")] if _list_relevant_cells(run) else []
     if run.with_fixes:
         grids.append(_build_grid(run.with_fixes, cells.change(run)))
     return grids
@@ -32,10 +34,10 @@ def list_causes(run: Run) -> list[str]:
     """Return how the bad cells failed and why, as far as that fits the screen."""
     all_lines = list(_explain_rows(_list_cells_of_services(run)))
     lines: list[str] = []
-    used = 0
+    screen_lines = 0
     for line in all_lines:
-        used += math.ceil(len(line) / _COLUMNS)
-        if len(lines) > 1 and used > _CAUSE_LINES:
+        screen_lines += math.ceil(len(line) / _COLUMNS)
+        if len(lines) > 1 and screen_lines > _CAUSE_LINES:
             break
         lines.append(line)
     if len(lines) < len(all_lines):
@@ -56,16 +58,19 @@ def list_warnings(run: Run) -> list[str]:
     return notes
 
 
-def _list_telling_cells(run: Run) -> list[Cell]:
-    """The table of controllers says all that is known of a controller whose pods stayed ready."""
+def _list_relevant_cells(run: Run) -> list[Cell]:
+    """Return all cells but those of controllers whose pods stayed ready.
+
+    The table of controllers says all that is known of those.
+    """
     drills = controllers.group_by_drill(run)
     quiet = [cell for cell in run.cells if cell.event in drills and cell.kind == "pods"]
     return [cell for cell in run.cells if cell not in quiet or cell.failed or cell.warnings]
 
 
 def _list_cells_of_services(run: Run) -> list[Cell]:
-    telling = _list_telling_cells(run)
-    return [cell for cell in telling if cell_sentences.CONTROLLER not in cell.missed]
+    relevant = _list_relevant_cells(run)
+    return [cell for cell in relevant if cell_sentences.CONTROLLER not in cell.missed]
 
 
 def _build_grid(all_cells: Sequence[Cell], title: str) -> Grid:
@@ -73,28 +78,31 @@ def _build_grid(all_cells: Sequence[Cell], title: str) -> Grid:
     failing = {cell.service for cell in all_cells if cell.state == "failed"}
     rows = []
     for name, row in sorted(table.rows, key=lambda named_row: named_row[0] not in failing):
-        rows.append((_NAMES.get(name, name), *map(cells.line, row)))
-    by_event = [[cell for cell in all_cells if cell.event == event] for event in table.events]
-    rows.append(("allowed outage", *map(_describe_allowed, by_event)))
+        rows.append((_ROW_NAMES.get(name, name), *map(cells.line, row)))
+    allowed = []
+    for event in table.events:
+        event_cells = [cell for cell in all_cells if cell.event == event]
+        allowed.append(_describe_allowed(event_cells))
+    rows.append(("allowed outage", *allowed))
 
     meanings = cells.list_meanings(all_cells)
     if any(map(cells.shows_share, all_cells)):
         meanings.insert(0, "%: requests that failed until the dead node was NotReady")
     legend = [f"({'; '.join(meanings)})"] if meanings else []
     if any(map(cells.is_shallow_pass, all_cells)):
-        legend.append(_MORE)
+        legend.append(_HOW_TO_TEST_REQUESTS)
     return Grid(("Service \\ event", *table.events), tuple(rows), title, tuple(legend))
 
 
-def _describe_allowed(of_event: Sequence[Cell]) -> str:
+def _describe_allowed(event_cells: Sequence[Cell]) -> str:
     """Return the limit of an event, if all its rows have the same."""
     limits = set()
-    for cell in of_event:
+    for cell in event_cells:
         kind = cell_sentences.main_limit(replace(cell, missed=()))
         if kind:
             limits.add(cell_sentences.describe_briefly(kind, cell.limits[kind]))
     if not limits:
-        return "no limit" if any(cell.requests for cell in of_event) else ""
+        return "no limit" if any(cell.requests for cell in event_cells) else ""
     return limits.pop() if len(limits) == 1 else "varies"
 
 
@@ -106,13 +114,21 @@ def _explain_rows(all_cells: Sequence[Cell]) -> Iterator[str]:
             if cell.state == state:
                 by_row.setdefault(cell.service, []).append(cell)
     # If an event did not complete, the failed requests mostly follow from that.
-    for name, bad in sorted(by_row.items(), key=lambda row: row[0] != cell_sentences.COMPLETES):
-        hows = [
-            f"{failures.describe(cell.failures)} in {cell.event}" for cell in bad if cell.failures
-        ]
-        events = ", ".join(cell.event for cell in bad)
-        yield f"{_NAMES.get(name, name)}: {'; '.join(hows) or events}"
-        causes = dict.fromkeys(text for cell in bad for text in (cell.doubt, *cell.causes))
-        yield from (f"- {cause}" for cause in causes if cause)
-        if any(cell_sentences.CONTAINERS in cell.missed for cell in bad):
-            yield "- if that loses no work, --accept turns it into a warning"
+    for name in sorted(by_row, key=lambda name: name != cell_sentences.COMPLETES):
+        yield from _explain_row(name, by_row[name])
+
+
+def _explain_row(name: str, bad_cells: Sequence[Cell]) -> Iterator[str]:
+    failure_texts = []
+    causes = []
+    for cell in bad_cells:
+        if cell.failures:
+            failure_texts.append(f"{failures.describe(cell.failures)} in {cell.event}")
+        causes += [cell.doubt, *cell.causes]
+    events = ", ".join(cell.event for cell in bad_cells)
+    yield f"{_ROW_NAMES.get(name, name)}: {'; '.join(failure_texts) or events}"
+    for cause in dict.fromkeys(causes):
+        if cause:
+            yield f"- {cause}"
+    if any(cell_sentences.CONTAINERS in cell.missed for cell in bad_cells):
+        yield "- if that loses no work, --accept turns it into a warning"

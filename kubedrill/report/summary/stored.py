@@ -30,7 +30,9 @@ class Surroundings:
 def read(run: Run, directory: Path) -> Surroundings:
     """Return what the directory of a run holds. A part that is missing or broken is left out."""
     samples = {}
-    for probe in {item.rule.get("lane") for item in run.requirements if not item.ok} - {None}:
+    missed = [requirement for requirement in run.requirements if not requirement.ok]
+    probes = {requirement.rule.get("lane") for requirement in missed} - {None}
+    for probe in probes:
         with contextlib.suppress(*_UNREADABLE):
             samples[str(probe)] = runs.read_samples(directory, str(probe))
     previous = _load(directory.parent / run.previous) if run.previous else None
@@ -51,11 +53,17 @@ def find_previous(run: Run, directory: Path) -> str:
 
 
 def _has_same_services(first: Run, second: Run) -> bool:
-    """The same `rehearse` in another directory tests another application."""
+    """Return whether two rehearsals share a Service. Two drills always count as the same.
+
+    The same `rehearse` in another directory tests another application.
+    """
     if not (first.cells and second.cells):
         return not first.cells and not second.cells
-    services = [{cell.service for cell in run.cells if cell.requests} for run in (first, second)]
-    return bool(services[0] & services[1])
+    return bool(_list_services(first) & _list_services(second))
+
+
+def _list_services(run: Run) -> set[str]:
+    return {cell.service for cell in run.cells if cell.requests}
 
 
 def _load(directory: Path) -> Run | None:
