@@ -26,8 +26,9 @@ from kubedrill.system import shell
 
 
 def require_no_unfinished_removal(cluster: Cluster) -> None:
-    """Raise if the removal of the second control plane was interrupted:
-    some nodes know the load balancer no more.
+    """Raise if the removal of the second control plane was interrupted.
+
+    Some nodes then no longer use the load balancer.
     """
     cluster.require_finished(ignore=["restore", "upgrade", "add-node"])
 
@@ -39,11 +40,15 @@ def first_ports(provider: Provider, name: str) -> Mapping[str, str]:
 
 
 def without_ports(known: Mapping[str, str], ports: Mapping[str, str]) -> dict[str, str]:
-    """Return the stored strings of a cluster without its load balancer;
-    unchanged if `ports` is empty.
+    """Return the stored strings of a cluster without its load balancer.
+
+    Args:
+        known: the stored strings.
+        ports: from `first_ports`. If it is empty, nothing changes.
     """
-    forgotten = (FIRST_PORT, FIRST_HOST, BALANCER_PORT) if ports else ()
-    return {**{key: value for key, value in known.items() if key not in forgotten}, **ports}
+    obsolete_keys = (FIRST_PORT, FIRST_HOST, BALANCER_PORT) if ports else ()
+    remaining = {key: value for key, value in known.items() if key not in obsolete_keys}
+    return {**remaining, **ports}
 
 
 def install(node: Node, cargo: Bundle, *programs: str) -> None:
@@ -60,6 +65,7 @@ def record_spec(provider: Provider, spec: ClusterSpec) -> None:
     change(provider, spec.name, {**metadata(provider, spec.name), SPEC: spec.to_json()})
 
 
+# A script that prints how many milliseconds a fixed piece of work takes.
 WORK = f"a=$(date +%s%N); {_SHELL_LOOP}; b=$(date +%s%N); echo $(((b-a)/1000000))"
 # A lower factor is noise of a busy machine.
 _WORTH_IT = 2.0
@@ -68,20 +74,23 @@ _WORTH_IT = 2.0
 def measure(node: Node) -> float:
     """Return how many times slower than real hardware a node is; 1 if less than twice."""
     # The faster of two runs counts, because a node is busy with other things right after its boot.
-    said = [node.run(["sh", "-c", WORK], timeout=300, show=False).stdout.strip() for _ in range(2)]
-    if not all(line.isdecimal() for line in said):
-        raise KubedrillError(f"the speed of {node.name} cannot be measured", evidence=said)
-    return factor(min(map(int, said)) / 1000)
+    outputs = []
+    for _ in range(2):
+        result = node.run(["sh", "-c", WORK], timeout=300, show=False)
+        outputs.append(result.stdout.strip())
+    if not all(output.isdecimal() for output in outputs):
+        raise KubedrillError(f"the speed of {node.name} cannot be measured", evidence=outputs)
+    milliseconds = min(int(output) for output in outputs)
+    return factor(milliseconds / 1000)
 
 
 def factor(seconds: float) -> float:
-    """Return how many times slower than real hardware a node is that took this many
-    seconds for the work.
-    """
-    times = seconds / REFERENCE
-    return 1.0 if times < _WORTH_IT else round(min(times, _MAX_SLOWDOWN), 1)
+    """Return how many times slower than real hardware a node is, from its seconds for WORK."""
+    slowdown = seconds / REFERENCE
+    return 1.0 if slowdown < _WORTH_IT else round(min(slowdown, _MAX_SLOWDOWN), 1)
 
 
+# A command that succeeds once the container of a node's etcd has a directory for its log.
 BEGINS = "ls -d /var/log/pods/kube-system_etcd-*/etcd"
 Standing = Literal["starts", "overtaken", "serves"]
 
@@ -113,6 +122,7 @@ def elsewhere(
     not, even if it was given Docker's socket.
 
     Args:
+        mine: returns whether an address belongs to this machine.
         host: the host in DOCKER_HOST; '' for a unix socket. None: find out.
     """
     host = docker_socket.remote_host() if host is None else host
@@ -122,8 +132,8 @@ def elsewhere(
     in_vm = info.get("KernelVersion", platform.release()) != platform.release()
     if in_vm or "Docker Desktop" in str(info.get("OperatingSystem")):
         return ""
-    known = list(gateways)
-    if not known or any(map(mine, known)):
+    addresses = list(gateways)
+    if not addresses or any(map(mine, addresses)):
         return ""
     return (
         "this process is in a container or network of its own, "
@@ -138,12 +148,11 @@ def candidates() -> dict[str, Version]:
     """
     if not shutil.which("apt-cache"):
         return {}
-    listed = shell.run(
+    search = shell.run(
         ["apt-cache", "search", "--names-only", r"^golang-1\.[0-9]+-go$"], check=False, timeout=60
     )
-    return offered(
-        ["golang-go", *(line.split()[0] for line in listed.stdout.splitlines() if line.strip())]
-    )
+    packages = [line.split()[0] for line in search.stdout.splitlines() if line.strip()]
+    return offered(["golang-go", *packages])
 
 
 def __getattr__(name: str) -> str:

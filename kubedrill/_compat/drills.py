@@ -87,30 +87,33 @@ def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default"
     text = _kubectl(
         cluster, "get", "pods", "--namespace", namespace, "--selector", selector, "-o", "json"
     )
-    ready = sorted(
-        (pod["metadata"]["name"], pod["spec"].get("nodeName", ""))
-        for pod in json.loads(text)["items"]
-        if "deletionTimestamp" not in pod["metadata"]
-        and any(
-            condition["type"] == "Ready" and condition["status"] == "True"
-            for condition in pod["status"].get("conditions", [])
-        )
-    )
-    if not ready:
+    ready_pods = [pod for pod in json.loads(text)["items"] if _is_ready(pod)]
+    if not ready_pods:
         raise NoTarget(f"no pod with {selector} is ready in {namespace}")
-    name, node = ready[0]
+    first_pod = min(ready_pods, key=lambda pod: pod["metadata"]["name"])
+    name = first_pod["metadata"]["name"]
+    node = first_pod["spec"].get("nodeName", "")
     return _known(cluster, node, f"node of a pod with {selector}", f"the pod {namespace}/{name}")
 
 
+def _is_ready(pod: Object) -> bool:
+    if "deletionTimestamp" in pod["metadata"]:
+        return False
+    conditions = pod["status"].get("conditions", [])
+    return any(item["type"] == "Ready" and item["status"] == "True" for item in conditions)
+
+
 def log_lines(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[str]:
-    """Return the lines that the containers of a pod printed,
-    including earlier restarts and rotated files.
+    """Return the lines that a pod printed, including earlier restarts and rotated files.
 
     Args:
         tree: a tar of the node's /var/log/pods, from `node.read_tree(LOGS)`. Read it one timeout
             after the end of the run or later, because an open request has no line yet.
     """
-    return [line for lines in process_logs(tree, pod, namespace) for line in lines]
+    lines = []
+    for process_lines in process_logs(tree, pod, namespace):
+        lines += process_lines
+    return lines
 
 
 def while_off(
@@ -124,12 +127,9 @@ def while_off(
 
 
 def worst(run: Run) -> ProbeFigures | None:
-    """Return the figures of the probe with the longest downtime in total;
-    None if nothing was sampled.
-    """
-    return max(
-        (item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None
-    )
+    """Return the figures of the probe with the most downtime; None if nothing was sampled."""
+    sampled = [figures for figures in run.figures if figures.samples]
+    return max(sampled, key=lambda figures: figures.downtime, default=None)
 
 
 def headline(run: Run) -> str:
@@ -139,15 +139,15 @@ def headline(run: Run) -> str:
     else the first that is met. Without requirements it is the probe that was down longest: only the
     drill can say which probes matter.
     """
-    required = min(run.requirements, key=lambda item: STATES.index(item.state), default=None)
-    if required:
-        return f"{required.measured} ({required.text})"
-    item = worst(run)
-    if item is None:
+    if run.requirements:
+        requirement = min(run.requirements, key=lambda candidate: STATES.index(candidate.state))
+        return f"{requirement.measured} ({requirement.text})"
+    figures = worst(run)
+    if figures is None:
         return "nothing was sampled"
-    if not item.downtime:
+    if not figures.downtime:
         return "nothing was down"
-    return f"{titles(run).get(item.lane, item.lane)}: {seconds(item.downtime)} down"
+    return f"{titles(run).get(figures.lane, figures.lane)}: {seconds(figures.downtime)} down"
 
 
 def says_nothing(told: str) -> bool:
@@ -159,7 +159,8 @@ def says_nothing(told: str) -> bool:
     return told.startswith(str(DrillInconclusive.__doc__))
 
 
-MINIMUM_SAMPLES, MAX_STALL = 30, 1.0
+MINIMUM_SAMPLES = 30
+MAX_STALL = 1.0
 # Share of a core that a probe may use. The cluster that it measures might feel a larger share.
 MAX_OVERHEAD = 0.10
 # The probes of pods without those of the user's own services.

@@ -37,9 +37,7 @@ def ensure_store(
 def contents(
     engine: Docker, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> tuple[Store, list[oci.Image], dict[str, Path]]:
-    """Build the contents of a store of the source 'modules': its images, and kubeadm,
-    kubelet and kubectl.
-    """
+    """Build a store's contents from the source 'modules': images, kubeadm, kubelet and kubectl."""
     return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
@@ -52,12 +50,9 @@ def ensure_node_image(
     """
     minor = versions.newest_minor()
     # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
-    own = tuple(
-        part
-        for part in sources.usual(sources.MODULES, minor, suite)
-        if part.name in (*BINARIES, CNI)
-    )
-    return Builder(engine, minor, suite, own, frozenset(), say, compiler).node_image()
+    all_parts = sources.usual(sources.MODULES, minor, suite)
+    image_parts = tuple(part for part in all_parts if part.name in (*BINARIES, CNI))
+    return Builder(engine, minor, suite, image_parts, frozenset(), say, compiler).node_image()
 
 
 class OfSource(Builder):
@@ -81,10 +76,10 @@ class OfSource(Builder):
 
         Without a compiler, the source 'packages' leaves out all that is compiled.
         """
-        lists = sources.lists(self.SOURCE, kubernetes, suite)
-        without = compiler is None and self.SOURCE == sources.PACKAGES
-        listed = next(parts for parts in lists if sources.is_complete(parts) != without)
-        super().__init__(engine, kubernetes, suite, listed, missing, say, compiler)
+        part_lists = sources.lists(self.SOURCE, kubernetes, suite)
+        wants_all = compiler is not None or self.SOURCE != sources.PACKAGES
+        chosen = next(items for items in part_lists if sources.is_complete(items) == wants_all)
+        super().__init__(engine, kubernetes, suite, chosen, missing, say, compiler)
 
 
 class Modules(OfSource):
@@ -141,9 +136,7 @@ def etcd_version(folder: Path) -> str:
 
 
 def for_more_nodes(engine: Docker, made: NodeImages, node: str, version: str) -> NodeImages:
-    """Return the images for further nodes of a cluster of containers,
-    with the image store of an existing one.
-    """
+    """Return the images for further container nodes, with the image store of an existing node."""
     return with_store(made, stores_of(engine, node), version)
 
 

@@ -28,8 +28,10 @@ def busy(reason: str) -> Excuse | None:
 
 def gaps(figures: ProbeFigures, between: Window | None, longer: float = 0) -> tuple[Window, ...]:
     """Return the outages of more than `longer` seconds that count for a part of the run."""
-    found = counted(figures, between)
-    return tuple((item.start, item.end) for item in found if item.bad and item.measured > longer)
+    outages = counted(figures, between)
+    return tuple(
+        (outage.start, outage.end) for outage in outages if outage.bad and outage.measured > longer
+    )
 
 
 def gap(
@@ -45,11 +47,12 @@ def gap(
     probe = ProbeInfo(figures.lane, title, figures.interval or requirements.USUAL, "service", "new")
     sampling = requirements.describe_sampling(probe, figures, unseen=unseen, in_a_row=in_a_row)
     window = between or (0, sampling.until)
-    found = counted(figures, between) if window[0] < sampling.until else ()
-    late = [item for item in found if item.silent > unseen]
-    pauses = [(item.end - item.silent, item.end) for item in late]
-    has_died = any(not item.bad and item.end == sampling.until for item in late)
-    observed = Observed(window, (), figures.samples, found, (), pauses, has_died)
+    outages = counted(figures, between) if window[0] < sampling.until else ()
+    # The outages in which the sampler sent no request for too long.
+    unsampled = [outage for outage in outages if outage.silent > unseen]
+    pauses = [(outage.end - outage.silent, outage.end) for outage in unsampled]
+    has_died = any(not outage.bad and outage.end == sampling.until for outage in unsampled)
+    observed = Observed(window, (), figures.samples, outages, (), pauses, has_died)
     result = limits.judge_observed(RequestLimit(DOWNTIME, at_most, between), observed, sampling)
     return requirements.of_result(result, figures, sampling, when)
 
@@ -67,16 +70,19 @@ def again(
     judge: Callable[[Restored | None], Judgement],
 ) -> Requirement:
     """Judge a saved requirement again, as far as figures alone allow that."""
-    rule, probe = one.rule, one.rule.get("lane", "")
+    rule = one.rule
+    probe = rule.get("lane", "")
     if one.kind not in ("gap", "no-failure") or probe not in figures:
         return judge_history_again(one, figures, check, judge)
-    title, unseen = titles.get(probe, ""), rule.get("unseen", UNSEEN)
+    title = titles.get(probe, "")
+    unseen = rule.get("unseen", UNSEEN)
     limit = requirements.read_limit(one)
-    when, in_a_row = rule.get("when", ""), rule.get("in_a_row", 0)
-    new = gap(title, figures[probe], limit.at_most, limit.window, when, unseen, in_a_row)
+    when = rule.get("when", "")
+    in_a_row = rule.get("in_a_row", 0)
+    rejudged = gap(title, figures[probe], limit.at_most, limit.window, when, unseen, in_a_row)
     if one.kind == "no-failure":
-        new = requirements.as_no_failure(new, title, figures[probe])
-    return keep_excuse(one, new, figures[probe])
+        rejudged = requirements.as_no_failure(rejudged, title, figures[probe])
+    return keep_excuse(one, rejudged, figures[probe])
 
 
 def verdict(

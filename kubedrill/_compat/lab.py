@@ -15,11 +15,10 @@ class _BaseOfLab(type):
     """Metaclass that lets every `Lab` count as an instance of its former base classes."""
 
     def __subclasscheck__(cls, subclass: type) -> bool:
-        return (
-            issubclass(subclass, Lab)
-            if cls.__module__ == __name__
-            else super().__subclasscheck__(subclass)
-        )
+        # A user's subclass inherits this metaclass, and must keep the usual check.
+        if cls.__module__ == __name__:
+            return issubclass(subclass, Lab)
+        return super().__subclasscheck__(subclass)
 
     def __instancecheck__(cls, instance: object) -> bool:
         return issubclass(type(instance), cls)

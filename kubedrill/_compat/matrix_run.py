@@ -22,9 +22,8 @@ Outcome = Literal["passed", "failed", "inconclusive"]
 # Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe,
 # and those of programs that do not handle them. pytest's status 2 is not included: it means Ctrl-C,
 # but also that a file of drills cannot be imported.
-ENDED = tuple(
-    status for number in (*endings.SIGNALS, signal.SIGPIPE) for status in (128 + number, -number)
-)
+_SIGNALS = (*endings.SIGNALS, signal.SIGPIPE)
+ENDED = tuple(status for number in _SIGNALS for status in (128 + number, -number))
 
 
 @dataclass(frozen=True)
@@ -48,9 +47,9 @@ def run(
             f"job {number} of {len(jobs)}: {job.name}, about {job.minutes:.0f} minutes: "
             f"{', '.join(job.drills)}"
         )
-        ending = attended([sys.executable, "-m", "kubedrill", "setup", *_provider(job)])
-        if _interrupted(ending):
-            return results + _left(jobs, results)
+        ending = attended([sys.executable, "-m", "kubedrill", "setup", *_provider_flags(job)])
+        if _was_interrupted(ending):
+            return results + _list_not_run(jobs, results)
         if ending.status:
             # These drills count as failed, not as inconclusive. Otherwise nobody would notice
             # drills that never run.
@@ -60,42 +59,31 @@ def run(
             ]
             continue
         for group in job.groups:
-            ending, found = _group(job, group, attended)
-            results += found
-            if _interrupted(ending):
-                return results + _left(jobs, results)
+            ending, group_results = _run_group(job, group, attended)
+            results += group_results
+            if _was_interrupted(ending):
+                return results + _list_not_run(jobs, results)
     return results
 
 
 def exit_status(results: Sequence[DrillResult]) -> int:
     """Return 1 if a drill failed, 3 if none failed and one is inconclusive, else 0."""
     outcomes = {result.outcome for result in results}
-    return 1 if "failed" in outcomes else 3 if "inconclusive" in outcomes else 0
+    if "failed" in outcomes:
+        return 1
+    return 3 if "inconclusive" in outcomes else 0
 
 
 def command(group: Group, junit: Path) -> list[str]:
     """Return the pytest command that runs a group's drills on a new cluster, which they share."""
     directory = paths.repository()
-    return [
-        *(
-            sys.executable,
-            "-m",
-            "pytest",
-            "--capture=no",
-            "--show-capture=no",
-            "-q",
-            "-p",
-            "no:cacheprovider",
-        ),
-        *(
-            f"--rootdir={directory}",
-            f"--junitxml={junit}",
-            "--drill-fresh",
-            str(directory / "scenarios"),
-        ),
-        *(f"--drill={name}" for name in group.drills),
-        *(f"--drill-with={word}" for word in settings.words(group.settings)),
-    ]
+    argv = [sys.executable, "-m", "pytest"]
+    argv += ["--capture=no", "--show-capture=no", "-q", "-p", "no:cacheprovider"]
+    argv += [f"--rootdir={directory}", f"--junitxml={junit}"]
+    argv += ["--drill-fresh", str(directory / "scenarios")]
+    argv += [f"--drill={name}" for name in group.drills]
+    argv += [f"--drill-with={word}" for word in settings.words(group.settings)]
+    return argv
 
 
 def read(job: str, drills: Sequence[str], junit: Path, ending: TerminalExit) -> list[DrillResult]:
@@ -104,57 +92,61 @@ def read(job: str, drills: Sequence[str], junit: Path, ending: TerminalExit) -> 
     A drill that is missing in the file did not run. It counts as failed, or as inconclusive if
     pytest was interrupted.
     """
-    cases: dict[str, DrillResult] = {}
+    results: dict[str, DrillResult] = {}
     try:
-        found = list(ElementTree.parse(junit).iter("testcase"))
+        cases = list(ElementTree.parse(junit).iter("testcase"))
     except (OSError, ElementTree.ParseError):
-        found = []
-    for case in found:
-        name, seconds = case.get("name", ""), float(case.get("time", "0"))
-        cases[name] = DrillResult(job, name, _outcome(case), seconds, _reason(case))
-    outcome: Outcome = "inconclusive" if _interrupted(ending) else "failed"
-    why = (
-        "interrupted"
-        if _interrupted(ending)
-        else f"did not run: pytest ended with status {ending.status}"
-    )
-    return [cases.get(name, DrillResult(job, name, outcome, 0, why)) for name in drills]
+        cases = []
+    for case in cases:
+        name = case.get("name", "")
+        seconds = float(case.get("time", "0"))
+        results[name] = DrillResult(job, name, _read_outcome(case), seconds, _read_reason(case))
+    outcome: Outcome
+    if _was_interrupted(ending):
+        outcome = "inconclusive"
+        reason = "interrupted"
+    else:
+        outcome = "failed"
+        reason = f"did not run: pytest ended with status {ending.status}"
+    return [results.get(name, DrillResult(job, name, outcome, 0, reason)) for name in drills]
 
 
-def _left(jobs: Sequence[Job], results: Sequence[DrillResult]) -> list[DrillResult]:
+def _list_not_run(jobs: Sequence[Job], results: Sequence[DrillResult]) -> list[DrillResult]:
     """Return a result for each drill that did not run because of the interruption."""
     done = {(result.job, result.drill) for result in results}
-    left = [
-        (job.name, drill) for job in jobs for drill in job.drills if (job.name, drill) not in done
-    ]
-    return [DrillResult(name, drill, "inconclusive", 0, "interrupted") for name, drill in left]
+    not_run = []
+    for job in jobs:
+        for drill in job.drills:
+            if (job.name, drill) not in done:
+                not_run.append(DrillResult(job.name, drill, "inconclusive", 0, "interrupted"))
+    return not_run
 
 
-def _interrupted(ending: TerminalExit) -> bool:
+def _was_interrupted(ending: TerminalExit) -> bool:
     return ending.interrupted or ending.status in ENDED
 
 
-def _group(job: Job, group: Group, attended: Run) -> tuple[TerminalExit, list[DrillResult]]:
+def _run_group(job: Job, group: Group, attended: Run) -> tuple[TerminalExit, list[DrillResult]]:
     with tempfile.TemporaryDirectory(prefix="kubedrill-matrix-") as directory:
         junit = Path(directory) / "junit.xml"
         ending = attended(command(group, junit))
         return ending, read(job.name, group.drills, junit, ending)
 
 
-def _provider(job: Job) -> list[str]:
+def _provider_flags(job: Job) -> list[str]:
     # `setup` prepares this host for containers unless VMs are asked for.
     provider = job.cell.get("provider", CONTAINERS)
     return ["--provider", provider] if KINDS[provider].virtual else []
 
 
-def _outcome(case: ElementTree.Element) -> Outcome:
+def _read_outcome(case: ElementTree.Element) -> Outcome:
     """Return the outcome of a drill.
 
     A missing verdict is excused only by busy cores. Every other cause must be fixed by somebody, so
     the drill counts as failed.
     """
-    told = _properties(case)
-    if told.get("verdict") == "inconclusive" and told.get("cause") != "other":
+    properties = _read_properties(case)
+    if properties.get("verdict") == "inconclusive" and properties.get("cause") != "other":
         return "inconclusive"
     tags = {child.tag for child in case}
     if tags & {"failure", "error"}:
@@ -162,18 +154,16 @@ def _outcome(case: ElementTree.Element) -> Outcome:
     return "inconclusive" if "skipped" in tags else "passed"
 
 
-def _reason(case: ElementTree.Element) -> str:
-    """Return why a drill did not pass: the drill's own reason,
-    or the exception of a crash without traceback.
-    """
+def _read_reason(case: ElementTree.Element) -> str:
+    """Return why a drill did not pass: its own reason, or a crash's error without traceback."""
     problem = next((child for child in case if child.tag in ("failure", "error", "skipped")), None)
     if problem is None:
         return ""
-    text = _properties(case).get("reason") or problem.get("message") or problem.text or ""
+    text = _read_properties(case).get("reason") or problem.get("message") or problem.text or ""
     return " ".join(line.strip() for line in text.splitlines() if line.strip())[:300]
 
 
-def _properties(case: ElementTree.Element) -> dict[str, str]:
+def _read_properties(case: ElementTree.Element) -> dict[str, str]:
     """Return what the pytest plugin recorded of a drill as data."""
     return {entry.get("name", ""): entry.get("value", "") for entry in case.iter("property")}
 

@@ -55,13 +55,15 @@ def chance_of(one: Series) -> float | None:
 
 def changes(records: Iterable[Record]) -> list[NoisyChange]:
     """Return all changes that chance does not explain, the relatively largest first."""
-    judged = []
+    trends_with_chance = []
     for trend in going_on(series(records)):
         likelihood = chance_of(trend)
         if likelihood is not None:
-            judged.append((trend, likelihood))
-    limit = chance.largest_that_counts([likelihood for _, likelihood in judged])
-    significant = [_describe(trend) for trend, likelihood in judged if likelihood <= limit]
+            trends_with_chance.append((trend, likelihood))
+    limit = chance.largest_that_counts([likelihood for _, likelihood in trends_with_chance])
+    significant = [
+        _describe(trend) for trend, likelihood in trends_with_chance if likelihood <= limit
+    ]
     return sorted(significant, key=_relative_size, reverse=True)
 
 
