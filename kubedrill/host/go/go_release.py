@@ -1,6 +1,6 @@
 """Get a Go toolchain from conda-forge, for hosts without one.
 
-It fetches the release that builds need itself.
+That toolchain then fetches by itself the Go release that builds need.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import platform
 import re
 import sys
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
@@ -25,29 +26,26 @@ _PLATFORMS = {
     ("Darwin", "amd64"): "osx-64",
     ("Darwin", "arm64"): "osx-arm64",
 }
-# Seconds for the channel's index, and for the toolchain.
-_INDEX, _PACKAGE = 120, 1800
+_INDEX_SECONDS = 120
+_DOWNLOAD_SECONDS = 1800
 
 
 def ensure(say: Callable[[str], None]) -> Path:
     """Return the path of a go command. Fetch its toolchain if the cache lacks it."""
-    if (name := _platform()) is None:
+    conda_platform = _platform()
+    if conda_platform is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]
         raise MissingPrerequisite("there is no Go toolchain for your machine", todo=todo)
-    report = cache.timed(
-        say, f"fetching Go from {_CHANNEL}: it compiles the nodes' binaries", "fetched Go"
-    )
-    return (
-        cache.ensure(_directory(name), lambda directory: _fetch(name, directory), report)
-        / "bin"
-        / "go"
-    )
+    announcement = f"fetching Go from {_CHANNEL}: it compiles the nodes' binaries"
+    report = cache.timed(say, announcement, "fetched Go")
+    toolchain = cache.ensure(_directory(conda_platform), partial(_fetch, conda_platform), report)
+    return toolchain / "bin" / "go"
 
 
 def is_cached() -> bool:
     """Return whether `ensure` fetches nothing."""
-    name = _platform()
-    return name is not None and _directory(name).exists()
+    conda_platform = _platform()
+    return conda_platform is not None and _directory(conda_platform).exists()
 
 
 def names() -> list[str]:
@@ -59,25 +57,24 @@ def _platform() -> str | None:
     return _PLATFORMS.get((platform.system(), facts.architecture()))
 
 
-def _directory(name: str) -> Path:
-    return (
-        paths.cache()
-        / "go"
-        / f"{name}-{hashlib.sha256(f'{_CHANNEL} {name}'.encode()).hexdigest()[:16]}"
-    )
+def _directory(conda_platform: str) -> Path:
+    digest = hashlib.sha256(f"{_CHANNEL} {conda_platform}".encode()).hexdigest()
+    return paths.cache() / "go" / f"{conda_platform}-{digest[:16]}"
 
 
-def _fetch(name: str, target: Path) -> None:
+def _version_numbers(package: dict[str, str]) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", package["version"])]
+
+
+def _fetch(conda_platform: str, target: Path) -> None:
     client = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client"]
     try:
-        listed = json.loads(
-            shell.run([*client, "list", _CHANNEL, name, "go"], timeout=_INDEX).stdout
+        listing = shell.run(
+            [*client, "list", _CHANNEL, conda_platform, "go"], timeout=_INDEX_SECONDS
         )
-        newest = max(
-            listed, key=lambda item: [int(number) for number in re.findall(r"\d+", item["version"])]
-        )
-        package = [newest["url"], newest["sha256"]]
-        shell.run([*client, "fetch", str(target.parent), *package], timeout=_PACKAGE)
+        newest = max(json.loads(listing.stdout), key=_version_numbers)
+        fetch = [*client, "fetch", str(target.parent), newest["url"], newest["sha256"]]
+        shell.run(fetch, timeout=_DOWNLOAD_SECONDS)
     except (CommandFailed, ValueError) as error:  # ValueError: the channel has no such package
         raise BuildFailed(
             f"Go could not be fetched from {_CHANNEL}",
@@ -89,6 +86,7 @@ def _fetch(name: str, target: Path) -> None:
         ) from error
     # Packages that were cross-compiled have the commands in a directory such as bin/darwin_arm64.
     for command in list(target.parent.glob("go/bin/*_*/go*")):
-        if not (usual := command.parent.with_name(command.name)).exists():
-            command.rename(usual)
+        usual_path = command.parent.with_name(command.name)
+        if not usual_path.exists():
+            command.rename(usual_path)
     (target.parent / "go").rename(target)

@@ -31,7 +31,7 @@ USUAL_PLACES = ("/usr/local/go/bin/go", "/usr/lib/go-*/bin/go", "/usr/lib/go/bin
 # With this value of GOTOOLCHAIN a go command does not switch to another release.
 _LOCAL = "local"
 # Seconds in which a go command must have fetched another release, some 70 MB.
-_FETCH = 1800
+_FETCH_SECONDS = 1800
 
 Version = tuple[int, int, int]
 
@@ -59,46 +59,56 @@ class Choice:
     found: Toolchain | None = None
     package: str = ""
 
+    @property
+    def is_usable(self) -> bool:
+        """Whether an installed toolchain can build, so that no other one must be installed."""
+        return self.kind in ("enough", "fetches")
+
 
 def required_version(components: Path | None = None) -> Version:
     """Return the newest Go release that a go.mod in images/components requires."""
-    files = sorted((components or versions.components_dir()).glob("*/go.mod"))
-    lines = [re.search(r"^go (\S+)", file.read_text(), flags=re.MULTILINE) for file in files]
-    return max((parse(line.group(1)) for line in lines if line), default=FETCHES_OTHERS)
+    directory = components or versions.components_dir()
+    required = []
+    for go_mod in sorted(directory.glob("*/go.mod")):
+        if match := re.search(r"^go (\S+)", go_mod.read_text(), flags=re.MULTILINE):
+            required.append(parse(match.group(1)))
+    return max(required, default=FETCHES_OTHERS)
 
 
 def parse(text: str) -> Version:
-    """Return the first Go release in a text:
-    'go version go1.26.8 linux/amd64' and '2:1.26.8-1' give (1, 26, 8).
+    """Return the first Go release in a text, or (0, 0, 0) if there is none.
 
-    A release candidate counts as older than its release. A text without a release gives (0, 0, 0).
+    'go version go1.26.8 linux/amd64' and '2:1.26.8-1' give (1, 26, 8). A release candidate counts
+    as older than its release.
     """
-    found = re.search(r"(?<![\d.])(\d+)\.(\d+)(?:\.(\d+))?(~?(?:rc|beta)\d+)?", text)
-    if not found:
+    match = re.search(r"(?<![\d.])(\d+)\.(\d+)(?:\.(\d+))?(~?(?:rc|beta)\d+)?", text)
+    if not match:
         return (0, 0, 0)
-    patch = -1 if found.group(4) else int(found.group(3) or 0)
-    return (int(found.group(1)), int(found.group(2)), patch)
+    major, minor, patch, prerelease = match.groups()
+    if prerelease:
+        return (int(major), int(minor), -1)
+    return (int(major), int(minor), int(patch or 0))
 
 
 def name(version: Version) -> str:
     """Return the name of a release: (1, 26, 0) gives 'go1.26.0'."""
-    return f"go{version[0]}.{version[1]}.{max(version[2], 0)}"
+    major, minor, patch = version
+    return f"go{major}.{minor}.{max(patch, 0)}"
 
 
 def installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
     """Find the go commands of this host: first the one on PATH, then those in the usual places."""
     on_path = shutil.which("go")
     paths = [on_path] if on_path else []
-    for place in places:
-        paths += sorted(
-            str(path) for path in Path("/").glob(place.lstrip("/")) if os.access(path, os.X_OK)
-        )
-    found: dict[str, Toolchain] = {}
-    for path in dict.fromkeys(paths):
-        version = _ask(path)
+    for pattern in places:
+        matches = Path("/").glob(pattern.lstrip("/"))
+        paths += sorted(str(path) for path in matches if os.access(path, os.X_OK))
+    toolchains = []
+    for path in dict.fromkeys(paths):  # each path once
+        version = _read_version(path)
         if version is not None:
-            found[path] = Toolchain(path, version)
-    return tuple(found.values())
+            toolchains.append(Toolchain(path, version))
+    return tuple(toolchains)
 
 
 def offered(packages: Sequence[str]) -> dict[str, Version]:
@@ -118,29 +128,29 @@ def choose(
     *,
     may_install: bool,
 ) -> Choice:
-    """Decide where Go comes from: an installed toolchain, a package,
-    or a toolchain that fetches the required release.
+    """Decide where Go comes from: an installed toolchain, a package, or a download by Go itself.
 
     Args:
         found: the installed toolchains, the preferred one first.
+        offered: the Go release of each package that apt can install.
         may_install: whether packages can be installed. If not, a toolchain that fetches the
             required release is preferred.
     """
+    for toolchain in found:
+        if toolchain.version >= required:
+            return Choice("enough", toolchain)
     newest = max(found, key=lambda toolchain: toolchain.version, default=None)
-    enough = next((toolchain for toolchain in found if toolchain.version >= required), None)
-    if enough:
-        return Choice("enough", enough)
-    package, version = max(offered.items(), key=lambda item: item[1], default=("", (0, 0, 0)))
-    if may_install and version >= required:
+    package, package_version = max(
+        offered.items(), key=lambda item: item[1], default=("", (0, 0, 0))
+    )
+    if may_install and package_version >= required:
         return Choice("package", newest, package)
-    if newest and newest.version >= FETCHES_OTHERS:
-        return Choice("fetches", newest)
-    if version >= FETCHES_OTHERS:
-        return Choice("package", newest, package)
-    if newest and newest.version >= FETCHES_MODULES:
-        return Choice("fetches", newest)
-    if version >= FETCHES_MODULES:
-        return Choice("package", newest, package)
+    # Otherwise an older Go must fetch the required release. The better way of fetching comes first.
+    for minimum in (FETCHES_OTHERS, FETCHES_MODULES):
+        if newest and newest.version >= minimum:
+            return Choice("fetches", newest)
+        if package_version >= minimum:
+            return Choice("package", newest, package)
     return Choice("nothing", newest)
 
 
@@ -152,28 +162,28 @@ def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str,
     GOSUMDB for it. A toolchain before Go 1.21 does not understand that setting: this function lets
     it fetch the release as an ordinary module, unless the release is in Go's cache.
     """
-    if choice.kind == "enough" and choice.found:
-        return [choice.found.path], {"GOTOOLCHAIN": _LOCAL}
-    if choice.kind == "fetches" and choice.found and choice.found.version < FETCHES_OTHERS:
-        return [fetched(choice.found.path, name(required))], {"GOTOOLCHAIN": _LOCAL}
-    if choice.kind == "fetches" and choice.found:
-        return [choice.found.path], {"GOTOOLCHAIN": f"{name(required)}+auto"}
-    raise missing(choice, required)
+    toolchain = choice.found
+    if not toolchain or not choice.is_usable:
+        raise missing(choice, required)
+    if choice.kind == "enough":
+        return [toolchain.path], {"GOTOOLCHAIN": _LOCAL}
+    if toolchain.version < FETCHES_OTHERS:
+        return [fetched(toolchain.path, name(required))], {"GOTOOLCHAIN": _LOCAL}
+    return [toolchain.path], {"GOTOOLCHAIN": f"{name(required)}+auto"}
 
 
 @functools.cache
 def fetched(path: str, release: str) -> str:
-    """Fetch another Go release with a toolchain that is older than Go 1.21,
-    and return the path of its go command.
+    """Fetch a Go release with a toolchain older than Go 1.21. Return the new go command's path.
 
     The release goes to Go's module cache, where a newer go command would put it too.
     """
-    here = f"{platform.system().lower()}-{facts.architecture()}"
-    argv = [path, "mod", "download", "-json", f"golang.org/toolchain@v0.0.1-{release}.{here}"]
-    told = shell.run(
-        argv, env={"GOFLAGS": "", "GOWORK": "off"}, cwd=Path("/"), timeout=_FETCH
-    ).stdout
-    directory = Path(json.loads(told)["Dir"])
+    go_platform = f"{platform.system().lower()}-{facts.architecture()}"
+    module = f"golang.org/toolchain@v0.0.1-{release}.{go_platform}"
+    argv = [path, "mod", "download", "-json", module]
+    env = {"GOFLAGS": "", "GOWORK": "off"}
+    download = shell.run(argv, env=env, cwd=Path("/"), timeout=_FETCH_SECONDS)
+    directory = Path(json.loads(download.stdout)["Dir"])
     # Files of a module are not executable. A newer go command sets the same modes after fetching a
     # toolchain.
     for program in [*directory.glob("bin/*"), *directory.glob("pkg/tool/**/*")]:
@@ -184,39 +194,35 @@ def fetched(path: str, release: str) -> str:
 
 def missing(choice: Choice, required: Version) -> MissingPrerequisite:
     """Return the error for a host without a usable Go toolchain."""
-    seen = (
-        f"{name(choice.found.version)} at {choice.found.path}" if choice.found else "no go command"
-    )
-    install = (
-        [f"apt-get install {choice.package}, which `invoke setup` does"] if choice.package else []
+    toolchain = choice.found
+    description = f"{name(toolchain.version)} at {toolchain.path}" if toolchain else "no go command"
+    todo = []
+    if choice.package:
+        todo.append(f"apt-get install {choice.package}, which `invoke setup` does")
+    todo.append(
+        "install Go 1.13 or newer (go.dev/doc/install) in /usr/local/go; "
+        f"it fetches {name(required)} itself"
     )
     return MissingPrerequisite(
         f"Go {name(required).removeprefix('go')} or newer is needed to build the nodes' binaries",
-        evidence=[f"found: {seen}", "looked on PATH and in " + ", ".join(USUAL_PLACES)],
-        todo=[
-            *install,
-            (
-                "install Go 1.13 or newer (go.dev/doc/install) in /usr/local/go; "
-                f"it fetches {name(required)} itself"
-            ),
-        ],
+        evidence=[f"found: {description}", "looked on PATH and in " + ", ".join(USUAL_PLACES)],
+        todo=todo,
     )
 
 
 def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], dict[str, str]]:
-    """Return the go command that builds components: the beginning of its argv,
-    and the environment variables for it.
+    """Return the go command that builds components: the start of its argv, and its environment.
 
     A host without a usable Go toolchain gets one in kubedrill's cache.
     """
     required = required_version()
     choice = choose(required, installed(), {}, may_install=False)
-    if choice.kind in ("enough", "fetches"):
+    if choice.is_usable:
         return command_for(choice, required)
     path = str(go_release.ensure(say))
     # Go takes a named release as its default, and fetches it even if it is the older one.
-    enough = (_ask(path) or (0, 0, 0)) >= required
-    return [path], {"GOTOOLCHAIN": _LOCAL if enough else f"{name(required)}+auto"}
+    is_new_enough = (_read_version(path) or (0, 0, 0)) >= required
+    return [path], {"GOTOOLCHAIN": _LOCAL if is_new_enough else f"{name(required)}+auto"}
 
 
 def compiler() -> str:
@@ -229,10 +235,10 @@ def is_at_hand() -> bool:
     """Return whether `go_command` fetches nothing into the cache."""
     required = required_version()
     choice = choose(required, installed(), {}, may_install=False)
-    return choice.kind in ("enough", "fetches") or go_release.is_cached()
+    return choice.is_usable or go_release.is_cached()
 
 
-def _ask(path: str) -> Version | None:
+def _read_version(path: str) -> Version | None:
     try:
         return parse(answer(path))
     except (CommandFailed, MissingPrerequisite):
@@ -245,22 +251,21 @@ def answer(path: str, toolchain: str = _LOCAL) -> str:
     Cached until the file changes.
     """
     try:
-        there = Path(path).stat()
+        file_status = Path(path).stat()
     except OSError as error:
         raise MissingPrerequisite(
             f"there is no go command at {path}", todo=["run: invoke setup"]
         ) from error
-    return _answer(path, toolchain, there.st_ino, there.st_mtime_ns)
+    return _run_go_version(path, toolchain, file_status.st_ino, file_status.st_mtime_ns)
 
 
 @functools.cache
-def _answer(path: str, toolchain: str, *_of_file: int) -> str:
+def _run_go_version(path: str, toolchain: str, *_cache_key: int) -> str:
     # Run in '/': in another directory, a go.mod nearby could make the go command name or fetch
     # another release.
-    limit = 30 if toolchain == _LOCAL else _FETCH
-    return shell.run(
-        [path, "version"], env={"GOTOOLCHAIN": toolchain}, cwd=Path("/"), timeout=limit
-    ).stdout.strip()
+    timeout = 30 if toolchain == _LOCAL else _FETCH_SECONDS
+    env = {"GOTOOLCHAIN": toolchain}
+    return shell.run([path, "version"], env=env, cwd=Path("/"), timeout=timeout).stdout.strip()
 
 
 # A released name that has moved to another module.
