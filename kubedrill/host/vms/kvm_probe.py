@@ -24,6 +24,7 @@ from pathlib import Path
 DEVICE = Path("/dev/kvm")
 API_VERSION = 12
 
+# Numbers of KVM's ioctls.
 _GET_API_VERSION = 0xAE00
 _CREATE_VM = 0xAE01
 _GET_VCPU_MMAP_SIZE = 0xAE04
@@ -36,12 +37,17 @@ _GET_SREGS = 0x8138AE83
 _SET_SREGS = 0x4138AE84
 _EXITS = {2: "IO", 5: "HLT", 6: "MMIO", 8: "SHUTDOWN", 9: "FAIL_ENTRY", 17: "INTERNAL_ERROR"}
 _HLT = 5
+# Sizes in bytes of struct kvm_regs, kvm_sregs, kvm_segment and kvm_dtable.
+_REGS_SIZE = 144
+_SREGS_SIZE = 312
+_SEGMENT_SIZE = 24
+_DTABLE_SIZE = 16
 
-_MEMORY = 0x10000
-_CODE = 0x1000
+_MEMORY_SIZE = 0x10000
+_CODE_ADDRESS = 0x1000
 # One page table for each level; the last one maps a page of 2 MiB.
-_TABLES = (0x2000, 0x3000, 0x4000)
-_ANSWER = 42
+_PAGE_TABLES = (0x2000, 0x3000, 0x4000)
+_EXPECTED_RAX = 42
 _REAL_MODE = bytes.fromhex("b82a00 f4")  # mov ax,42; hlt
 # mov eax,21; movd xmm0,eax; paddd xmm0,xmm0; movd eax,xmm0; hlt
 _LONG_MODE = bytes.fromhex("b815000000 660f6ec0 660ffec0 660f7ec0 f4")
@@ -67,9 +73,9 @@ def probe(device: Path = DEVICE) -> tuple[bool, str]:
         if version != API_VERSION:
             return False, f"KVM's API is version {version}, not {API_VERSION}"
         for mode, code in (("real mode", _REAL_MODE), ("64-bit mode", _LONG_MODE)):
-            ending, answer = _run(kvm, code, long_mode=code is _LONG_MODE)
-            if ending != _HLT or answer != _ANSWER:
-                name = _EXITS.get(ending, str(ending))
+            exit_reason, rax = _run(kvm, code, long_mode=code is _LONG_MODE)
+            if exit_reason != _HLT or rax != _EXPECTED_RAX:
+                name = _EXITS.get(exit_reason, str(exit_reason))
                 return False, (
                     f"{device} exists, but a test in {mode} ended with KVM_EXIT_{name} instead of "
                     "its response: "
@@ -90,50 +96,69 @@ def _run(kvm: int, code: bytes, *, long_mode: bool) -> tuple[int, int]:
     vm = fcntl.ioctl(kvm, _CREATE_VM, 0)
     vcpu = -1
     try:
-        memory = mmap.mmap(-1, _MEMORY)
-        memory[_CODE : _CODE + len(code)] = code
+        memory = mmap.mmap(-1, _MEMORY_SIZE)
+        memory[_CODE_ADDRESS : _CODE_ADDRESS + len(code)] = code
         address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
-        fcntl.ioctl(vm, _SET_USER_MEMORY_REGION, struct.pack("IIQQQ", 0, 0, 0, _MEMORY, address))
+        # struct kvm_userspace_memory_region: slot, flags, guest address, size, our address
+        region = struct.pack("IIQQQ", 0, 0, 0, _MEMORY_SIZE, address)
+        fcntl.ioctl(vm, _SET_USER_MEMORY_REGION, region)
         vcpu = fcntl.ioctl(vm, _CREATE_VCPU, 0)
-        shared = mmap.mmap(vcpu, fcntl.ioctl(kvm, _GET_VCPU_MMAP_SIZE, 0))
-        special = bytearray(312)
-        fcntl.ioctl(vcpu, _GET_SREGS, special)
+        run_state = mmap.mmap(vcpu, fcntl.ioctl(kvm, _GET_VCPU_MMAP_SIZE, 0))
+
+        special_registers = bytearray(_SREGS_SIZE)
+        fcntl.ioctl(vcpu, _GET_SREGS, special_registers)
         if long_mode:
-            _enter_long_mode(memory, special)
+            _enter_long_mode(memory, special_registers)
         else:
             # The code segment starts at address 0, not at the BIOS.
-            struct.pack_into("<QIH", special, 0, 0, 0xFFFF, 0)
-        fcntl.ioctl(vcpu, _SET_SREGS, bytes(special))
-        # rsp is the seventh register, rip the seventeenth; bit 1 of rflags is always set.
-        fcntl.ioctl(vcpu, _SET_REGS, struct.pack("18Q", *[0] * 6, 0x8000, *[0] * 9, _CODE, 2))
+            struct.pack_into("<QIH", special_registers, 0, 0, 0xFFFF, 0)
+        fcntl.ioctl(vcpu, _SET_SREGS, bytes(special_registers))
+        fcntl.ioctl(vcpu, _SET_REGS, _initial_registers())
+
         fcntl.ioctl(vcpu, _RUN, 0)
-        registers = bytearray(144)
+        registers = bytearray(_REGS_SIZE)
         fcntl.ioctl(vcpu, _GET_REGS, registers)
-        return struct.unpack_from("I", shared, 8)[0], struct.unpack_from("Q", registers)[0]
+        (exit_reason,) = struct.unpack_from("I", run_state, offset=8)
+        (rax,) = struct.unpack_from("Q", registers)
+        return exit_reason, rax
     finally:
         for descriptor in (vcpu, vm):
             if descriptor >= 0:
                 os.close(descriptor)
 
 
-def _enter_long_mode(memory: mmap.mmap, special: bytearray) -> None:
-    """Write page tables for the first 2 MiB,
-    and set the registers that switch on paging and 64-bit code.
-    """
-    top, middle, bottom = _TABLES
-    for table, entry in ((top, middle | 3), (middle, bottom | 3), (bottom, 0x83)):
-        memory[table : table + 8] = struct.pack("<Q", entry)
+def _initial_registers() -> bytes:
+    """Return the struct kvm_regs with which a program starts."""
+    registers = [0] * 18
+    registers[6] = 0x8000  # rsp
+    registers[16] = _CODE_ADDRESS  # rip
+    registers[17] = 2  # rflags, whose bit 1 is always set
+    return struct.pack("18Q", *registers)
+
+
+def _enter_long_mode(memory: mmap.mmap, special_registers: bytearray) -> None:
+    """Write page tables for the first 2 MiB, and switch on paging and 64-bit code."""
+    top, middle, bottom = _PAGE_TABLES
+    present_and_writable = 0x3
+    large_page = 0x80
+    for table, entry in ((top, middle), (middle, bottom), (bottom, large_page)):
+        memory[table : table + 8] = struct.pack("<Q", entry | present_and_writable)
+
     # struct kvm_segment: base, limit, selector, type, present, dpl, db, s, l, g, avl, unusable,
     # padding
     layout = "<QIH10B"
-    struct.pack_into(layout, special, 0, 0, 0xFFFFFFFF, 8, 11, 1, 0, 0, 1, 1, 1, 0, 0, 0)
-    for segment in range(1, 6):
-        struct.pack_into(
-            layout, special, 24 * segment, 0, 0xFFFFFFFF, 16, 3, 1, 0, 1, 1, 0, 1, 0, 0, 0
-        )
-    # The registers follow after 8 segments and 2 tables: cr0 (PG, WP, NE, ET, MP, PE), cr2, cr3,
-    # cr4 (PAE, OSFXSR, OSXMMEXCPT), cr8, and efer (LME, LMA).
-    struct.pack_into("<6Q", special, 8 * 24 + 2 * 16, 0x80010033, 0, top, 0x620, 0, 0x500)
+    code_segment = (0, 0xFFFFFFFF, 8, 11, 1, 0, 0, 1, 1, 1, 0, 0, 0)
+    data_segment = (0, 0xFFFFFFFF, 16, 3, 1, 0, 1, 1, 0, 1, 0, 0, 0)
+    struct.pack_into(layout, special_registers, 0, *code_segment)
+    for index in range(1, 6):  # ds, es, fs, gs, ss
+        struct.pack_into(layout, special_registers, index * _SEGMENT_SIZE, *data_segment)
+
+    # The control registers follow after 8 segments and 2 tables: cr0, cr2, cr3, cr4, cr8 and efer.
+    offset = 8 * _SEGMENT_SIZE + 2 * _DTABLE_SIZE
+    cr0 = 0x80010033  # PG, WP, NE, ET, MP, PE
+    cr4 = 0x620  # PAE, OSFXSR, OSXMMEXCPT
+    efer = 0x500  # LME, LMA
+    struct.pack_into("<6Q", special_registers, offset, cr0, 0, top, cr4, 0, efer)
 
 
 if __name__ == "__main__":

@@ -14,11 +14,12 @@ URI = "qemu:///system"
 QEMU_CONF = Path("/etc/libvirt/qemu.conf")
 POOL = "default"
 IMAGES = Path("/var/lib/libvirt/images")
-_SECONDS = 30
-_BEGIN, _END = "# kubedrill: begin", "# kubedrill: end"
-# Without systemd there is usually no logind and no D-Bus either, and no right to use cgroups for
-# VMs. These settings let libvirtd do without them, and let QEMU run as root, like libvirtd itself.
-_BY_HAND = f"""{_BEGIN} (no systemd on this machine)
+_START_SECONDS = 30
+_BEGIN = "# kubedrill: begin"
+_END = "# kubedrill: end"
+# Without systemd there is usually no logind, no D-Bus, and no permission to use cgroups for VMs.
+# These settings let libvirtd do without them, and let QEMU run as root, like libvirtd itself.
+_SETTINGS_WITHOUT_SYSTEMD = f"""{_BEGIN} (no systemd on this machine)
 user = "root"
 group = "root"
 dynamic_ownership = 0
@@ -63,47 +64,53 @@ def ensure(
 
     Return what was done.
     """
-    said = "libvirt responds"
+    report = "libvirt responds"
     if not answers(run):
         systemd = facts.systemd_runs() if systemd is None else systemd
-        if not (facts.is_root() if root is None else root):
+        root = facts.is_root() if root is None else root
+        if not root:
             command = "systemctl start libvirtd" if systemd else "invoke setup --provider vagrant"
             raise MissingPrerequisite(
                 "libvirt does not respond to this user",
                 todo=["sudo usermod -aG libvirt $USER    (then log in again)", f"sudo {command}"],
             )
         dry_run.stop_before_change("start libvirt")
-        said = _started(run, start, systemd, conf)
+        report = _start_daemon(run, start, systemd, conf)
     dry_run.stop_before_change("create libvirt's storage pool, if it is missing")
-    _pool(run)
-    return said
+    _ensure_pool(run)
+    return report
 
 
 def with_settings(text: str) -> str:
     """Return the text of qemu.conf with the settings for a host without systemd, exactly once."""
-    before, found, rest = text.partition(_BEGIN)
-    after = rest.partition(_END)[2].lstrip("\n") if found else ""
-    return f"{before.rstrip()}\n{_BY_HAND}{after}".lstrip("\n")
+    before, _, old_settings_and_rest = text.partition(_BEGIN)
+    _, _, after = old_settings_and_rest.partition(_END)
+    after = after.lstrip("\n")
+    return f"{before.rstrip()}\n{_SETTINGS_WITHOUT_SYSTEMD}{after}".lstrip("\n")
 
 
-def _started(
+def _start_daemon(
     run: Run,
     start: Callable[[list[str], Path], Callable[[], int | None]],
     systemd: bool,
     conf: Path,
 ) -> str:
-    wait = partial(daemon.wait_for, "libvirt", "libvirtd", lambda: answers(run), within=_SECONDS)
+    wait = partial(
+        daemon.wait_for, "libvirt", "libvirtd", lambda: answers(run), within=_START_SECONDS
+    )
     if systemd:
         run(["systemctl", "start", "libvirtd"])
         wait()
         return "started libvirt (systemctl start libvirtd)"
-    conf.write_text(with_settings(conf.read_text() if conf.exists() else ""))
+    old_settings = conf.read_text() if conf.exists() else ""
+    conf.write_text(with_settings(old_settings))
     log = paths.state() / "libvirtd.log"
-    wait(start(["libvirtd"], log), log)
+    poll = start(["libvirtd"], log)
+    wait(poll, log)
     return f"started libvirtd; its log is {log}"
 
 
-def _pool(run: Run) -> None:
+def _ensure_pool(run: Run) -> None:
     """Create and start the storage pool for disks if necessary."""
     virsh = ["virsh", "--connect", URI]
     if run([*virsh, "pool-info", POOL], check=False).status != 0:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, prerequisites
@@ -51,7 +51,9 @@ def lacking(
 ) -> tuple[Prerequisite, ...]:
     """Return the packages that this host lacks for a driver. 'auto' means libvirt."""
     needed = prerequisites.FOR_VMS_IN_VIRTUALBOX if driver == VIRTUALBOX else PREREQUISITES
-    return tuple(item for item in needed if not item.installed(which, exists))
+    return tuple(
+        prerequisite for prerequisite in needed if not prerequisite.installed(which, exists)
+    )
 
 
 def _driver_to_set_up() -> str:
@@ -77,19 +79,23 @@ def unavailable(
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
-    """Return why this host can have no VMs: its distribution lacks a package,
-    as Ubuntu 24.04 lacks Vagrant.
+    """Return why this host can have no VMs. Ubuntu 24.04 has no package of Vagrant, for example.
 
     Returns:
         The reason. Empty if nothing is missing, if apt can install everything, or if apt knows none
         of the packages: then its package lists were not fetched yet.
     """
-    names = [item.package for item in missing()]
-    if not names or not (facts.distribution().has_apt if has_apt is None else has_apt):
+    names = [prerequisite.package for prerequisite in missing()]
+    if not names:
         return ""
-    known = prerequisites.candidates(prerequisites.policy(names, run))
-    gone = [name for name in names if name not in known]
-    return f"this machine's distribution has no package {', '.join(gone)}" if gone and known else ""
+    has_apt = facts.distribution().has_apt if has_apt is None else has_apt
+    if not has_apt:
+        return ""
+    installable = prerequisites.candidates(prerequisites.policy(names, run))
+    not_offered = [name for name in names if name not in installable]
+    if not installable or not not_offered:
+        return ""
+    return f"this machine's distribution has no package {', '.join(not_offered)}"
 
 
 def setup(
@@ -105,31 +111,40 @@ def setup(
     Return a line for each thing that was done or was right already.
     """
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
-    wanted = missing()
-    lines = ["packages for VMs: nothing is missing"]
-    if wanted:
-        names = [item.package for item in wanted]
+    packages = missing()
+    packages_line = "packages for VMs: nothing is missing"
+    if packages:
+        names = [prerequisite.package for prerequisite in packages]
         has_apt = facts.distribution().has_apt if has_apt is None else has_apt
-        allowed = has_apt and (facts.is_root() if root is None else root)
-        if allowed:
+        is_root = facts.is_root() if root is None else root
+        may_install = has_apt and is_root
+        if may_install:
             dry_run.stop_before_change(f"install {', '.join(names)}")
             apt((*APT, "update"), run)
-        if why := unavailable(missing=lambda: wanted, run=run, has_apt=has_apt):
+        if why := unavailable(missing=lambda: packages, run=run, has_apt=has_apt):
             hints = _FOR_VIRTUALBOX_HINTS if uses_virtualbox else OF_ITS_MAKER
             raise MissingPrerequisite("this machine cannot run VMs", evidence=[why], todo=hints)
-        if not allowed:
-            command = f"apt-get install -y --no-remove --no-install-recommends {' '.join(names)}"
-            raise MissingPrerequisite(
-                "`invoke setup` may not add what is missing for VMs on this machine",
-                evidence=[f"{item.package}: {item.why}" for item in wanted],
-                todo=[
-                    f"sudo {command}"
-                    if has_apt
-                    else f"install these packages (Debian's names): {' '.join(names)}"
-                ],
-            )
+        if not may_install:
+            raise _build_install_error(packages, has_apt=has_apt)
         apt((*INSTALL, *names), run)
-        lines = [f"installed {', '.join(names)}"]
+        packages_line = f"installed {', '.join(names)}"
     if uses_virtualbox:
-        return [*lines, "VirtualBox is installed: vm.driver auto takes it, and needs no libvirt"]
-    return [*lines, start()]
+        return [
+            packages_line,
+            "VirtualBox is installed: vm.driver auto takes it, and needs no libvirt",
+        ]
+    return [packages_line, start()]
+
+
+def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> MissingPrerequisite:
+    """Return the error that asks the user to install packages by hand."""
+    names = " ".join(prerequisite.package for prerequisite in packages)
+    if has_apt:
+        advice = f"sudo apt-get install -y --no-remove --no-install-recommends {names}"
+    else:
+        advice = f"install these packages (Debian's names): {names}"
+    return MissingPrerequisite(
+        "`invoke setup` may not add what is missing for VMs on this machine",
+        evidence=[f"{prerequisite.package}: {prerequisite.why}" for prerequisite in packages],
+        todo=[advice],
+    )

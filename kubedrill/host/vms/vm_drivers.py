@@ -58,17 +58,17 @@ def require(driver: str) -> None:
         raise DaemonUnavailable(
             f"libvirt does not respond, and the cluster needs it (vm.driver: {driver})",
             evidence=[f"tried {libvirtd.URI}"],
-            todo=_ways_to_a_hypervisor(),
+            todo=_advise_on_hypervisors(),
         )
 
 
-def _ways_to_a_hypervisor() -> list[str]:
+def _advise_on_hypervisors() -> list[str]:
     if not has_virtualbox():
         return [_SET_UP, f"or, for vm.driver auto or virtualbox, {INSTALL_VIRTUALBOX}"]
     # Beside VirtualBox, `setup` starts libvirt, but does not install it.
-    missing = [item.package for item in prerequisites.FOR_LIBVIRT if not item.installed()]
-    ways = [f"install these packages (Debian's names): {' '.join(missing)}"] if missing else []
-    return [*ways, _SET_UP, "or create a cluster in VirtualBox: set vm.driver to virtualbox"]
+    missing = [needed.package for needed in prerequisites.FOR_LIBVIRT if not needed.installed()]
+    advice = [f"install these packages (Debian's names): {' '.join(missing)}"] if missing else []
+    return [*advice, _SET_UP, "or create a cluster in VirtualBox: set vm.driver to virtualbox"]
 
 
 def kvm(
@@ -85,11 +85,11 @@ def kvm(
     """
     may_test = not device.exists() or os.access(device, os.R_OK | os.W_OK)
     if may_test:
-        tested = facts.kvm(device=device, run=run)
-        if not tested.works:
-            return replace(tested, remedy=_ENABLE_KVM)
+        test_result = facts.kvm(device=device, run=run)
+        if not test_result.works:
+            return replace(test_result, remedy=_ENABLE_KVM)
         if not (has_libvirt_plugin() and libvirtd.answers(run)):
-            return tested
+            return test_result
     elif not _has_virtualization_flag(cpuinfo):
         reason = f"the processor has neither vmx nor svm, and this user may not test {device}"
         return facts.Kvm(False, reason, f"{_ENABLE_KVM}; or {_JOIN_KVM}")
