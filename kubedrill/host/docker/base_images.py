@@ -1,6 +1,4 @@
-"""Find out which distribution's image Docker can get,
-and whether that distribution's archive responds.
-"""
+"""Find a distribution whose image Docker can get, and whose package archive responds."""
 
 from __future__ import annotations
 
@@ -22,7 +20,7 @@ _REGISTRY_TIMEOUT = 10
 _ARCHIVE_TIMEOUT = 5
 # Settings of apt that describe the network. Others may name files and programs that only this host
 # has.
-_PORTABLE = re.compile(
+_PORTABLE_SETTING = re.compile(
     r'Acquire::(https?::Proxy(::\S+)?|Check-Date|Check-Valid-Until|ForceIPv[46]) "(.+)";', re.I
 )
 
@@ -57,11 +55,11 @@ BASES = (UBUNTU, DEBIAN)
 
 
 def usable() -> Base | None:
-    """Return the first base whose image is available,
-    unless its archive is known and does not respond.
-    """
-    available = (base for base in BASES if is_available(base.image))
-    return next((base for base in available if not base.archive or archive_responds(base)), None)
+    """Return the first base whose image is available and whose archive, if known, responds."""
+    for base in BASES:
+        if is_available(base.image) and (not base.archive or archive_responds(base)):
+            return base
+    return None
 
 
 def is_available(image: str) -> bool:
@@ -74,7 +72,7 @@ def inspect(image: str) -> Mapping[str, Any]:
 
     Empty if the image is missing, or Docker does not respond.
     """
-    return _get(f"/images/{image}/json")
+    return _get_from_docker(f"/images/{image}/json")
 
 
 def fits(details: Mapping[str, Any]) -> bool:
@@ -90,9 +88,12 @@ def published(image: str) -> str:
 
     Docker sends the request, so its proxy and mirrors count. Nothing is pulled.
     """
-    told = _get(f"/distribution/{image}/json")
-    processors = [platform.get("architecture") for platform in told.get("Platforms") or ()]
-    return str(told["Descriptor"]["digest"]) if processor.of_nodes() in processors else ""
+    distribution = _get_from_docker(f"/distribution/{image}/json")
+    platforms = distribution.get("Platforms") or ()
+    architectures = [platform.get("architecture") for platform in platforms]
+    if processor.of_nodes() not in architectures:
+        return ""
+    return str(distribution["Descriptor"]["digest"])
 
 
 @functools.cache
@@ -104,35 +105,41 @@ def archive_responds(base: Base) -> bool:
     import requests
 
     archive = base.archive if processor.of_nodes() == "amd64" else base.ports
-    settings = {name.lower(): value for name, value in apt_settings().items()}
-    through = settings.get(
-        f"acquire::http::proxy::{urlsplit(archive).hostname}", settings.get("acquire::http::proxy")
-    )
-    proxies = {"http": through if "://" in through else ""} if through else None
+    proxies = _apt_proxies(archive)
     url = f"{archive}/dists/{base.codename}/InRelease"
     try:
-        with tls.session().get(
-            url, proxies=proxies, timeout=_ARCHIVE_TIMEOUT, stream=True
-        ) as response:
+        response = tls.session().get(url, proxies=proxies, timeout=_ARCHIVE_TIMEOUT, stream=True)
+        with response:
             return response.ok
     except requests.RequestException:
         return False
+
+
+def _apt_proxies(archive: str) -> dict[str, str] | None:
+    """Return apt's proxy for an archive, as requests takes it. None if apt has no setting."""
+    settings = {name.lower(): value for name, value in apt_settings().items()}
+    general_proxy = settings.get("acquire::http::proxy")
+    apt_proxy = settings.get(f"acquire::http::proxy::{urlsplit(archive).hostname}", general_proxy)
+    if not apt_proxy:
+        return None
+    # A value that is no URL, such as DIRECT, switches the proxy off.
+    return {"http": apt_proxy if "://" in apt_proxy else ""}
 
 
 def apt_settings() -> dict[str, str]:
     """Return the settings of this host's apt that hold in a container too, such as its proxy."""
     if not shutil.which("apt-config"):
         return {}
-    lines = shell.run(["apt-config", "dump", "Acquire"], check=False).stdout.splitlines()
-    return {
-        line.partition(" ")[0]: found[3] for line in lines if (found := _PORTABLE.fullmatch(line))
-    }
+    settings = {}
+    for line in shell.run(["apt-config", "dump", "Acquire"], check=False).stdout.splitlines():
+        if match := _PORTABLE_SETTING.fullmatch(line):
+            name, _, _ = line.partition(" ")
+            settings[name] = match[3]
+    return settings
 
 
 def on_loopback(settings: Mapping[str, str]) -> list[str]:
-    """Return the names of the apt settings with a proxy that only this host's own
-    network reaches.
-    """
+    """Return the names of the apt settings whose proxy is on this host's loopback address."""
     return [
         name
         for name, value in settings.items()
@@ -140,11 +147,11 @@ def on_loopback(settings: Mapping[str, str]) -> list[str]:
     ]
 
 
-def _get(request: str) -> Mapping[str, Any]:
+def _get_from_docker(request: str) -> Mapping[str, Any]:
     try:
-        status, told = docker_socket.call(
+        status, response = docker_socket.call(
             docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT
         )
     except (OSError, DaemonUnavailable):
         return {}
-    return told if status == 200 else {}
+    return response if status == 200 else {}

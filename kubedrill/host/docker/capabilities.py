@@ -65,8 +65,7 @@ def kernel_capabilities(*, proc: Path = PROC) -> tuple[str, ...]:
 
 
 def missing_capabilities(pid: int, *, proc: Path = PROC) -> tuple[str, ...] | None:
-    """Return the capabilities of this kernel that are not in the bounding set of a process
-    (CapBnd, capabilities(7)).
+    """Return the capabilities that are not in a process's bounding set (capabilities(7)).
 
     Returns:
         Names as Docker's --cap-drop takes them, such as 'SYS_RESOURCE'. None if they cannot be
@@ -77,11 +76,11 @@ def missing_capabilities(pid: int, *, proc: Path = PROC) -> tuple[str, ...] | No
         names = kernel_capabilities(proc=proc)
     except OSError:
         return None
-    found = re.search(r"^CapBnd:\s*([0-9a-f]+)", status, flags=re.MULTILINE)
-    if not found:
+    match = re.search(r"^CapBnd:\s*([0-9a-f]+)", status, flags=re.MULTILINE)
+    if not match:
         return None
-    bounding = int(found.group(1), 16)
-    return tuple(name for number, name in enumerate(names) if not bounding >> number & 1)
+    bounding_set = int(match.group(1), 16)
+    return tuple(name for bit, name in enumerate(names) if not bounding_set & (1 << bit))
 
 
 def missing_docker_capabilities(

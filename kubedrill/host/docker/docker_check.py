@@ -1,6 +1,4 @@
-"""Find out whether a Docker daemon that answers can run a cluster,
-and how this process reaches containers.
-"""
+"""Find out whether a Docker daemon can run a cluster, and how this process reaches containers."""
 
 from __future__ import annotations
 
@@ -17,6 +15,7 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket
 
+# Advice for the user, in errors and in the doctor's table.
 HERE = (
     "run kubedrill on Docker's host",
     "or give this container the network of that machine: docker run --network host",
@@ -31,7 +30,9 @@ CONTEXT = (
     "or use the local Docker: docker context use default; then run: invoke setup",
 )
 START = "start Docker Desktop, colima, OrbStack or another Docker daemon, or set DOCKER_HOST"
-_LOOPBACK, _ANY = "127.0.0.1", "0.0.0.0"
+
+_LOOPBACK = "127.0.0.1"
+_ALL_ADDRESSES = "0.0.0.0"
 
 
 @dataclass(frozen=True)
@@ -54,8 +55,9 @@ class DockerLocation:
 
 
 def remedies() -> tuple[str, ...]:
-    """Return what helps if no Docker daemon answers:
-    `invoke setup` starts only a Docker daemon of this Linux host.
+    """Return what helps if no Docker daemon responds.
+
+    `invoke setup` can only start a Docker daemon on this host, and only on Linux.
     """
     if docker_socket.remote_host():
         return (ELSEWHERE,) if os.environ.get("DOCKER_HOST") else CONTEXT
@@ -85,40 +87,57 @@ def locate(
     """Return where Docker runs.
 
     Args:
+        info: the output of `docker info`.
+        gateways: the addresses of Docker's host in its bridge networks.
+        mine: returns whether an address belongs to this process's network.
         host: the host in Docker's address; '' for a unix socket. None: find out.
         router: returns the address of this process's default router; '' if there is none.
         contained: returns whether this process runs in a container.
-        served_here: returns whether a process of this host is Docker. Its host name may be an old
-            one.
+        served_here: returns whether a process of this host serves Docker's socket. The host name
+            in `info` may be an old one.
     """
-    host = docker_socket.real_host() if host is None else host
+    if host is None:
+        host = docker_socket.real_host()
     if host and not mine(host):
-        if (address := docker_socket.address()).startswith("ssh://"):
-            return DockerLocation(f"Docker is on {host}", ssh=address)
-        return DockerLocation(f"Docker is on {host}", host, _ANY)
-    known = list(gateways)
-    same = info.get("KernelVersion", platform.release()) == platform.release()
-    if (contained or _is_contained)():  # a CI job with Docker's socket, for example
-        if not known or (same and any(map(mine, known))):
+        return _locate_on_other_host(host)
+
+    gateways = list(gateways)
+    has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
+    is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
+    contained = contained or _is_contained
+    router = router or _router
+    served_here = served_here or _is_served_here
+
+    def has_dockers_bridges() -> bool:
+        return any(mine(gateway) for gateway in gateways)
+
+    if contained():  # a CI job with Docker's socket, for example
+        if not gateways or (has_same_kernel and has_dockers_bridges()):
             return DockerLocation()
         why = "this process is in a container or network of its own"
-        if "Docker Desktop" in str(info.get("OperatingSystem")):
+        if is_desktop:
             # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not
             # exist.
-            return DockerLocation(why, "host.docker.internal")
-        via = (router or _router)()  # Docker's host
-        return DockerLocation(why, via, via or _LOOPBACK)
-    if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
+            return DockerLocation(why, host="host.docker.internal")
+        dockers_host = router()
+        return DockerLocation(why, host=dockers_host, publish=dockers_host or _LOOPBACK)
+
+    if has_same_kernel and not is_desktop:
         # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon
         # from this host's.
-        is_own = (
-            info.get("Name", platform.node()) == platform.node()
-            or (served_here or _is_served_here)()
-        )
-        if not known or (is_own and any(map(mine, known))):
+        is_local_daemon = info.get("Name", platform.node()) == platform.node() or served_here()
+        if not gateways or (is_local_daemon and has_dockers_bridges()):
             return DockerLocation()
     # Docker Desktop, colima and others forward Docker's ports to this host.
     return DockerLocation("Docker runs in a VM")
+
+
+def _locate_on_other_host(host: str) -> DockerLocation:
+    why = f"Docker is on {host}"
+    address = docker_socket.address()
+    if address.startswith("ssh://"):
+        return DockerLocation(why, ssh=address)
+    return DockerLocation(why, host=host, publish=_ALL_ADDRESSES)
 
 
 def _is_served_here() -> bool:
@@ -165,10 +184,10 @@ def require_usable(
         raise MissingPrerequisite(
             "this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS
         )
-    found = found or locate(info, gateways)
-    if not found.host:
+    location = found or locate(info, gateways)
+    if not location.host:
         raise MissingPrerequisite(
-            "the cluster's API could not be reached from here", evidence=[found.why], todo=HERE
+            "the cluster's API could not be reached from here", evidence=[location.why], todo=HERE
         )
 
 

@@ -1,4 +1,8 @@
-"""Facts about the host on which containers run: this one, or another one by copies of its files."""
+"""Facts about the host on which containers run.
+
+If that is not this host, the facts come from copies of its files, which
+providers/docker/daemon_host.py makes.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +47,7 @@ class DockerHost:
 
     def memory(self) -> facts.Memory:
         """Return the memory in MiB."""
-        return facts.memory(**self._copies(proc=self.proc))
+        return facts.memory(**self._if_remote(proc=self.proc))
 
     def cores(self) -> int:
         """Return the number of processor cores."""
@@ -54,45 +58,49 @@ class DockerHost:
     def free_disk(self) -> Callable[[Path], int]:
         """Return a function that returns the free MiB at a path.
 
-        Copies know Docker's disk alone.
+        For a remote host, the function ignores the path and returns the space on Docker's disk.
         """
         if self.is_this_one:
             return facts.free_disk
         return lambda _: int((self.files / FREE).read_text())
 
     def cgroup_version(self) -> int:
-        """Return the version of its cgroups."""
-        return facts.cgroup_version(**self._copies(cgroup=self.files / "sys/fs/cgroup"))
+        """Return the version of the host's cgroups."""
+        return facts.cgroup_version(**self._if_remote(cgroup=self.files / "sys/fs/cgroup"))
 
     def mtu(self) -> int:
-        """Return the largest packet, in bytes, that leaves it. 0 if that is unknown."""
-        return facts.mtu(**self._copies(proc=self.proc, interfaces=self.files / "sys/class/net"))
+        """Return the largest packet, in bytes, that leaves the host. 0 if that is unknown."""
+        return facts.mtu(**self._if_remote(proc=self.proc, interfaces=self.files / "sys/class/net"))
 
     def networks(self) -> tuple[ipaddress.IPv4Network, ...]:
-        """Return the networks to which it has routes, without default routes."""
-        return facts.host_networks(**self._copies(proc=self.proc))
+        """Return the networks to which the host has routes, without default routes."""
+        return facts.host_networks(**self._if_remote(proc=self.proc))
 
     def nameservers(self) -> tuple[str, ...]:
-        """Return its nameservers that pods can reach."""
-        etc, run = self.files / "etc/resolv.conf", self.files / "run/systemd/resolve/resolv.conf"
-        return facts.upstream_nameservers(**self._copies(resolv_conf=etc, resolved=run))
+        """Return the host's nameservers that pods can reach."""
+        paths = self._if_remote(
+            resolv_conf=self.files / "etc/resolv.conf",
+            resolved=self.files / "run/systemd/resolve/resolv.conf",
+        )
+        return facts.upstream_nameservers(**paths)
 
     def lacking(self) -> frozenset[str]:
-        """Return the capabilities that containers cannot have there, if it is not this host."""
-        return frozenset(
-            () if self.is_this_one else capabilities.missing_capabilities(1, proc=self.proc) or ()
-        )
+        """Return the capabilities that a remote host's containers lack; none for this host."""
+        if self.is_this_one:
+            return frozenset()
+        # The copies have the status of dockerd as that of process 1.
+        return frozenset(capabilities.missing_capabilities(1, proc=self.proc) or ())
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
-        """Return which features its kernel has."""
+        """Return which features the host's kernel has."""
         return kernel.kernel_features() if self.is_this_one else kernel.features_in_copy(self.proc)
 
     def has(self, path: str) -> bool:
-        """Return whether it has a file or directory: /lib/modules, /dev/mapper or /dev/kmsg."""
+        """Return whether the host has a path: /lib/modules, /dev/mapper or /dev/kmsg."""
         return (self.files / path.lstrip("/")).exists()
 
     def words(self) -> str:
-        """Describe it in one line, for reports."""
+        """Describe the host in one line, for reports."""
         if self.is_this_one:
             return facts.machine()
         return (
@@ -100,9 +108,9 @@ class DockerHost:
             f"cgroup v{self.cgroup_version()}"
         )
 
-    def _copies(self, **directories: Path) -> dict[str, Path]:
-        """Return where to read another way than by default."""
-        return {} if self.is_this_one else directories
+    def _if_remote(self, **paths: Path) -> dict[str, Path]:
+        """Return these keyword arguments for a remote host. For this host, the defaults apply."""
+        return {} if self.is_this_one else paths
 
 
 # Name of earlier releases.

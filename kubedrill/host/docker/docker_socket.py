@@ -1,4 +1,4 @@
-"""Ask Docker over its socket. Importing Docker's Python client would be slow.
+"""Find Docker's socket, and send requests to it. Importing Docker's Python client would be slow.
 
 Docker may be on another host. Then the socket is one of this process, which leads there (relay.py).
 """
@@ -22,8 +22,8 @@ from kubedrill.errors import DaemonUnavailable
 
 DEFAULT_SOCKET = Path("/var/run/docker.sock")
 _UNIX = "unix://"
-_TIMEOUT = 5.0
-_CALL = 60.0
+_PING_SECONDS = 5.0
+_CALL_SECONDS = 60.0
 
 Answer = Literal["answers", "forbidden", "silent"]
 
@@ -33,32 +33,32 @@ def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
 
     None if Docker has another kind of address.
     """
-    where = address(environ)
-    return Path(where.removeprefix(_UNIX)) if where.startswith(_UNIX) else None
+    docker_address = address(environ)
+    return Path(docker_address.removeprefix(_UNIX)) if docker_address.startswith(_UNIX) else None
 
 
 def address(environ: Mapping[str, str] | None = None) -> str:
-    """Return the address of the Docker daemon: unix:///var/run/docker.sock,
-    tcp://HOST:PORT or ssh://USER@HOST.
+    """Return the address of the Docker daemon: unix://PATH, tcp://HOST:PORT or ssh://USER@HOST.
 
     DOCKER_HOST counts first. On Linux, the Docker daemon of this host comes next, then the one of
     the docker command's context. Elsewhere the context comes first: programs such as Docker Desktop
     and colima create one for their VM.
     """
-    known = os.environ if environ is None else environ
-    if where := known.get("DOCKER_HOST", ""):
-        return where
-    found = context(known)
-    return f"{_UNIX}{DEFAULT_SOCKET}" if found is None else _unless_here(found[1])
+    environ = os.environ if environ is None else environ
+    if docker_host := environ.get("DOCKER_HOST", ""):
+        return docker_host
+    current_context = context(environ)
+    if current_context is None:
+        return f"{_UNIX}{DEFAULT_SOCKET}"
+    _, context_address = current_context
+    return _prefer_local_daemon(context_address)
 
 
 @functools.cache  # a run stays with one Docker daemon, even if that is silent for a while
-def _unless_here(address: str) -> str:
-    """Return the address of a context's Docker daemon,
-    or that of this Linux host's own Docker daemon if it has one.
-    """
-    is_here = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
-    return f"{_UNIX}{DEFAULT_SOCKET}" if is_here else address
+def _prefer_local_daemon(context_address: str) -> str:
+    """Return the address of this Linux host's Docker daemon, or else that of the context."""
+    has_local_daemon = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
+    return f"{_UNIX}{DEFAULT_SOCKET}" if has_local_daemon else context_address
 
 
 def local_socket() -> Path:
@@ -75,9 +75,7 @@ def local_socket() -> Path:
 
 
 def failure() -> tuple[str, ...]:
-    """Return why the latest connection to a Docker daemon on another host failed,
-    such as an error of TLS.
-    """
+    """Return why the latest connection to a remote Docker daemon failed, such as a TLS error."""
     if socket_path():
         return ()
     from kubedrill.host.docker import relay
@@ -87,8 +85,11 @@ def failure() -> tuple[str, ...]:
 
 def _skips_verification() -> bool:
     """Return whether the docker command's context was made with skip-tls-verify."""
-    found = _endpoint(os.environ)
-    return found is not None and found[1].get("SkipTLSVerify") is True
+    current_context = _read_context(os.environ)
+    if current_context is None:
+        return False
+    _, endpoint = current_context
+    return endpoint.get("SkipTLSVerify") is True
 
 
 def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
@@ -98,26 +99,29 @@ def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
 
     https://docs.docker.com/engine/security/protect-access/
     """
-    known = os.environ if environ is None else environ
-    if known.get("DOCKER_HOST"):
-        directory = known.get("DOCKER_CERT_PATH")
-        if directory:
-            return Path(directory)
-        return _settings(known) if known.get("DOCKER_TLS_VERIFY") else None
-    if found := context(known):
-        directory_of_context = _settings(known) / "contexts" / "tls" / _key(found[0]) / "docker"
-        return directory_of_context if directory_of_context.is_dir() else None
-    return None
+    environ = os.environ if environ is None else environ
+    if environ.get("DOCKER_HOST"):
+        if cert_path := environ.get("DOCKER_CERT_PATH"):
+            return Path(cert_path)
+        return _config_directory(environ) if environ.get("DOCKER_TLS_VERIFY") else None
+    current_context = context(environ)
+    if current_context is None:
+        return None
+    name, _ = current_context
+    directory = _config_directory(environ) / "contexts" / "tls" / _context_id(name) / "docker"
+    return directory if directory.is_dir() else None
 
 
 def remote_host(environ: Mapping[str, str] | None = None) -> str:
     """Return the host in Docker's address, as in tcp://docker:2375. Empty for a unix socket."""
-    where = address(environ)
-    return "" if where.startswith(_UNIX) else urlsplit(where).hostname or ""
+    docker_address = address(environ)
+    if docker_address.startswith(_UNIX):
+        return ""
+    return urlsplit(docker_address).hostname or ""
 
 
 def real_host() -> str:
-    """Return `remote_host`, but for a name in ssh's settings the host behind it."""
+    """Return the host in Docker's address. An alias in ssh's settings is resolved."""
     host = remote_host()
     if not address().startswith("ssh:"):
         return host
@@ -133,19 +137,24 @@ def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
 
     https://docs.docker.com/engine/manage-resources/contexts/
     """
-    found = _endpoint(os.environ if environ is None else environ)
-    return None if found is None else (found[0], str(found[1]["Host"]))
+    current_context = _read_context(os.environ if environ is None else environ)
+    if current_context is None:
+        return None
+    name, endpoint = current_context
+    return name, str(endpoint["Host"])
 
 
-def _endpoint(known: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] | None:
+def _read_context(environ: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] | None:
+    """Return the name and the endpoint's settings of the current context; None for the default."""
     try:
-        directory = _settings(known)
-        name = known.get("DOCKER_CONTEXT") or json.loads(
-            (directory / "config.json").read_text()
-        ).get("currentContext")
-        if not name or name == "default" or known.get("DOCKER_HOST"):
+        directory = _config_directory(environ)
+        name = environ.get("DOCKER_CONTEXT")
+        if not name:
+            config = json.loads((directory / "config.json").read_text())
+            name = config.get("currentContext")
+        if not name or name == "default" or environ.get("DOCKER_HOST"):
             return None
-        meta = directory / "contexts" / "meta" / _key(name) / "meta.json"
+        meta = directory / "contexts" / "meta" / _context_id(name) / "meta.json"
         endpoint = json.loads(meta.read_text())["Endpoints"]["docker"]
         return (name, endpoint) if endpoint["Host"] else None
     except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):
@@ -153,21 +162,22 @@ def _endpoint(known: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] | None:
         return None
 
 
-def _settings(known: Mapping[str, str]) -> Path:
-    return Path(known.get("DOCKER_CONFIG") or Path(known.get("HOME") or Path.home()) / ".docker")
+def _config_directory(environ: Mapping[str, str]) -> Path:
+    if directory := environ.get("DOCKER_CONFIG"):
+        return Path(directory)
+    home = environ.get("HOME") or Path.home()
+    return Path(home, ".docker")
 
 
-def _key(name: str) -> str:
+def _context_id(name: str) -> str:
     return hashlib.sha256(name.encode()).hexdigest()
 
 
 def ask(path: Path) -> Answer:
-    """Return whether a Docker daemon answers `GET /_ping` on a unix socket, is silent,
-    or is forbidden to this user.
-    """
+    """Ping Docker on a unix socket: it answers, is silent, or is forbidden to this user."""
     try:
         with socket.socket(socket.AF_UNIX) as client:
-            client.settimeout(_TIMEOUT)
+            client.settimeout(_PING_SECONDS)
             client.connect(str(path))
             client.sendall(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")
             status_line = client.makefile("rb").readline()
@@ -192,17 +202,17 @@ def call(
     """
     content = b"" if body is None else json.dumps(body).encode()
     with socket.socket(socket.AF_UNIX) as client:
-        client.settimeout(timeout or _CALL)
+        client.settimeout(timeout or _CALL_SECONDS)
         client.connect(str(path))
         client.sendall(_http_request(f"{method} {request} HTTP/1.0", content))
         with client.makefile("rb") as stream:
-            answer = stream.read()
-    first, _, text = answer.partition(b"\r\n\r\n")
-    status = re.match(rb"HTTP/1\.. (\d+)", first)
+            response = stream.read()
+    headers, _, text = response.partition(b"\r\n\r\n")
+    status = re.match(rb"HTTP/1\.. (\d+)", headers)
     if status is None:
         raise ConnectionError(f"{path} gave no response")
-    found = json.loads(text) if text.strip().startswith(b"{") else {}
-    return int(status[1]), found
+    payload = json.loads(text) if text.strip().startswith(b"{") else {}
+    return int(status[1]), payload
 
 
 def take_over(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
@@ -216,16 +226,13 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
     try:
         client.settimeout(timeout)
         client.connect(str(path))
-        client.sendall(
-            _http_request(
-                f"POST {request} HTTP/1.1", body.encode(), "Connection: Upgrade", "Upgrade: tcp"
-            )
-        )
-        answer = b""
+        upgrade = ("Connection: Upgrade", "Upgrade: tcp")
+        client.sendall(_http_request(f"POST {request} HTTP/1.1", body.encode(), *upgrade))
+        response = b""
         # Read byte by byte up to the end of the headers. The bytes after them belong to the stream.
-        while not answer.endswith(b"\r\n\r\n") and (byte := client.recv(1)):
-            answer += byte
-        if re.fullmatch(rb"HTTP/1\.. (101|200) .*\r\n\r\n", answer, flags=re.DOTALL):
+        while not response.endswith(b"\r\n\r\n") and (byte := client.recv(1)):
+            response += byte
+        if re.fullmatch(rb"HTTP/1\.. (101|200) .*\r\n\r\n", response, flags=re.DOTALL):
             client.settimeout(None)
             return client
     except OSError:
@@ -262,13 +269,12 @@ def peer(path: Path) -> int | None:
         return None
     try:
         with socket.socket(socket.AF_UNIX) as client:
-            client.settimeout(_TIMEOUT)
+            client.settimeout(_PING_SECONDS)
             client.connect(str(path))
-            pid = struct.unpack("3i", client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[
-                0
-            ]
+            credentials = client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
     except OSError:
         return None
+    pid, _uid, _gid = struct.unpack("3i", credentials)
     return int(pid) or None  # 0 is a process outside this PID namespace
 
 

@@ -42,6 +42,10 @@ def ensure_docker(
 ) -> str:
     """Start Docker if it does not answer, and wait until it does. Return what was done.
 
+    Args:
+        answers: returns whether Docker responds.
+        start: starts a daemon with a log file, and returns a function like `Popen.poll`.
+
     Raises:
         DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote
             Docker daemon, which kubedrill cannot start.
@@ -58,7 +62,7 @@ def ensure_docker(
     systemd = facts.systemd_runs() if systemd is None else systemd
     root = facts.is_root() if root is None else root
     if not root:
-        raise _not_ours(path, systemd)
+        raise _build_permission_error(path, systemd)
     log = log or paths.state() / "dockerd.log"
     wait = partial(daemon.wait_for, "Docker", "docker", answers, within=within, clock=clock)
     if systemd:
@@ -68,22 +72,26 @@ def ensure_docker(
     if not shutil.which("dockerd") and start is shell.start_daemon:
         raise MissingPrerequisite("there is no dockerd on this machine", todo=["run: invoke setup"])
     files = PID_FILES if pid_files is None else pid_files
-    removed, alive = clear_pid_files(files)
-    if alive:  # dockerd is starting, stopping or stuck: a second one would refuse to start
-
-        def ended() -> int | None:
-            return None if clear_pid_files(files)[1] else 0
-
+    removed, is_running = clear_pid_files(files)
+    if is_running:  # dockerd is starting, stopping or stuck: a second one would refuse to start
+        poll_old_dockerd = partial(_poll_by_pid_files, files)
         try:
-            wait(ended, log)
+            wait(poll_old_dockerd, log)
         except DaemonUnavailable:
-            if ended() is None:
+            if poll_old_dockerd() is None:  # it is stuck
                 raise
         else:
             return "Docker was starting, and responds now"
-    wait(start(["dockerd"], log), log)
-    after = f" after removing {', '.join(removed)}" if removed else ""
-    return f"started dockerd{after}; its log is {log}"
+    poll_new_dockerd = start(["dockerd"], log)
+    wait(poll_new_dockerd, log)
+    cleanup = f" after removing {', '.join(removed)}" if removed else ""
+    return f"started dockerd{cleanup}; its log is {log}"
+
+
+def _poll_by_pid_files(files: dict[Path, str]) -> int | None:
+    """Return None while the dockerd of the pid files runs, and then 0, like `Popen.poll`."""
+    _, is_running = clear_pid_files(files)
+    return None if is_running else 0
 
 
 def stop_docker(
@@ -104,8 +112,9 @@ def stop_docker(
 
 
 def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None) -> int:
-    """Return the process id of a dockerd that kubedrill may stop,
-    because `ensure_docker` would start it the same way.
+    """Return the process id of a dockerd that kubedrill may stop.
+
+    That is a dockerd which `ensure_docker` would start again in the same way.
 
     Raises:
         MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it
@@ -113,11 +122,9 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
     """
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = capabilities.pid_from(file)
-    ours = (
-        not (facts.systemd_runs() if systemd is None else systemd)
-        and docker_socket.socket_path() is not None
-    )
-    if not ours or pid is None or capabilities.process_name(pid) != "dockerd":
+    systemd = facts.systemd_runs() if systemd is None else systemd
+    can_start_again = not systemd and docker_socket.socket_path() is not None
+    if not can_start_again or pid is None or capabilities.process_name(pid) != "dockerd":
         raise MissingPrerequisite(
             "`invoke setup` did not start Docker, so kubedrill does not stop it",
             evidence=[
@@ -140,20 +147,21 @@ def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple
     Returns:
         The removed files, and whether a dockerd that one of the files names is running.
     """
-    removed, alive = [], False
+    removed = []
+    is_dockerd_running = False
     for file, program in files.items():
         if not file.exists():
             continue
         pid = capabilities.pid_from(file)
         if pid is not None and capabilities.process_name(pid, proc=proc) == program:
-            alive = alive or program == "dockerd"
+            is_dockerd_running = is_dockerd_running or program == "dockerd"
         else:
             file.unlink(missing_ok=True)
             removed.append(str(file))
-    return removed, alive
+    return removed, is_dockerd_running
 
 
-def _not_ours(path: Path, systemd: bool) -> MissingPrerequisite:
+def _build_permission_error(path: Path, systemd: bool) -> MissingPrerequisite:
     if docker_socket.ask(path) == "forbidden":
         return MissingPrerequisite(
             "this user may not use Docker",
@@ -167,11 +175,9 @@ def _not_ours(path: Path, systemd: bool) -> MissingPrerequisite:
 
 def start_command(systemd: bool) -> str:
     """Return the command that starts Docker. Only root can run it."""
-    return (
-        "systemctl start docker"
-        if systemd
-        else "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
-    )
+    if systemd:
+        return "systemctl start docker"
+    return "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
 
 
 # Names of earlier releases.

@@ -1,6 +1,6 @@
-"""Lead a unix socket of this process to Docker on another host.
+"""Relay a unix socket of this process to a Docker daemon on another host.
 
-So all code that talks to a Docker daemon knows one kind of address.
+So all other code talks to Docker through a unix socket, wherever Docker is.
 """
 
 from __future__ import annotations
@@ -27,21 +27,23 @@ from kubedrill.host import tls as host_tls
 from kubedrill.host.docker import ssh_ports
 from kubedrill.system import connection_errors, shell
 
-_PIECE, _PILE = 1 << 16, 1 << 20
-_LATER = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
-_CONNECT = 10.0
+_READ_SIZE = 1 << 16
+# Bytes that may wait for a slow receiver.
+_MAX_BUFFER = 1 << 20
+_TLS_WOULD_BLOCK = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
+_CONNECT_SECONDS = 10.0
 # A connection ends after a minute without a sign of life. Otherwise a command would wait for ever
 # for a host that was switched off. macOS calls the first limit TCP_KEEPALIVE. The last one is in
 # milliseconds.
-_GONE = {
+_KEEPALIVE_OPTIONS = {
     "TCP_KEEPIDLE": 15,
     "TCP_KEEPALIVE": 15,
     "TCP_KEEPINTVL": 15,
     "TCP_KEEPCNT": 3,
     "TCP_USER_TIMEOUT": 60_000,
 }
-_PORT = 2375
-_DOCKER = "/var/run/docker.sock"
+_DEFAULT_PORT = 2375
+_DEFAULT_SOCKET = "/var/run/docker.sock"
 # Why the latest connection to a Docker daemon failed, if it did. A relay's client sees only that
 # its own connection ends.
 _failure: deque[str] = deque(maxlen=1)
@@ -70,36 +72,31 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
             not reach the host.
     """
     try:
-        where = urlsplit(address)
-        port = where.port
+        url = urlsplit(address)
+        port = url.port
     except ValueError as error:
-        raise _unavailable(f"{address} is malformed: {error}") from error
+        raise _build_error(f"{address} is malformed: {error}") from error
     # A socket's path may have about 100 bytes, so it is not in the directory of this user's state.
     directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     path = directory / "engine.sock"
-    if where.scheme == "ssh" and where.hostname:
-        remote = unquote(where.path) if where.path.strip("/") else _DOCKER
+    if url.scheme == "ssh" and url.hostname:
+        remote = unquote(url.path) if url.path.strip("/") else _DEFAULT_SOCKET
         if ":" in remote:  # ssh would read it as HOST:PORT
-            raise _unavailable(f"ssh cannot forward a socket with a colon in its path: {remote}")
-        _forward_by_ssh(where, path, remote)
-    elif where.scheme in ("tcp", "http", "https") and where.hostname:
-        target = (where.hostname, port or _PORT)
-        tls = (
-            _tls(certificates, verify)
-            if certificates or where.scheme == "https" or not verify
-            else None
-        )
-        serve(path, lambda: _connected(target, tls))
+            raise _build_error(f"ssh cannot forward a socket with a colon in its path: {remote}")
+        _forward_by_ssh(url, path, remote)
+    elif url.scheme in ("tcp", "http", "https") and url.hostname:
+        target = (url.hostname, port or _DEFAULT_PORT)
+        uses_tls = certificates or url.scheme == "https" or not verify
+        tls = _tls_context(certificates, verify) if uses_tls else None
+        serve(path, lambda: _connect(target, tls))
     else:
-        raise _unavailable(f"{address} is no unix://, tcp:// or ssh:// address")
+        raise _build_error(f"{address} is no unix://, tcp:// or ssh:// address")
     return path
 
 
 def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
-    """Listen on a unix socket, and copy each connection to and from a new one that
-    `connect` opens.
-    """
+    """Listen on a unix socket, and relay each connection to a new one that `connect` opens."""
     server = socket.socket(socket.AF_UNIX)
     server.bind(str(path))
     server.listen(64)
@@ -114,48 +111,64 @@ def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
 
 def join(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
     """Copy a connection to and from a new one, until both have ended."""
-    # The client notices that nobody answers.
+    # Errors need no report here: the client sees that its connection ends.
     with client, contextlib.suppress(OSError), connect() as docker:
-        _copy(client, docker)
+        _copy_both_ways(client, docker)
 
 
-def _copy(one: socket.socket, another: socket.socket) -> None:
-    """Copy both ways in one thread: two must not use a TLS connection at the same time."""
-    other = {one: another, another: one}
-    unsent, talking = {one: b"", another: b""}, {one, another}
-    for each in other:
-        each.setblocking(False)
-    while talking or any(unsent.values()):
-        # What one side does not take yet must not pile up.
-        listened = [each for each in talking if len(unsent[other[each]]) < _PILE]
-        # Decrypted data may wait inside a TLS connection, where select does not see it.
-        decrypted = [
-            each for each in listened if isinstance(each, ssl.SSLSocket) and each.pending()
+def _copy_both_ways(client: socket.socket, docker: socket.socket) -> None:
+    """Copy data between two connections until both have ended.
+
+    One thread does it all, because two must not use a TLS connection at the same time.
+    """
+    peer_of = {client: docker, docker: client}
+    unsent_to = {client: b"", docker: b""}
+    open_sources = {client, docker}
+    for connection in peer_of:
+        connection.setblocking(False)
+
+    while open_sources or any(unsent_to.values()):
+        # Stop reading from one side while the other side does not take the data.
+        sources = [
+            source for source in open_sources if len(unsent_to[peer_of[source]]) < _MAX_BUFFER
         ]
-        waiting = [each for each in unsent if unsent[each]]
-        readable, writable, _ = select.select(listened, waiting, [], 0 if decrypted else None)
-        for each in {*readable, *decrypted}:
-            if (piece := _received(each)) is not None:
-                unsent[other[each]] += piece
-                if not piece:
-                    talking.discard(each)
-        for each in writable:
-            with contextlib.suppress(BlockingIOError, *_LATER):
-                unsent[each] = unsent[each][each.send(unsent[each]) :]
-        for each in other:
-            if other[each] not in talking and not unsent[each]:
+        sinks = [sink for sink, data in unsent_to.items() if data]
+        readable, writable = _await_ready(sources, sinks)
+        for source in readable:
+            piece = _receive(source)
+            if piece:
+                unsent_to[peer_of[source]] += piece
+            elif piece is not None:
+                open_sources.discard(source)
+        for sink in writable:
+            with contextlib.suppress(BlockingIOError, *_TLS_WOULD_BLOCK):
+                sent = sink.send(unsent_to[sink])
+                unsent_to[sink] = unsent_to[sink][sent:]
+        for sink, source in peer_of.items():
+            if source not in open_sources and not unsent_to[sink]:
                 with contextlib.suppress(OSError):
                     # SSLSocket's own method would end both directions.
-                    socket.socket.shutdown(each, socket.SHUT_WR)
+                    socket.socket.shutdown(sink, socket.SHUT_WR)
 
 
-def _received(source: socket.socket) -> bytes | None:
-    """Return what a connection has sent; nothing at its end,
-    and None if no whole record has arrived yet.
-    """
+def _await_ready(
+    sources: list[socket.socket], sinks: list[socket.socket]
+) -> tuple[set[socket.socket], list[socket.socket]]:
+    """Wait until a source can be read or a sink can be written, and return those that can."""
+    # Decrypted data may wait inside a TLS connection, where select does not see it.
+    decrypted = [
+        source for source in sources if isinstance(source, ssl.SSLSocket) and source.pending()
+    ]
+    timeout = 0 if decrypted else None
+    readable, writable, _ = select.select(sources, sinks, [], timeout)
+    return {*readable, *decrypted}, writable
+
+
+def _receive(source: socket.socket) -> bytes | None:
+    """Return what a connection has sent: b"" at its end, None if no whole record has arrived."""
     try:
-        return source.recv(_PIECE)
-    except (BlockingIOError, *_LATER):
+        return source.recv(_READ_SIZE)
+    except (BlockingIOError, *_TLS_WOULD_BLOCK):
         return None
     except OSError as error:  # it was cut off
         # With TLS 1.3, a refusal of our certificate comes after the handshake.
@@ -164,24 +177,25 @@ def _received(source: socket.socket) -> bytes | None:
         return b""
 
 
-def _connected(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.socket:
+def _connect(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.socket:
+    host, port = target
     try:
-        made = socket.create_connection(target, timeout=_CONNECT)
+        connection = socket.create_connection(target, timeout=_CONNECT_SECONDS)
         if tls:
-            made = tls.wrap_socket(made, server_hostname=target[0])
+            connection = tls.wrap_socket(connection, server_hostname=host)
     except OSError as error:
-        _failure.append(f"{target[0]}:{target[1]}: {connection_errors.plain(error)}")
+        _failure.append(f"{host}:{port}: {connection_errors.plain(error)}")
         raise
     _failure.clear()
-    made.settimeout(None)
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, value in _GONE.items():
+    connection.settimeout(None)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in _KEEPALIVE_OPTIONS.items():
         if hasattr(socket, name):
-            made.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-    return made
+            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    return connection
 
 
-def _tls(certificates: Path | None, verify: bool) -> ssl.SSLContext:
+def _tls_context(certificates: Path | None, verify: bool) -> ssl.SSLContext:
     """Return the TLS settings.
 
     A context of the docker command may lack the CA, or the client's certificate.
@@ -192,11 +206,11 @@ def _tls(certificates: Path | None, verify: bool) -> ssl.SSLContext:
         if "cert.pem" in files:
             tls.load_cert_chain(files["cert.pem"], files.get("key.pem"))
     except OSError as error:  # ssl.SSLError is an OSError
-        raise _unavailable(f"the certificates in {certificates} cannot be used: {error}") from error
+        raise _build_error(f"the certificates in {certificates} cannot be used: {error}") from error
     return tls
 
 
-def _forward_by_ssh(where: SplitResult, path: Path, remote: str) -> None:
+def _forward_by_ssh(url: SplitResult, path: Path, remote: str) -> None:
     """Let ssh forward the socket. Its settings for the host count, as for the docker command."""
     settings = (
         "BatchMode=yes",
@@ -204,10 +218,10 @@ def _forward_by_ssh(where: SplitResult, path: Path, remote: str) -> None:
         "ControlPath=none",
         "ServerAliveInterval=15",
     )
-    options = ssh_ports.login_options(where, settings)
+    options = ssh_ports.login_options(url, settings)
     log = path.with_name("ssh.log")
     # `cat` ends with its input, and so with this process, even if that is killed.
-    command = ["ssh", "-T", *options, "-L", f"{path}:{remote}", "--", where.hostname or "", "cat"]
+    command = ["ssh", "-T", *options, "-L", f"{path}:{remote}", "--", url.hostname or "", "cat"]
     process = shell.start_daemon(command, log, tied=True)
 
     def end() -> None:
@@ -217,18 +231,19 @@ def _forward_by_ssh(where: SplitResult, path: Path, remote: str) -> None:
     atexit.register(end)
     ssh_ports.await_login(lambda: path.exists() or process.poll() is not None)
     if not path.exists():
-        raise _unavailable(*log.read_text(errors="replace").splitlines()[-3:])
+        raise _build_error(*log.read_text(errors="replace").splitlines()[-3:])
 
 
 @functools.cache
 def real_host(name: str) -> str:
     """Return the host behind a name in ssh's settings, which other programs do not know."""
-    told = shell.run(["ssh", "-G", "--", name], check=False).stdout
-    found = re.search(r"^hostname (\S+)$", told, flags=re.MULTILINE)
-    return found[1] if found else name
+    settings = shell.run(["ssh", "-G", "--", name], check=False).stdout
+    match = re.search(r"^hostname (\S+)$", settings, flags=re.MULTILINE)
+    return match[1] if match else name
 
 
-def _unavailable(*evidence: str) -> DaemonUnavailable:
+def _build_error(*evidence: str) -> DaemonUnavailable:
+    """Return the error for an unreachable daemon, and remember its evidence for `failure`."""
     _failure.append("; ".join(evidence))
     return DaemonUnavailable(
         "Docker on the other host cannot be reached",

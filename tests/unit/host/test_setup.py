@@ -450,7 +450,7 @@ class TestContext:
         own_engine: str,
         wanted: str | None,
     ) -> None:
-        docker_socket._unless_here.cache_clear()
+        docker_socket._prefer_local_daemon.cache_clear()
         monkeypatch.setattr(docker_socket.sys, "platform", system)
         monkeypatch.setattr(docker_socket, "ask", lambda _: own_engine)
         assert docker_socket.address({"HOME": str(home)}) == (
