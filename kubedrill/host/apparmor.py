@@ -37,7 +37,7 @@ def confined_servers() -> tuple[str, ...]:
         except OSError:  # the profile was unloaded meanwhile
             continue
         # A profile is named after its binary, with or without the directory.
-        if mode in ("enforce", "kill") and _server(name) in SERVERS:
+        if mode in ("enforce", "kill") and _binary_of(name) in SERVERS:
             names.append(name)
     return tuple(sorted(names))
 
@@ -46,15 +46,15 @@ def findings(profiles: Sequence[str]) -> list[DoctorFinding]:
     """Return the doctor's warning about these profiles; no row if there are none."""
     if not profiles:
         return []
-    servers = ", ".join(_server(name) for name in profiles)
+    servers = ", ".join(_binary_of(name) for name in profiles)
     commands = "; ".join(f"printf {shlex.quote(name)} | sudo tee {REMOVE}" for name in profiles)
-    found = f"confines {', '.join(profiles)} in pods too"
-    follows = (
+    summary = f"confines {', '.join(profiles)} in pods too"
+    consequence = (
         "such pods may fail with 'Permission denied'; to unload until the next boot, "
         f"which leaves your machine's own {servers} unconfined: {commands}"
     )
-    return [DoctorFinding("AppArmor", found, "warn", follows)]
+    return [DoctorFinding("AppArmor", summary, "warn", consequence)]
 
 
-def _server(profile: str) -> str:
+def _binary_of(profile: str) -> str:
     return PurePosixPath(profile).name

@@ -1,5 +1,6 @@
-"""Make each build once, however many processes need it,
-and leave no unfinished one under its name.
+"""Build each file of the cache once, however many processes need it.
+
+An unfinished build never appears under its final name.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from kubedrill.system.locks import file_lock
 
 # Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin
 # with a dot.
-_LOCKED = ".work"
+_LOCKED_PREFIX = ".work"
 
 
 @contextlib.contextmanager
@@ -27,28 +28,28 @@ def workplace(parent: Path) -> Iterator[Path]:
 
     It is locked, so that `is_abandoned` knows at once if this process is killed.
     """
-    place = Path(tempfile.mkdtemp(dir=parent, prefix=".new-"))
-    opened = os.open(place, os.O_RDONLY)
+    directory = Path(tempfile.mkdtemp(dir=parent, prefix=".new-"))
+    descriptor = os.open(directory, os.O_RDONLY)
     try:
         with contextlib.suppress(OSError):  # a file system without locks
-            fcntl.flock(opened, fcntl.LOCK_SH)
-            place = place.rename(parent / f"{_LOCKED}{place.name}")
-        yield place
+            fcntl.flock(descriptor, fcntl.LOCK_SH)
+            directory = directory.rename(parent / f"{_LOCKED_PREFIX}{directory.name}")
+        yield directory
     finally:
-        shutil.rmtree(place, ignore_errors=True)
-        os.close(opened)
+        shutil.rmtree(directory, ignore_errors=True)
+        os.close(descriptor)
 
 
-def is_abandoned(place: Path) -> bool:
+def is_abandoned(directory: Path) -> bool:
     """Return whether a directory is a `workplace` whose process has ended."""
-    if not place.name.startswith(_LOCKED):
+    if not directory.name.startswith(_LOCKED_PREFIX):
         return False
     try:
-        opened = os.open(place, os.O_RDONLY)
+        descriptor = os.open(directory, os.O_RDONLY)
         try:
-            fcntl.flock(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         finally:
-            os.close(opened)
+            os.close(descriptor)
     except OSError:
         return False
     return True
@@ -73,8 +74,8 @@ def ensure(
     with file_lock(f"{target}.lock"):
         if target.exists():
             return target
-        with workplace(target.parent) as place:
-            unfinished = place / target.name
+        with workplace(target.parent) as directory:
+            unfinished = directory / target.name
             with report or contextlib.nullcontext():
                 make(unfinished)
             if unfinished.is_dir():

@@ -48,25 +48,31 @@ def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
 
     A cluster with several control planes also has a load balancer.
     """
-    balancers = int(spec.control_planes > 1)
+    balancers = 1 if spec.control_planes > 1 else 0
     build_disk = 0 if built else BUILD_DISK_MIB
     if spec.kind.virtual:
-        asked = [
-            spec.settings(key).memory or spec.vm.size(key)[0] or SIZES[key.rpartition("-")[0]][0]
-            for key in spec.node_keys()
-        ]
-        asked += [SIZES["load-balancer"][0]] * balancers
-        return sum(each + VM_MIB for each in asked) + HOST_MIB, len(
-            asked
-        ) * VM_DISK_MIB + build_disk
+        vm_memories = [_memory_of_vm(spec, key) for key in spec.node_keys()]
+        if balancers:
+            balancer_memory, _ = SIZES["load-balancer"]
+            vm_memories.append(balancer_memory)
+        vms = len(vm_memories)
+        return sum(vm_memories) + vms * VM_MIB + HOST_MIB, vms * VM_DISK_MIB + build_disk
     memory = (
         spec.control_planes * CONTROL_PLANE_MIB
         + spec.workers * WORKER_MIB
         + balancers * BALANCER_MIB
+        + len(spec.etcd_keys()) * ETCD_MIB
+        + math.ceil(spec.hollow * HOLLOW_MIB)
         + HOST_MIB
     )
-    memory += len(spec.etcd_keys()) * ETCD_MIB + math.ceil(spec.hollow * HOLLOW_MIB)
     return memory, spec.count_nodes() * NODE_DISK_MIB + build_disk
+
+
+def _memory_of_vm(spec: ClusterSpec, key: str) -> int:
+    """Return the MiB of a VM such as 'worker-1'. The most specific setting counts."""
+    role, _, _ = key.rpartition("-")
+    cluster_memory, _ = spec.vm.size(key)
+    return spec.settings(key).memory or cluster_memory or SIZES[role][0]
 
 
 def inotify_needs(nodes: int) -> facts.Inotify:
@@ -92,43 +98,46 @@ def preflight(
 ) -> None:
     """Raise if this host has no room for a new cluster.
 
-    As root, also raise inotify limits that are too low.
-
-    For other users, the first process of each node raises them
-    (images/files/usr/local/sbin/kubedrill-entrypoint).
+    As root, also increase inotify limits that are too low. For other users, the first process of
+    each node increases them (images/files/usr/local/sbin/kubedrill-entrypoint).
 
     Args:
+        built: whether the node image exists, so that no build needs disk space.
         beside: the cluster as it is running now, if nodes are to be added. Only the difference must
             fit.
     """
     if spec.kind.elsewhere:  # the host cluster's scheduler decides
         return
-    need_memory, need_disk = needs(spec, built=built)
-    more = ""
+    needed_memory, needed_disk = needs(spec, built=built)
+    unit = "MiB"
     if beside is not None:
-        there = needs(beside, built=True)
-        need_memory, need_disk, more = need_memory - there[0], need_disk - there[1], " more"
-    have_memory, have_disk = memory().available, free_for_cluster(docker_root, free_disk)
-    short = []
-    if have_memory < need_memory:
-        short.append(f"memory: {need_memory} MiB{more} are needed, {have_memory} MiB are available")
-    if have_disk < need_disk:
-        short.append(f"disk: {need_disk} MiB{more} are needed, {have_disk} MiB are free")
-    if short:
-        raise MissingPrerequisite(
-            f"this machine has no room for {describe(spec)}",
-            evidence=short,
-            todo=[
-                "use fewer nodes",
-                "or remove unused clusters: invoke status; invoke down --name NAME",
-                *(["or remove unused builds: invoke prune"] if have_disk < need_disk else []),
-            ],
+        used_memory, used_disk = needs(beside, built=True)
+        needed_memory -= used_memory
+        needed_disk -= used_disk
+        unit = "MiB more"
+    available_memory = memory().available
+    available_disk = free_for_cluster(docker_root, free_disk)
+
+    shortages = []
+    todo = ["use fewer nodes", "or remove unused clusters: invoke status; invoke down --name NAME"]
+    if available_memory < needed_memory:
+        shortages.append(
+            f"memory: {needed_memory} {unit} are needed, {available_memory} MiB are available"
         )
+    if available_disk < needed_disk:
+        shortages.append(f"disk: {needed_disk} {unit} are needed, {available_disk} MiB are free")
+        todo.append("or remove unused builds: invoke prune")
+    if shortages:
+        raise MissingPrerequisite(
+            f"this machine has no room for {describe(spec)}", evidence=shortages, todo=todo
+        )
+
     if spec.kind.virtual:  # each VM has its own kernel, and so its own limits
         return
-    need = inotify_for_cluster(spec)
-    if (facts.is_root() if root is None else root) and lower(facts.inotify_limits(proc=proc), need):
-        facts.raise_inotify_limits(facts.Inotify(*map(max, need, INOTIFY)), proc=proc)
+    needed_limits = inotify_for_cluster(spec)
+    is_root = facts.is_root() if root is None else root
+    if is_root and is_too_low(facts.inotify_limits(proc=proc), needed_limits):
+        facts.raise_inotify_limits(at_least_recommended(needed_limits), proc=proc)
 
 
 def docker_root(info: Mapping[str, Any] | None) -> Path:
@@ -147,18 +156,33 @@ def free_for_cluster(
     return min(free_disk(docker_root), free_disk(paths.cache()))
 
 
-def lower(now: facts.Inotify, need: facts.Inotify) -> bool:
+def at_least_recommended(inotify: facts.Inotify) -> facts.Inotify:
+    """Return inotify limits, each increased to that in INOTIFY if it is lower."""
+    instances = max(inotify.instances, INOTIFY.instances)
+    watches = max(inotify.watches, INOTIFY.watches)
+    return facts.Inotify(instances, watches)
+
+
+def is_too_low(now: facts.Inotify, need: facts.Inotify) -> bool:
     """Return whether one of the current limits is lower than needed."""
     return now.instances < need.instances or now.watches < need.watches
 
 
-def limits(values: facts.Inotify) -> str:
+def describe_inotify(values: facts.Inotify) -> str:
     """Describe inotify limits in words."""
     return f"{values.instances} instances and {values.watches} watches"
 
 
 def describe(spec: ClusterSpec) -> str:
     """Describe the size of a cluster in words."""
-    further = [f"{len(spec.etcd_keys())} etcd nodes"] if spec.etcd_keys() else []
-    further += [f"{spec.hollow} hollow nodes"] if spec.hollow else []
-    return " and ".join([f"a cluster of {spec.control_planes}+{spec.workers} nodes", *further])
+    parts = [f"a cluster of {spec.control_planes}+{spec.workers} nodes"]
+    if spec.etcd_keys():
+        parts.append(f"{len(spec.etcd_keys())} etcd nodes")
+    if spec.hollow:
+        parts.append(f"{spec.hollow} hollow nodes")
+    return " and ".join(parts)
+
+
+# Names of earlier releases.
+limits = describe_inotify
+lower = is_too_low

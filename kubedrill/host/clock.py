@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
 
@@ -15,10 +16,10 @@ from typing import NamedTuple
 _SINCE_BOOT = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 # Seconds. Clocks that differ by less were read by a busy host. A shorter sleep or step changes no
 # verdict.
-_JUMP = 0.25
+_MIN_JUMP = 0.25
 _TRIES = 5
 # A process on a busy host writes a line this many seconds late, at most.
-_LATE = 1.0
+_MAX_DELAY = 1.0
 
 
 class ClockReading(NamedTuple):
@@ -72,10 +73,15 @@ class Jump(NamedTuple):
 
 
 class RunClock:
-    """The clock of a run. It begins when it is created, and runs on while the host sleeps."""
+    """The clock of a run. It begins when it is created, and runs on while the host sleeps.
+
+    A "second of the run" is a time on this clock. Each sleep of the host, and each step of its wall
+    clock, begins a new `Stretch`, so that times of other clocks can be converted later.
+    """
 
     def __init__(self, read: Callable[[], ClockReading] = read) -> None:
-        self._read, self._lock = read, threading.Lock()
+        self._read = read
+        self._lock = threading.Lock()
         self._first = read()
         self._stretches = [Stretch(0.0, 0.0, 0.0, self._first.wall)]
 
@@ -89,34 +95,32 @@ class RunClock:
         return self._stretches[-1].zero
 
     def now(self) -> float:
-        """Return the seconds since the start of the run,
-        and notice sleeps and steps since the last call.
-        """
+        """Return the seconds since the start of the run. Also record any new sleep or step."""
         with self._lock:
-            known = self._stretches[-1]
+            current = self._stretches[-1]
             for _ in range(_TRIES):
-                seen = self._read()
-                since = seen.boot - self._first.boot
-                asleep = since - (seen.awake - self._first.awake)
-                zero = seen.wall - since
-                if abs(asleep - known.asleep) < _JUMP and abs(zero - known.zero) < _JUMP:
-                    self._stretches[-1] = replace(known, until=max(since, known.until))
-                    return since
+                reading = self._read()
+                elapsed = reading.boot - self._first.boot
+                asleep = elapsed - (reading.awake - self._first.awake)
+                zero = reading.wall - elapsed
+                has_slept = abs(asleep - current.asleep) >= _MIN_JUMP
+                has_stepped = abs(zero - current.zero) >= _MIN_JUMP
+                if not has_slept and not has_stepped:
+                    self._stretches[-1] = replace(current, until=max(elapsed, current.until))
+                    return elapsed
                 # The process may have waited for a core between two clocks. Then the next reading
                 # is as usual.
-            self._stretches.append(Stretch(since, since, asleep, zero))
-            return since
+            self._stretches.append(Stretch(elapsed, elapsed, asleep, zero))
+            return elapsed
 
     def jumps(self) -> list[Jump]:
         """Return all sleeps and steps of the wall clock so far."""
-        pairs = zip(self._stretches, self._stretches[1:], strict=False)
-        found = [
-            Jump(new.since, new.asleep - old.asleep, new.zero - old.zero) for old, new in pairs
-        ]
-        return [
-            Jump(at, *(seconds if abs(seconds) >= _JUMP else 0.0 for seconds in jump))
-            for at, *jump in found
-        ]
+        jumps = []
+        for before, after in pairwise(self._stretches):
+            slept = _ignore_noise(after.asleep - before.asleep)
+            stepped = _ignore_noise(after.zero - before.zero)
+            jumps.append(Jump(after.since, slept, stepped))
+        return jumps
 
     def of_wall(self, wall: float) -> float:
         """Return the second of the run at which the wall clock showed a time.
@@ -124,62 +128,74 @@ class RunClock:
         If it showed this time twice, the later one counts.
         """
 
-        def outside(stretch: Stretch) -> float:
-            return max(
-                stretch.since - (wall - stretch.zero), wall - stretch.zero - stretch.until, 0.0
-            )
+        def distance_from(stretch: Stretch) -> float:
+            second = wall - stretch.zero
+            return max(stretch.since - second, second - stretch.until, 0.0)
 
-        return wall - min(reversed(self._stretches), key=outside).zero
+        nearest = min(reversed(self._stretches), key=distance_from)
+        return wall - nearest.zero
 
     def of_process(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float]:
-        """Return a function that turns times of another process on this host into
-        seconds of the run.
+        """Return a function that turns times of another local process into seconds of the run.
 
         Such a process reads the wall clock once, when it begins, and counts the seconds awake from
-        there.
+        there. So the conversion depends on the stretch in which the process began. The stretch
+        that explains its output best is chosen.
 
         Args:
-            lines: (what the wall clock showed when a line was written, what the process took for
-                the time).
+            lines: for each line of its output, the wall clock's time and the process's own time.
         """
+
+        def mismatch_if_begun_in(stretch: Stretch) -> float:
+            errors = []
+            for wall_time, process_time in lines:
+                second = self._process_time_to_second(process_time, stretch)
+                errors.append(abs(self._wall_clock_at(second) - wall_time))
+            return median(errors)
+
         began = self._stretches[0]
         if len(self._stretches) > 1 and lines:
-            began = min(
-                self._stretches,
-                key=lambda stretch: median(
-                    abs(self._wall(self._since(told, stretch)) - shown) for shown, told in lines
-                ),
-            )
-        return lambda told: self._since(told, began)
+            began = min(self._stretches, key=mismatch_if_begun_in)
+        return lambda process_time: self._process_time_to_second(process_time, began)
 
     def of_neighbour(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float] | None:
-        """Return `of_process` for a process that may run elsewhere.
+        """Return the result of `of_process` for a process that may run on another host.
 
         Return None if this host's clocks have not jumped, or if those of the process did not jump
         with them.
         """
         if len(self._stretches) == 1 or not lines:
             return None
-        place = self.of_process(lines)
-        here = all(
-            abs(self._wall(place(told)) - shown) < _LATE for shown, told in (lines[0], lines[-1])
-        )
-        return place if here else None
+        to_second = self.of_process(lines)
+        for wall_time, process_time in (lines[0], lines[-1]):
+            expected_wall_time = self._wall_clock_at(to_second(process_time))
+            if abs(expected_wall_time - wall_time) >= _MAX_DELAY:
+                return None
+        return to_second
 
-    def _since(self, told: float, began: Stretch) -> float:
+    def _process_time_to_second(self, process_time: float, began: Stretch) -> float:
         """Return the second of the run for a time of a process that began in a stretch."""
-        awake = told - began.zero - began.asleep
-        slept = [
-            stretch.asleep for stretch in self._stretches if stretch.since - stretch.asleep <= awake
-        ]
-        return awake + (slept[-1] if slept else 0.0)
+        awake = process_time - began.zero - began.asleep
+        asleep = 0.0
+        for stretch in self._stretches:
+            awake_at_start = stretch.since - stretch.asleep
+            if awake_at_start <= awake:
+                asleep = stretch.asleep
+        return awake + asleep
 
-    def _wall(self, since: float) -> float:
-        """Return what the wall clock showed at a second of the run; infinite before the run,
-        when no process began.
+    def _wall_clock_at(self, second: float) -> float:
+        """Return what the wall clock showed at a second of the run.
+
+        The result is infinite before the run, when no process of the run can have begun.
         """
-        zeros = [stretch.zero for stretch in self._stretches if stretch.since <= since]
-        return since + zeros[-1] if zeros else math.inf
+        for stretch in reversed(self._stretches):
+            if stretch.since <= second:
+                return second + stretch.zero
+        return math.inf
+
+
+def _ignore_noise(seconds: float) -> float:
+    return seconds if abs(seconds) >= _MIN_JUMP else 0.0
 
 
 # Name of earlier releases.

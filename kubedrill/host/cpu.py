@@ -1,6 +1,4 @@
-"""Measure how busy the cores are, and which share of them the hypervisor takes if
-this host is a VM.
-"""
+"""Measure how busy the cores are, and which share of them a hypervisor takes from this host."""
 
 from __future__ import annotations
 
@@ -16,20 +14,20 @@ from kubedrill.host import facts
 # If the cores were busy for a larger share of a run, a late result proves nothing: the cores may be
 # the cause.
 SATURATED = 0.85
-# If the host or other programs took a larger share of the cores at one moment, a late result at
-# that moment proves nothing. Unlike busy cores, hardly any drill can cause this.
+# If the hypervisor or other processes took a larger share of the cores at one moment, a late result
+# at that moment proves nothing. Unlike busy cores, hardly any drill can cause this.
 TAKEN = 0.25
-# If the host took a larger share during a whole measurement, the measured times say little about
-# the program.
+# If the hypervisor took a larger share during a whole measurement, the measured times say little
+# about the program.
 DISTURBED = 0.05
 # Cores that were busy for at most this share of the last second have room for more work.
 CALM = 0.5
-# Busier cores are still getting calmer if the last _STRETCH seconds were less busy than the
-# _STRETCH seconds before, by at least the share _CALMER.
-_STRETCH = 5
-_CALMER = 0.05
+# Busier cores are still getting calmer if the last _TREND_SECONDS were less busy than the
+# _TREND_SECONDS before, by at least the share _MIN_DROP.
+_TREND_SECONDS = 5
+_MIN_DROP = 0.05
 # Seconds that are added before and after a moment, because CpuLog has one entry a second.
-_AROUND = 1.0
+_MARGIN_SECONDS = 1.0
 # Every reason that blames busy cores ends with these words.
 TOO_BUSY = "too busy for a verdict on this"
 
@@ -41,8 +39,8 @@ class CpuTime:
     Args:
         idle: time without work, waiting for a disk, or running niced processes, which give way to
             all others.
-        stolen: time that the host of this VM gave to others.
-        others: time that other programs of this host took away from the lab (others.py); 0 if
+        stolen: time that the hypervisor gave to others, if this host is a VM.
+        others: time that other processes of this host took away from the cluster (others.py); 0 if
             unknown.
     """
 
@@ -62,11 +60,10 @@ def read(*, proc: Path = Path("/proc")) -> CpuTime | None:
 
 def parse(text: str) -> CpuTime:
     """Return the CPU time in the text of /proc/stat."""
-    words = text.splitlines()[0].split()[1:9]
-    user, nice, system, idle, wait, irq, softirq, stolen = map(int, words)
-    return CpuTime(
-        user + nice + system + idle + wait + irq + softirq + stolen, idle + wait + nice, stolen
-    )
+    first_line = text.splitlines()[0]
+    times = [int(word) for word in first_line.split()[1:9]]
+    _user, nice, _system, idle, iowait, _irq, _softirq, stolen = times
+    return CpuTime(total=sum(times), idle=idle + iowait + nice, stolen=stolen)
 
 
 def shares(before: CpuTime | None, after: CpuTime | None) -> tuple[float, float] | None:
@@ -77,13 +74,15 @@ def shares(before: CpuTime | None, after: CpuTime | None) -> tuple[float, float]
     if before is None or after is None or after.total <= before.total:
         return None
     total = after.total - before.total
-    return 1 - (after.idle - before.idle) / total, (after.stolen - before.stolen) / total
+    busy = 1 - (after.idle - before.idle) / total
+    stolen = (after.stolen - before.stolen) / total
+    return busy, stolen
 
 
 def between(before: CpuTime | None, after: CpuTime | None) -> str:
     """Describe how busy the cores were between two readings. Empty if that is unknown."""
-    known = shares(before, after)
-    return Taken(0, *known).words if known else ""
+    load = shares(before, after)
+    return Taken(0, *load).words if load else ""
 
 
 def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
@@ -93,28 +92,37 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
 
     A mean of 85% over a minute or more means that all cores were busy most of the time. Results
     that are in time count nevertheless. Late results do not, because everything waited for a core:
-    the same drills on the same host once took two to four times their usual CPU time while its host
-    served others, and missed limits that they otherwise keep.
+    the same drills on the same host once took two to four times their usual CPU time while its
+    hypervisor served others, and missed limits that they otherwise keep.
     """
-    known = shares(before, after)
-    if known is None or known[0] < SATURATED:
+    load = shares(before, after)
+    if load is None:
         return ""
-    busy, stolen = known
+    busy, stolen = load
+    if busy < SATURATED:
+        return ""
     how_busy = between(before, after) if stolen >= 0.01 else f"{busy:.0%} busy"
     return f"the host's CPU was {how_busy}: {TOO_BUSY}"
 
 
 def rest(busy: Sequence[float]) -> tuple[bool, float]:
-    """Return whether the cores are at rest or get no calmer, and which share of them is free.
+    """Decide whether a wait for calm cores can end.
 
     Args:
         busy: the busy share (0 to 1) of the cores in each second of the wait so far.
+
+    Returns:
+        Whether the cores are calm or get no calmer, and the share of them that is free.
     """
-    if not busy or busy[-1] <= CALM:
-        return bool(busy), 1 - sum(busy[-1:])
-    now, before = fmean(busy[-_STRETCH:]), busy[-2 * _STRETCH : -_STRETCH]
+    if not busy:
+        return False, 1
+    if busy[-1] <= CALM:
+        return True, 1 - busy[-1]
+    recent = fmean(busy[-_TREND_SECONDS:])
+    earlier = busy[-2 * _TREND_SECONDS : -_TREND_SECONDS]
     # A bring-up that is about to end would make the cores calmer.
-    return len(before) == _STRETCH and fmean(before) - now < _CALMER, 1 - now
+    is_steady = len(earlier) == _TREND_SECONDS and fmean(earlier) - recent < _MIN_DROP
+    return is_steady, 1 - recent
 
 
 @dataclass(frozen=True)
@@ -123,7 +131,7 @@ class Taken:
 
     Args:
         busy: the busy share (0 to 1) of the cores. None if unknown.
-        stolen: the share (0 to 1) of the cores that the host took. None if unknown.
+        stolen: the share (0 to 1) of the cores that the hypervisor took. None if unknown.
     """
 
     seconds: float
@@ -144,13 +152,16 @@ class Stopwatch:
     def __init__(
         self, clock: Callable[[], float] = time.monotonic, read: Callable[[], CpuTime | None] = read
     ) -> None:
-        self._clock, self._read = clock, read
-        self._began, self._cores = clock(), read()
+        self._clock = clock
+        self._read = read
+        self._began = clock()
+        self._first_reading = read()
 
     def taken(self) -> Taken:
         """Return the time and the load of the cores since the start."""
-        seconds, known = self._clock() - self._began, shares(self._cores, self._read())
-        return Taken(seconds, *known) if known else Taken(seconds)
+        seconds = self._clock() - self._began
+        load = shares(self._first_reading, self._read())
+        return Taken(seconds, *load) if load else Taken(seconds)
 
 
 class CpuLog:
@@ -167,7 +178,8 @@ class CpuLog:
         read: Callable[[], CpuTime | None] = read,
         cores: int | None = None,
     ) -> None:
-        self._now, self._read = now, read
+        self._now = now
+        self._read = read
         self.cores = cores or facts.cores()
         self._notes: list[tuple[float, CpuTime]] = []
         self.note()
@@ -175,8 +187,8 @@ class CpuLog:
     @classmethod
     def replay(cls, notes: Sequence[tuple[float, CpuTime]]) -> CpuLog:
         """Return a log that stands still at the last of these saved notes."""
-        time, cpu_time = notes[-1] if notes else (0.0, None)
-        log = cls(lambda: time, lambda: cpu_time, cores=1)
+        second, cpu_time = notes[-1] if notes else (0.0, None)
+        log = cls(lambda: second, lambda: cpu_time, cores=1)
         log._notes = list(notes)
         return log
 
@@ -187,11 +199,11 @@ class CpuLog:
 
     def note(self) -> None:
         """Add the current CPU time to the log."""
-        if (seen := self._read()) is not None:
-            self._notes.append((self._now(), seen))
+        if (reading := self._read()) is not None:
+            self._notes.append((self._now(), reading))
 
     def rest(self, since: float) -> tuple[bool, float]:
-        """Return the result of the function `rest` for the time since a moment.
+        """Decide whether a wait for calm cores can end. See the function `rest`.
 
         Call this method once a second. If the CPU time cannot be read, all cores count as free.
 
@@ -199,9 +211,15 @@ class CpuLog:
             since: start of the wait, in seconds of the run.
         """
         self.note()
-        noted = [seen for at, seen in self._notes if at >= since]
-        busy = [known[0] for pair in pairwise(noted) if (known := shares(*pair))]
-        return rest(busy) if self._notes else (True, 1.0)
+        if not self._notes:
+            return True, 1.0
+        readings = [reading for second, reading in self._notes if second >= since]
+        busy_shares = []
+        for before, after in pairwise(readings):
+            if load := shares(before, after):
+                busy, _ = load
+                busy_shares.append(busy)
+        return rest(busy_shares)
 
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
         """Return why this host may have caused a late result. Empty if it did not.
@@ -209,39 +227,44 @@ class CpuLog:
         Args:
             moments: (start, end) of each late moment, in seconds of the run. Empty if unknown.
         """
-        first = self._notes[0][1] if self._notes else None
-        return saturated(first, self._read()) or self.taken(moments)
+        first_reading = self._notes[0][1] if self._notes else None
+        return saturated(first_reading, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
-        """Return why this host's hypervisor or other programs may have caused a late or
-        missing result.
+        """Return why the hypervisor or other processes may have caused a late or missing result.
 
         Returns:
-            The reason. Empty if they left the lab enough of the cores in at least one of the
+            The reason. Empty if they left the cluster enough of the cores in at least one of the
             moments.
         """
         self.note()
-        shares = [self._share(start - _AROUND, end + _AROUND) for start, end in moments]
-        if not shares or min(shares) < TAKEN:
+        taken_shares = [
+            self._taken_share(start - _MARGIN_SECONDS, end + _MARGIN_SECONDS)
+            for start, end in moments
+        ]
+        smallest = min(taken_shares, default=0.0)
+        if smallest < TAKEN:
             return ""
-        by = "the hypervisor or other processes" if self._notes[-1][1].others else "the hypervisor"
+        _, last_reading = self._notes[-1]
+        culprit = "the hypervisor or other processes" if last_reading.others else "the hypervisor"
         return (
-            f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
+            f"just then {smallest:.0%} or more of the host's CPU was taken by {culprit}: {TOO_BUSY}"
         )
 
-    def _share(self, start: float, end: float) -> float:
-        """Return the share of the cores that others took in a period that covers at
-        least start to end.
-        """
+    def _taken_share(self, start: float, end: float) -> float:
+        """Return the share of the cores that others took, between the notes around a period."""
         if not self._notes:
             return 0.0
-        earlier = [seen for at, seen in self._notes if at <= start] or [self._notes[0][1]]
-        later = [seen for at, seen in self._notes if at >= end] or [self._notes[-1][1]]
-        before, after = earlier[-1], later[0]
-        known = shares(before, after)
-        if known is None:
+        earlier = [reading for second, reading in self._notes if second <= start]
+        later = [reading for second, reading in self._notes if second >= end]
+        before = earlier[-1] if earlier else self._notes[0][1]
+        after = later[0] if later else self._notes[-1][1]
+        load = shares(before, after)
+        if load is None:
             return 0.0
-        return known[1] + (after.others - before.others) / (after.total - before.total)
+        _, stolen = load
+        taken_by_processes = (after.others - before.others) / (after.total - before.total)
+        return stolen + taken_by_processes
 
 
 # Name of earlier releases.

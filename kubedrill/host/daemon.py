@@ -23,6 +23,8 @@ def wait_for(
     """Wait until a service answers.
 
     Args:
+        unit: the service's name in systemd.
+        answers: returns whether the service responds.
         ended: returns the exit status of the service's process; None while it runs.
         log: the file that the service writes to; None if systemd started it.
         within: seconds to wait at most.
@@ -31,24 +33,26 @@ def wait_for(
         DaemonUnavailable: the service does not answer in time, or its process ended.
     """
 
-    def unavailable(what: str) -> DaemonUnavailable:
-        lines = log.read_text(errors="replace").splitlines()[-15:] if log and log.exists() else []
-        see = f"see the whole log: {log}" if log else f"see: journalctl -u {unit}"
-        return DaemonUnavailable(what, evidence=lines, todo=[see])
+    def build_error(headline: str) -> DaemonUnavailable:
+        if log is None:
+            return DaemonUnavailable(headline, todo=[f"see: journalctl -u {unit}"])
+        lines = log.read_text(errors="replace").splitlines()[-15:] if log.exists() else []
+        return DaemonUnavailable(headline, evidence=lines, todo=[f"see the whole log: {log}"])
 
-    def read() -> bool:
-        answered, status = answers(), ended()
-        if not answered and status is not None:
-            raise unavailable(f"{name} ended with status {status}")
-        return answered
+    def poll() -> bool:
+        responds = answers()
+        status = ended()
+        if not responds and status is not None:
+            raise build_error(f"{name} ended with status {status}")
+        return responds
 
     try:
         until(
-            read,
-            lambda answered: (answered, "it responds" if answered else "it does not respond"),
+            poll,
+            lambda responds: (responds, "it responds" if responds else "it does not respond"),
             within=within,
             what=f"{name} responds",
             clock=clock,
         )
     except TimedOut as error:
-        raise unavailable(f"{name} does not respond within {within:g} s") from error
+        raise build_error(f"{name} does not respond within {within:g} s") from error

@@ -21,11 +21,11 @@ from kubedrill.host import apparmor, capacity, finding, prerequisites
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
+    describe_inotify,
     docker_root,
     free_for_cluster,
     inotify_for_cluster,
-    limits,
-    lower,
+    is_too_low,
     needs,
 )
 from kubedrill.host.docker import base_images, docker_check, docker_socket
@@ -119,13 +119,12 @@ def examine(
             them.
     """
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
-        found = ": ".join(["no Docker daemon responds", *docker_socket.failure()])
-        return [DoctorFinding("engine", found, "fail", "; ".join(docker_check.remedies()))]
-    seen = look(engine_info, network=network, unreachable=unreachable, nodes=nodes)
-    return judge(spec or ClusterSpec(), seen, built=built)
+        return [_unavailable_docker_row("no Docker daemon responds")]
+    facts = collect_facts(engine_info, network=network, unreachable=unreachable, nodes=nodes)
+    return judge(spec or ClusterSpec(), facts, built=built)
 
 
-def look(
+def collect_facts(
     engine_info: DockerInfo,
     *,
     network: bool = True,
@@ -133,43 +132,53 @@ def look(
     nodes: DockerHost | None = None,
 ) -> Facts:
     """Collect all facts that `judge` needs, from this host and the one on which nodes will run."""
-    nodes = nodes or DockerHost()
+    docker_host = nodes or DockerHost()
     try:
         info = engine_info()
     except DaemonUnavailable:
         info = None
-    required = go_toolchain.required_version()
-    go = go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False)
-    base = base_images.usable() if network and info else None
+    go_required = go_toolchain.required_version()
+    go = go_toolchain.choose(go_required, go_toolchain.installed(), {}, may_install=False)
+
+    base_image = None
+    if network and info:
+        base = base_images.usable()
+        base_image = base.image if base else ""
+    if docker_host.is_this_one:
+        missing_capabilities = missing_docker_capabilities()
+    else:
+        missing_capabilities = tuple(docker_host.lacking())
+    should_try_apt = network and not base_image and shutil.which("apt-cache")
+
     return Facts(
         docker=info,
         kernel=platform.release(),
-        cgroup=nodes.cgroup_version(),
-        missing_capabilities=missing_docker_capabilities()
-        if nodes.is_this_one
-        else tuple(nodes.lacking()),
-        inotify=host.inotify_limits(proc=nodes.proc),
-        memory=nodes.memory(),
-        disk=free_for_cluster(docker_root(info), nodes.free_disk()),
-        features=nodes.kernel_features(),
+        cgroup=docker_host.cgroup_version(),
+        missing_capabilities=missing_capabilities,
+        inotify=host.inotify_limits(proc=docker_host.proc),
+        memory=docker_host.memory(),
+        disk=free_for_cluster(docker_root(info), docker_host.free_disk()),
+        features=docker_host.kernel_features(),
         kvm=vm_drivers.kvm(),
         no_vms=why_no_vms(),
         go=go,
-        go_required=required,
+        go_required=go_required,
         mmdebstrap=bool(shutil.which("mmdebstrap")),
-        go_proxy=_go_proxy(go) if network else None,
-        # apt names an installed package as its own candidate. Only a line with a URL stands for an
-        # archive.
-        apt="://" in prerequisites.policy(["systemd"])
-        if network and not base and shutil.which("apt-cache")
-        else None,
+        go_proxy=_try_go_proxy(go) if network else None,
+        apt=_archive_offers_systemd() if should_try_apt else None,
         official=unreachable() if network and unreachable else None,
         root=host.is_root(),
         unwritable=system_errors.unwritable(),
-        base_image=(base.image if base else "") if network and info else None,
-        confined=apparmor.confined_servers() if nodes.is_this_one else (),
+        base_image=base_image,
+        confined=apparmor.confined_servers() if docker_host.is_this_one else (),
         uses_virtualbox=vm_drivers.choose("auto") == vm_drivers.VIRTUALBOX,
     )
+
+
+def _archive_offers_systemd() -> bool:
+    # apt names an installed package as its own candidate. Only a line with a URL stands for an
+    # archive.
+    return "://" in prerequisites.policy(["systemd"])
 
 
 def why_no_vms() -> str:
@@ -179,126 +188,127 @@ def why_no_vms() -> str:
 
 def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[DoctorFinding]:
     """Judge the facts for the requested cluster. This function is pure."""
-    findings = [*_docker_rows(facts), _inotify_row(spec, facts), *_room_rows(spec, facts, built)]
-    findings += [_directories_row(facts.unwritable)]
-    findings += [*_kernel_rows(spec, facts.features), _kvm_row(facts), _vms_row(facts)]
+    findings = [
+        _docker_row(facts.docker),
+        _cgroup_row(facts),
+        _capabilities_row(facts.missing_capabilities),
+        _inotify_row(spec, facts),
+        *_capacity_rows(spec, facts, built),
+        _directories_row(facts.unwritable),
+        _kernel_row(spec, facts.features),
+        _kvm_row(facts),
+        _vms_row(facts),
+    ]
     if spec.kind.shares_kernel:
         findings += apparmor.findings(facts.confined)
-    return findings + _build_rows(facts) + _source_rows(facts)
+    return [*findings, _go_row(facts), _mmdebstrap_row(facts), *_source_rows(facts)]
 
 
-def _docker_rows(facts: Facts) -> list[DoctorFinding]:
-    cgroup = str((facts.docker or {}).get("CgroupVersion") or facts.cgroup)
-    follows = "nodes are told to accept cgroup v1" if cgroup == "1" else ""
-    rows = [_docker_row(facts.docker), DoctorFinding("cgroup", f"version {cgroup}", "ok", follows)]
-    missing = facts.missing_capabilities
+def _cgroup_row(facts: Facts) -> DoctorFinding:
+    docker_info = facts.docker or {}
+    version = str(docker_info.get("CgroupVersion") or facts.cgroup)
+    consequence = "nodes are told to accept cgroup v1" if version == "1" else ""
+    return DoctorFinding("cgroup", f"version {version}", "ok", consequence)
+
+
+def _capabilities_row(missing: Sequence[str] | None) -> DoctorFinding:
+    name = "capabilities"
     if missing is None:
-        return [*rows, DoctorFinding("capabilities", "Docker's capabilities cannot be read", "ok")]
+        return DoctorFinding(name, "Docker's capabilities cannot be read", "ok")
     if not missing:
-        return [
-            *rows,
-            DoctorFinding(
-                "capabilities", "Docker has all, and can run privileged containers", "ok"
-            ),
-        ]
-    found = f"Docker lacks {', '.join(missing)}"
+        return DoctorFinding(name, "Docker has all, and can run privileged containers", "ok")
+    summary = f"Docker lacks {', '.join(missing)}"
     if needed := sorted(NODE_CAPABILITIES & set(missing)):
-        follows = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
-        return [*rows, DoctorFinding("capabilities", found, "fail", follows)]
-    return [
-        *rows,
-        DoctorFinding(
-            "capabilities", found, "ok", "nodes are unprivileged containers without these"
-        ),
-    ]
+        advice = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
+        return DoctorFinding(name, summary, "fail", advice)
+    return DoctorFinding(name, summary, "ok", "nodes are unprivileged containers without these")
+
+
+def _unavailable_docker_row(headline: str) -> DoctorFinding:
+    summary = ": ".join([headline, *docker_socket.failure()])
+    return DoctorFinding("engine", summary, "fail", "; ".join(docker_check.remedies()))
 
 
 def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if info is None:
-        silent = ": ".join(["Docker does not respond", *docker_socket.failure()])
-        return DoctorFinding("engine", silent, "fail", "; ".join(docker_check.remedies()))
-    found = (
-        f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, "
-        f"{info.get('Driver', '?')}"
-    )
+        return _unavailable_docker_row("Docker does not respond")
+    version = info.get("ServerVersion", "?")
     if "BuildahVersion" in info:
-        follows = (
-            "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
-        )
-        return DoctorFinding("engine", f"Podman {info.get('ServerVersion', '?')}", "warn", follows)
-    if info.get("Driver") == "vfs":
-        return DoctorFinding(
-            "engine",
-            found,
-            "warn",
-            "vfs copies each image into each node: this is slow and uses much disk",
-        )
-    if why := docker_check.unsuitable(info):
-        return DoctorFinding("engine", f"{found}: {why}", "fail", "; ".join(docker_check.SETTINGS))
+        advice = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
+        return DoctorFinding("engine", f"Podman {version}", "warn", advice)
+
+    driver = info.get("Driver", "?")
+    summary = f"Docker {version} on {info.get('OperatingSystem', '?')}, {driver}"
+    if driver == "vfs":
+        consequence = "vfs copies each image into each node: this is slow and uses much disk"
+        return DoctorFinding("engine", summary, "warn", consequence)
+    if reason := docker_check.unsuitable(info):
+        advice = "; ".join(docker_check.SETTINGS)
+        return DoctorFinding("engine", f"{summary}: {reason}", "fail", advice)
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
-        return DoctorFinding(
-            "engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root"
-        )
-    return DoctorFinding("engine", f"{found}, {info.get('Architecture', '?')}", "ok")
+        advice = "nodes need a Docker daemon that runs as root"
+        return DoctorFinding("engine", f"{summary}, rootless", "fail", advice)
+    return DoctorFinding("engine", f"{summary}, {info.get('Architecture', '?')}", "ok")
 
 
 def _inotify_row(spec: ClusterSpec, facts: Facts) -> DoctorFinding:
-    need = inotify_for_cluster(spec)
-    found = f"{limits(facts.inotify)}; {describe(spec)} needs {limits(need)}"
-    return DoctorFinding(
-        "inotify", found, "ok", "nodes raise these limits" if lower(facts.inotify, need) else ""
+    needed = inotify_for_cluster(spec)
+    summary = (
+        f"{describe_inotify(facts.inotify)}; {describe(spec)} needs {describe_inotify(needed)}"
     )
+    consequence = "nodes raise these limits" if is_too_low(facts.inotify, needed) else ""
+    return DoctorFinding("inotify", summary, "ok", consequence)
 
 
-def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorFinding]:
-    memory, disk = needs(spec, built=built)
-    have = facts.memory
-    rows = (
-        ("memory", memory, have.available, f"{have.available} of {have.total} MiB are available"),
-        ("disk", disk, facts.disk, f"{facts.disk} MiB are free"),
-    )
+def _capacity_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorFinding]:
+    def compare(name: str, needed: int, available: int, description: str) -> DoctorFinding:
+        summary = f"{description}; {describe(spec)} needs {needed}"
+        if available >= needed:
+            return DoctorFinding(name, summary, "ok")
+        return DoctorFinding(name, summary, "fail", "use fewer nodes, or make room")
+
+    needed_memory, needed_disk = needs(spec, built=built)
+    memory = facts.memory
+    memory_description = f"{memory.available} of {memory.total} MiB are available"
     return [
-        DoctorFinding(name, f"{found}; {describe(spec)} needs {need}", "ok")
-        if there >= need
-        else DoctorFinding(
-            name, f"{found}; {describe(spec)} needs {need}", "fail", "use fewer nodes, or make room"
-        )
-        for name, need, there, found in rows
+        compare("memory", needed_memory, memory.available, memory_description),
+        compare("disk", needed_disk, facts.disk, f"{facts.disk} MiB are free"),
     ]
 
 
 def _directories_row(unwritable: Sequence[str]) -> DoctorFinding:
     if not unwritable:
         return DoctorFinding("folders", "builds, runs and locks can be written", "ok")
-    return DoctorFinding(
-        "folders",
-        f"cannot be written: {'; '.join(unwritable)}",
-        "fail",
-        system_errors.OTHER_FOLDERS,
+    summary = f"cannot be written: {'; '.join(unwritable)}"
+    return DoctorFinding("folders", summary, "fail", system_errors.OTHER_FOLDERS)
+
+
+def _kernel_row(spec: ClusterSpec, features: Sequence[Feature]) -> DoctorFinding:
+    by_state: dict[str, list[str]] = {"present": [], "absent": [], "unknown": []}
+    for feature in features:
+        by_state[feature.state].append(feature.name)
+    summary = "; ".join(
+        f"{state}: {', '.join(names)}" for state, names in by_state.items() if names
     )
+    absent = by_state["absent"]
+    if not absent:
+        return DoctorFinding("kernel", summary, "ok")
 
-
-def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[DoctorFinding]:
-    needed = {"vxlan"} if (spec.network, spec.flannel_backend) == ("flannel", "vxlan") else set()
-    needed |= {"nftables"} if spec.proxy_mode == "nftables" else set()
-    by_state = {
-        state: [feature.name for feature in features if feature.state == state]
-        for state in ("present", "absent", "unknown")
-    }
-    found = "; ".join(f"{state}: {', '.join(names)}" for state, names in by_state.items() if names)
-    lacking = sorted(needed & set(by_state["absent"]))
-    if lacking:
-        follows = (
+    needed = set()
+    if spec.network == "flannel" and spec.flannel_backend == "vxlan":
+        needed.add("vxlan")
+    if spec.proxy_mode == "nftables":
+        needed.add("nftables")
+    if lacking := sorted(needed.intersection(absent)):
+        advice = (
             f"this cluster needs {', '.join(lacking)}: "
             "use flannelBackend host-gw and proxyMode iptables instead"
         )
-        return [DoctorFinding("kernel", found, "fail", follows)]
-    if by_state["absent"]:
-        follows = "faults that need an absent feature are refused"
-        if "nfqueue" in by_state["absent"]:
-            follows += ", and network policies are not enforced"
-        return [DoctorFinding("kernel", found, "warn", follows)]
-    return [DoctorFinding("kernel", found, "ok")]
+        return DoctorFinding("kernel", summary, "fail", advice)
+    consequence = "faults that need an absent feature are refused"
+    if "nfqueue" in absent:
+        consequence += ", and network policies are not enforced"
+    return DoctorFinding("kernel", summary, "warn", consequence)
 
 
 def _kvm_row(facts: Facts) -> DoctorFinding:
@@ -307,98 +317,83 @@ def _kvm_row(facts: Facts) -> DoctorFinding:
         return DoctorFinding("KVM", "not needed: vm.driver auto takes VirtualBox", "ok")
     if kvm.works:
         return DoctorFinding("KVM", kvm.reason, "ok")
-    follows = "VMs are emulated, 9 to 30 times slower; containers need no KVM"
+    consequence = "VMs are emulated, 9 to 30 times slower; containers need no KVM"
     if kvm.remedy:
-        follows += f"; for KVM, {kvm.remedy}"
-    return DoctorFinding("KVM", kvm.reason, "warn", follows)
+        consequence += f"; for KVM, {kvm.remedy}"
+    return DoctorFinding("KVM", kvm.reason, "warn", consequence)
 
 
 def _vms_row(facts: Facts) -> DoctorFinding:
-    no_vms = facts.no_vms
-    if not no_vms:
-        return DoctorFinding(
-            "VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok"
-        )
-    if no_vms == NEED_LINUX:
-        return DoctorFinding("VMs", no_vms, "warn", "nodes are containers")
-    follows = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
+    obstacle = facts.no_vms
+    if not obstacle:
+        summary = "possible; to install what VMs need: invoke setup --provider vagrant"
+        return DoctorFinding("VMs", summary, "ok")
+    if obstacle == NEED_LINUX:
+        return DoctorFinding("VMs", obstacle, "warn", "nodes are containers")
+    advice = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
     if not facts.uses_virtualbox:
-        follows += ", and its plugin or VirtualBox"
-    return DoctorFinding("VMs", no_vms, "warn", follows)
+        advice += ", and its plugin or VirtualBox"
+    return DoctorFinding("VMs", obstacle, "warn", advice)
 
 
-def _build_rows(facts: Facts) -> list[DoctorFinding]:
-    name, found = go_toolchain.name(facts.go_required), facts.go.found
-    if found and facts.go.kind in ("enough", "fetches"):
-        more = "" if facts.go.kind == "enough" else f"it fetches {name} as a module when it builds"
-        go = DoctorFinding("Go", f"{go_toolchain.name(found.version)} at {found.path}", "ok", more)
-    else:
-        go = DoctorFinding(
-            "Go",
-            f"{name} is needed, and missing",
-            "ok",
-            "the first build fetches it into the cache",
-        )
+def _go_row(facts: Facts) -> DoctorFinding:
+    required = go_toolchain.name(facts.go_required)
+    toolchain = facts.go.found
+    if not toolchain or not facts.go.is_usable:
+        consequence = "the first build fetches it into the cache"
+        return DoctorFinding("Go", f"{required} is needed, and missing", "ok", consequence)
+    summary = f"{go_toolchain.name(toolchain.version)} at {toolchain.path}"
+    if facts.go.kind == "enough":
+        return DoctorFinding("Go", summary, "ok")
+    return DoctorFinding("Go", summary, "ok", f"it fetches {required} as a module when it builds")
+
+
+def _mmdebstrap_row(facts: Facts) -> DoctorFinding:
     if facts.mmdebstrap:
-        return [go, DoctorFinding("mmdebstrap", "installed", "ok")]
+        return DoctorFinding("mmdebstrap", "installed", "ok")
     if facts.base_image == "":
-        follows = (
+        advice = (
             "a build needs ubuntu:24.04 or debian:bookworm with its archive; "
             "else install mmdebstrap and uidmap"
         )
-        return [
-            go,
-            DoctorFinding("mmdebstrap", "missing, and no base image is usable", "warn", follows),
-        ]
-    return [
-        go,
-        DoctorFinding(
-            "mmdebstrap", "missing", "ok", f"not needed with {facts.base_image or 'a base image'}"
-        ),
-    ]
+        return DoctorFinding("mmdebstrap", "missing, and no base image is usable", "warn", advice)
+    base_image = facts.base_image or "a base image"
+    return DoctorFinding("mmdebstrap", "missing", "ok", f"not needed with {base_image}")
 
 
 def _source_rows(facts: Facts) -> list[DoctorFinding]:
+    """Return a row for each source of builds that was tried."""
     rows = []
-    if facts.go_proxy is not None:
-        follows = "only modules in Go's cache can be built; see: go env GOPROXY"
-        unreachable = DoctorFinding("Go modules", facts.go_proxy, "warn", follows)
-        rows.append(
-            unreachable if facts.go_proxy else DoctorFinding("Go modules", "can be fetched", "ok")
-        )
-    if facts.apt is not None:
-        no = DoctorFinding(
-            "apt",
-            "the archive offers no systemd",
-            "warn",
-            "run: apt-get update; a node's files come from it",
-        )
-        rows.append(DoctorFinding("apt", "the archive offers systemd", "ok") if facts.apt else no)
+    if facts.go_proxy:
+        advice = "only modules in Go's cache can be built; see: go env GOPROXY"
+        rows.append(DoctorFinding("Go modules", facts.go_proxy, "warn", advice))
+    elif facts.go_proxy is not None:
+        rows.append(DoctorFinding("Go modules", "can be fetched", "ok"))
+
+    if facts.apt:
+        rows.append(DoctorFinding("apt", "the archive offers systemd", "ok"))
+    elif facts.apt is not None:
+        advice = "run: apt-get update; a node's files come from it"
+        rows.append(DoctorFinding("apt", "the archive offers no systemd", "warn", advice))
+
     if facts.official:
-        found = f"cannot be reached: {', '.join(facts.official)}"
-        rows.append(
-            DoctorFinding(
-                "Kubernetes sites", found, "warn", "nodes are made of prebuilt or compiled binaries"
-            )
-        )
+        summary = f"cannot be reached: {', '.join(facts.official)}"
+        consequence = "nodes are made of prebuilt or compiled binaries"
+        rows.append(DoctorFinding("Kubernetes sites", summary, "warn", consequence))
     elif facts.official is not None:
         rows.append(DoctorFinding("Kubernetes sites", "can be reached", "ok"))
     return rows
 
 
-def _go_proxy(go: go_toolchain.Choice) -> str:
+def _try_go_proxy(go: go_toolchain.Choice) -> str:
     """Return why Go modules cannot be fetched. Empty if they can."""
-    if go.found is None or go.kind not in ("enough", "fetches"):
+    if go.found is None or not go.is_usable:
         return "not tested: Go is missing"
     try:
         # Keep the go command at its own release: this check must not fetch a whole toolchain.
         env = {"GOTOOLCHAIN": "local", "GOWORK": "off", "GOFLAGS": ""}
-        shell.run(
-            [go.found.path, "list", "-m", f"{TINY_MODULE}@latest"],
-            env=env,
-            cwd=Path("/"),
-            timeout=10,
-        )
+        command = [go.found.path, "list", "-m", f"{TINY_MODULE}@latest"]
+        shell.run(command, env=env, cwd=Path("/"), timeout=10)
     except CommandFailed as error:
         lines = error.output.strip().splitlines()
         return lines[-1] if lines else "no response within 10 s"
@@ -411,4 +406,5 @@ Finding = DoctorFinding
 Level = finding.Level
 OFFICIAL = versions.OFFICIAL
 inotify_needs = capacity.inotify_needs
+look = collect_facts
 preflight = capacity.preflight

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import math
 import os
 import platform
 import re
@@ -22,16 +23,20 @@ from kubedrill.system import shell
 
 PROC = Path("/proc")
 MIB = 2**20
-_INOTIFY = "sys/fs/inotify"
-_AT_BOOT = Path("/etc/sysctl.d/99-kubedrill.conf")
-_ROUTE_UP, _ROUTE_REJECT = 0x1, 0x200  # include/uapi/linux/route.h
+_INOTIFY_DIRECTORY = "sys/fs/inotify"
+_SYSCTL_FILE = Path("/etc/sysctl.d/99-kubedrill.conf")
+# Flags of a route (include/uapi/linux/route.h).
+_ROUTE_UP = 0x1
+_ROUTE_REJECT = 0x200
 _KVM_PROBE_SECONDS = 10
 
 
 @dataclass(frozen=True)
 class Memory:
-    """Memory of this host in MiB: the total, and what is usable without swapping (MemAvailable,
-    proc(5)).
+    """Memory of this host in MiB.
+
+    Args:
+        available: what is usable without swapping (MemAvailable, proc(5)).
     """
 
     total: int
@@ -56,9 +61,7 @@ class Distribution:
 
 
 class Inotify(NamedTuple):
-    """Inotify limits of one user: the number of instances,
-    and of watches in all instances together (inotify(7)).
-    """
+    """Inotify limits of one user: instances, and watches in all of them together (inotify(7))."""
 
     instances: int
     watches: int
@@ -99,16 +102,17 @@ def free_disk(path: Path) -> int:
 
     If the path is missing, its nearest parent counts.
     """
-    there = next(
-        directory for directory in (path, *path.absolute().parents) if _reachable(directory)
-    )
-    status = os.statvfs(there)
+    candidates = (path, *path.absolute().parents)
+    existing = next(directory for directory in candidates if _is_visible(directory))
+    status = os.statvfs(existing)
     return status.f_bavail * status.f_frsize // MIB
 
 
 def cores() -> int:
     """Return the number of processor cores that this process may use."""
-    return len(os.sched_getaffinity(0)) if is_linux() else os.cpu_count() or 1
+    if is_linux():
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
 
 
 def is_linux() -> bool:
@@ -117,9 +121,7 @@ def is_linux() -> bool:
 
 
 def machine() -> str:
-    """Describe this host in one line: cores, memory, kernel, cgroup version,
-    Python and today's date.
-    """
+    """Describe this host in one line: cores, memory, kernel, cgroups, Python and today's date."""
     system = f"{platform.system()} {platform.release()}"
     if is_linux():
         system = f"{memory().total} MiB, {system}, cgroup v{cgroup_version()}"
@@ -139,10 +141,10 @@ def cgroup_version(*, cgroup: Path = Path("/sys/fs/cgroup")) -> int:
 
 def distribution(*, os_release: Path = Path("/etc/os-release")) -> Distribution:
     """Return the distribution of this host."""
-    pairs = re.findall(r"^(\w+)=[\"']?(.*?)[\"']?\s*$", _read(os_release) or "", flags=re.MULTILINE)
-    values = dict(pairs)
-    like = tuple(values.get("ID_LIKE", "").split())
-    return Distribution(values.get("ID", ""), like, values.get("VERSION_CODENAME", ""))
+    text = _read(os_release) or ""
+    values = dict(re.findall(r"^(\w+)=[\"']?(.*?)[\"']?\s*$", text, flags=re.MULTILINE))
+    id_like = tuple(values.get("ID_LIKE", "").split())
+    return Distribution(values.get("ID", ""), id_like, values.get("VERSION_CODENAME", ""))
 
 
 def systemd_runs(*, proc: Path = PROC) -> bool:
@@ -156,16 +158,15 @@ def is_root() -> bool:
 
 
 def as_root(command: str, *, root: bool) -> str:
-    """Return a command as the user must type it to run it as root:
-    with `sudo` if the user is not root.
-    """
+    """Return a command as the user must type it to run it as root: with `sudo`, unless `root`."""
     return command if root else f"sudo {command}"
 
 
 def inotify_limits(*, proc: Path = PROC) -> Inotify:
     """Return the current inotify limits. A limit that cannot be read is 0."""
-    values = [_read(proc / _INOTIFY / name) for name in ("max_user_instances", "max_user_watches")]
-    return Inotify(*(int(value or 0) for value in values))
+    instances = _read(proc / _INOTIFY_DIRECTORY / "max_user_instances")
+    watches = _read(proc / _INOTIFY_DIRECTORY / "max_user_watches")
+    return Inotify(int(instances or 0), int(watches or 0))
 
 
 def raise_inotify_limits(wanted: Inotify, *, proc: Path = PROC) -> bool:
@@ -174,21 +175,22 @@ def raise_inotify_limits(wanted: Inotify, *, proc: Path = PROC) -> bool:
     Raises:
         MissingPrerequisite: this process may not change the limits.
     """
-    now = inotify_limits(proc=proc)
-    names = ("max_user_instances", "max_user_watches")
-    low = [
-        (name, goal) for name, goal, value in zip(names, wanted, now, strict=True) if value < goal
-    ]
+    current = inotify_limits(proc=proc)
+    changes = {}
+    if current.instances < wanted.instances:
+        changes["max_user_instances"] = wanted.instances
+    if current.watches < wanted.watches:
+        changes["max_user_watches"] = wanted.watches
     try:
-        for name, goal in low:
-            (proc / _INOTIFY / name).write_text(f"{goal}\n")
+        for name, limit in changes.items():
+            (proc / _INOTIFY_DIRECTORY / name).write_text(f"{limit}\n")
     except OSError as error:
         raise MissingPrerequisite(
             "the inotify limits of this machine are too low, and this user may not raise them",
-            evidence=[f"instances {now.instances}, watches {now.watches}", str(error)],
+            evidence=[f"instances {current.instances}, watches {current.watches}", str(error)],
             todo=[f"sudo {sysctl_command(wanted)}"],
         ) from error
-    return bool(low)
+    return bool(changes)
 
 
 def sysctl_command(wanted: Inotify) -> str:
@@ -200,7 +202,7 @@ def sysctl_command(wanted: Inotify) -> str:
         f"fs.inotify.max_user_instances={wanted.instances} "
         f"fs.inotify.max_user_watches={wanted.watches}"
     )
-    return f"sh -c 'sysctl -w {limits} >{_AT_BOOT}'"
+    return f"sh -c 'sysctl -w {limits} >{_SYSCTL_FILE}'"
 
 
 def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
@@ -212,7 +214,7 @@ def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
         f"fs.inotify.max_user_instances = {wanted.instances}\n"
         f"fs.inotify.max_user_watches = {wanted.watches}\n"
     )
-    target = file or _AT_BOOT
+    target = file or _SYSCTL_FILE
     target.parent.mkdir(exist_ok=True)
     target.write_text(lines)
 
@@ -243,18 +245,19 @@ def upstream_nameservers(
             (systemd-resolved.service(8)).
     """
     for file in (resolv_conf, resolved):
-        words = re.findall(r"^\s*nameserver\s+(\S+)", _read(file) or "", flags=re.MULTILINE)
-        if usable := tuple(word for word in words if _pod_can_reach(word)):
+        text = _read(file) or ""
+        nameservers = re.findall(r"^\s*nameserver\s+(\S+)", text, flags=re.MULTILINE)
+        usable = tuple(filter(_pod_can_reach, nameservers))
+        if usable:
             return usable
     return ()
 
 
 def host_networks(*, proc: Path = PROC) -> tuple[ipaddress.IPv4Network, ...]:
     """Return the IPv4 networks to which this host has routes, without default routes."""
-    main = [route.network for route in _routes(proc)]
-    return tuple(
-        dict.fromkeys(network for network in [*main, *_of_policies(proc)] if network.prefixlen > 0)
-    )
+    networks = [route.network for route in _routes(proc)] + _policy_networks(proc)
+    unique_networks = dict.fromkeys(networks)
+    return tuple(network for network in unique_networks if network.prefixlen > 0)
 
 
 def default_route(*, proc: Path = PROC) -> DefaultRoute | None:
@@ -268,17 +271,14 @@ def default_route(*, proc: Path = PROC) -> DefaultRoute | None:
 
 
 def mtu(*, proc: Path = PROC, interfaces: Path = Path("/sys/class/net")) -> int:
-    """Return the largest packet, in bytes, that the interface of the default route sends. 0 if
-    that is unknown.
-    """
+    """Return the MTU of the default route's interface, in bytes. 0 if that is unknown."""
     route = default_route(proc=proc)
     text = _read(interfaces / route.interface / "mtu") if route else None
     return int(text or 0)
 
 
 def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = shell.run) -> Kvm:
-    """Check whether KVM works for this user:
-    a child process runs a tiny VM (host/vms/kvm_probe.py).
+    """Check whether KVM works for this user, by running a tiny VM (host/vms/kvm_probe.py).
 
     The check takes a few tens of milliseconds, and at most 10 s.
     """
@@ -302,49 +302,54 @@ class _Route:
 
 
 def _routes(proc: Path) -> list[_Route]:
-    lines = (_read(proc / "net/route") or "").splitlines()[1:]
-    rows = [line.split() for line in lines]
-    # Columns: Iface Destination Gateway Flags RefCnt Use Metric Mask
-    return [
-        _Route(
-            row[0],
-            ipaddress.IPv4Network((_address(row[1]), str(_address(row[7])))),
-            _address(row[2]),
-            int(row[6]),
-        )
-        for row in rows
-        if len(row) > 7 and int(row[3], 16) & (_ROUTE_UP | _ROUTE_REJECT) == _ROUTE_UP
-    ]
+    """Return the usable routes of the main table."""
+    text = _read(proc / "net/route") or ""
+    routes = []
+    for line in text.splitlines()[1:]:
+        columns = line.split()
+        if len(columns) < 8:
+            continue
+        interface, destination, gateway, hex_flags, _, _, metric, mask = columns[:8]
+        flags = int(hex_flags, 16)
+        if flags & _ROUTE_UP and not flags & _ROUTE_REJECT:
+            netmask = str(_parse_hex_address(mask))
+            network = ipaddress.IPv4Network((_parse_hex_address(destination), netmask))
+            routes.append(_Route(interface, network, _parse_hex_address(gateway), int(metric)))
+    return routes
 
 
-def _of_policies(proc: Path) -> list[ipaddress.IPv4Network]:
-    """Return the networks in routing tables of their own,
-    which VPNs such as WireGuard and Tailscale create.
-    """
-    tables = re.split(r"^(\S.*):\n", _read(proc / "net/fib_trie") or "", flags=re.MULTILINE)[1:]
-    route = re.compile(r"\|-- (\S+)\n((?: +/\d+ \S+ \S+.*\n)+)")
-    found = []
-    for name, text in zip(tables[::2], tables[1::2], strict=True):
-        if name.startswith("Id "):  # the others are the main table and this host's own addresses
-            for address, lines in route.findall(text):
-                found += [f"{address}/{size}" for size in re.findall(r"/(\d+) \S+ UNICAST", lines)]
-    return [ipaddress.IPv4Network(item) for item in found]
+def _policy_networks(proc: Path) -> list[ipaddress.IPv4Network]:
+    """Return the networks in further routing tables, as WireGuard and Tailscale create them."""
+    # Each table begins with a line such as "Id 52:". In a table, a line "|-- 10.0.0.0" is followed
+    # by a line such as "/8 universe UNICAST" for each of its routes.
+    text = _read(proc / "net/fib_trie") or ""
+    _, *names_and_tables = re.split(r"^(\S.*):\n", text, flags=re.MULTILINE)
+    names = names_and_tables[::2]
+    tables = names_and_tables[1::2]
+    networks = []
+    for name, table in zip(names, tables, strict=True):
+        if not name.startswith("Id "):  # the main table, or this host's own addresses
+            continue
+        for address, routes in re.findall(r"\|-- (\S+)\n((?: +/\d+ \S+ \S+.*\n)+)", table):
+            for prefix_length in re.findall(r"/(\d+) \S+ UNICAST", routes):
+                networks.append(ipaddress.IPv4Network(f"{address}/{prefix_length}"))
+    return networks
 
 
-def _address(word: str) -> ipaddress.IPv4Address:
+def _parse_hex_address(word: str) -> ipaddress.IPv4Address:
     # The kernel prints the four bytes as one number in this host's byte order.
     return ipaddress.IPv4Address(int(word, 16).to_bytes(4, sys.byteorder))
 
 
-def _pod_can_reach(word: str) -> bool:
+def _pod_can_reach(nameserver: str) -> bool:
     try:
-        address = ipaddress.IPv4Address(word)
+        address = ipaddress.IPv4Address(nameserver)
     except ValueError:  # an IPv6 address, which pods cannot reach
         return False
     return not (address.is_loopback or address.is_unspecified or address.is_link_local)
 
 
-def _reachable(directory: Path) -> bool:
+def _is_visible(directory: Path) -> bool:
     try:
         return directory.exists()
     except PermissionError:
@@ -371,7 +376,10 @@ def mebibytes(path: Path) -> int:
     Directories that this user cannot read do not count.
     """
     result = shell.run(["du", "-sk", str(path)], check=False)
-    return -(-int(result.stdout.split()[0]) // 1024) if result.stdout else 0
+    if not result.stdout:
+        return 0
+    kibibytes = int(result.stdout.split()[0])
+    return math.ceil(kibibytes / 1024)
 
 
 # Names of earlier releases.

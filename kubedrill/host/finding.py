@@ -10,7 +10,13 @@ Level = Literal["ok", "warn", "fail"]
 
 @dataclass(frozen=True)
 class DoctorFinding:
-    """One row of the doctor's table: the subject, the finding, the verdict, and its consequence."""
+    """One row of the doctor's table.
+
+    Args:
+        name: the subject, such as 'memory'.
+        found: what the doctor found.
+        follows: the consequence, or what to do.
+    """
 
     name: str
     found: str

@@ -103,12 +103,11 @@ def kernel_features(
             feature is available. None: run such commands only as root.
     """
     release = release or os.uname().release
-    config = _config(proc / "config.gz", boot / f"config-{release}")
-    files = _Modules.read(proc, modules / release)
-    trial = try_out or (_in_namespace if os.geteuid() == 0 and shutil.which("unshare") else None)
-    return tuple(
-        _find(name, recipe, proc, config, files, trial) for name, recipe in _RECIPES.items()
-    )
+    config = _read_config(proc / "config.gz", boot / f"config-{release}")
+    module_lists = _Modules.read(proc, modules / release)
+    if try_out is None and os.geteuid() == 0 and shutil.which("unshare"):
+        try_out = _in_namespace
+    return tuple(_find_feature(name, proc, config, module_lists, try_out) for name in FEATURES)
 
 
 def features_in_copy(proc: Path) -> tuple[Feature, ...]:
@@ -116,13 +115,19 @@ def features_in_copy(proc: Path) -> tuple[Feature, ...]:
 
     The files and tools of this machine say nothing about that kernel.
     """
-    config = _config(proc / "config.gz")
+    config = _read_config(proc / "config.gz")
     if config is not None:
-        config = ("/proc/config.gz of Docker's host", config[1])
-    files = _Modules(_Modules.read(proc, proc).loaded, None, None)
-    return tuple(
-        _find(name, recipe, proc, config, files, None) for name, recipe in _RECIPES.items()
-    )
+        config = _Config("/proc/config.gz of Docker's host", config.text)
+    module_lists = _Modules(_loaded_modules(proc), builtin=None, on_disk=None)
+    return tuple(_find_feature(name, proc, config, module_lists, None) for name in FEATURES)
+
+
+@dataclass(frozen=True)
+class _Config:
+    """The kernel's configuration, and where it was read."""
+
+    source: str
+    text: str
 
 
 @dataclass(frozen=True)
@@ -134,67 +139,75 @@ class _Modules:
     on_disk: frozenset[str] | None
 
     @classmethod
-    def read(cls, proc: Path, folder: Path) -> _Modules:
-        loaded = _lines(proc / "modules") or []
-        builtin, on_disk = _lines(folder / "modules.builtin"), _lines(folder / "modules.dep")
+    def read(cls, proc: Path, directory: Path) -> _Modules:
         return cls(
-            frozenset(line.split()[0] for line in loaded if line.strip()),
-            None if builtin is None else frozenset(map(_module, builtin)),
-            None
-            if on_disk is None
-            else frozenset(_module(line.partition(":")[0]) for line in on_disk),
+            loaded=_loaded_modules(proc),
+            builtin=_listed_modules(directory / "modules.builtin"),
+            on_disk=_listed_modules(directory / "modules.dep"),
         )
 
 
-def _find(
-    name: str,
-    recipe: _Recipe,
-    proc: Path,
-    config: tuple[str, str] | None,
-    files: _Modules,
-    trial: Run | None,
+def _loaded_modules(proc: Path) -> frozenset[str]:
+    lines = _read_lines(proc / "modules") or []
+    return frozenset(line.split()[0] for line in lines if line.strip())
+
+
+def _listed_modules(file: Path) -> frozenset[str] | None:
+    """Return the modules in a file whose lines are 'PATH' or 'PATH: DEPENDENCIES'."""
+    lines = _read_lines(file)
+    if lines is None:
+        return None
+    return frozenset(_module_name(line.partition(":")[0]) for line in lines)
+
+
+def _find_feature(
+    name: str, proc: Path, config: _Config | None, modules: _Modules, trial: Run | None
 ) -> Feature:
-    if recipe.module in files.loaded:
+    """Look for a feature in the running kernel, its configuration and its modules, or try it."""
+    recipe = _RECIPES[name]
+    if recipe.module in modules.loaded:
         return Feature(name, "present", "its module is loaded (/proc/modules)")
     if recipe.trace and (proc / "sys" / recipe.trace).exists():
         return Feature(name, "present", f"/proc/sys/{recipe.trace} is there")
+
     option = f"CONFIG_{recipe.option}"
     if config is not None:
-        source, text = config
-        found = re.search(rf"^{option}=([ym])", text, flags=re.MULTILINE)
-        if not found:
-            return Feature(name, "absent", f"{option} is not set in {source}")
-        if found.group(1) == "y":
-            return Feature(name, "present", f"{option}=y in {source}")
+        setting = re.search(rf"^{option}=([ym])", config.text, flags=re.MULTILINE)
+        if not setting:
+            return Feature(name, "absent", f"{option} is not set in {config.source}")
+        if setting.group(1) == "y":
+            return Feature(name, "present", f"{option}=y in {config.source}")
+
     if not recipe.module:
         return Feature(name, "unknown", "only the kernel's configuration tells, and it is missing")
-    if files.builtin is not None and recipe.module in files.builtin:
+    if modules.builtin is not None and recipe.module in modules.builtin:
         return Feature(name, "present", "built into the kernel (modules.builtin)")
-    if files.on_disk is not None:
-        if recipe.module in files.on_disk:
+    if modules.on_disk is not None:
+        if recipe.module in modules.on_disk:
             return Feature(name, "present", "a module that can be loaded (modules.dep)")
-        if config is not None or files.builtin is not None:  # else it may be built in
-            return Feature(
-                name, "absent", f"there is no module {recipe.module} for this kernel (modules.dep)"
-            )
+        may_be_built_in = config is None and modules.builtin is None
+        if not may_be_built_in:
+            reason = f"there is no module {recipe.module} for this kernel (modules.dep)"
+            return Feature(name, "absent", reason)
     return _by_trial(name, recipe, trial)
 
 
 def _by_trial(name: str, recipe: _Recipe, trial: Run | None) -> Feature:
     if trial is None:
         return Feature(name, "unknown", "no file tells, and only root can test it")
-    line = next((line for line in recipe.trials if shutil.which(line.split()[0])), None)
-    if line is None:
+    installed = (command for command in recipe.trials if shutil.which(command.split()[0]))
+    command = next(installed, None)
+    if command is None:
         return Feature(name, "unknown", "no file tells, and the tool that tests it is missing")
     try:
-        result = trial(line.split())
+        result = trial(command.split())
     except CommandFailed:
-        return Feature(name, "unknown", f"'{line}' timed out")
+        return Feature(name, "unknown", f"'{command}' timed out")
     if result.status == 0:
-        return Feature(name, "present", f"'{line}' works in a network namespace")
-    said = " ".join(result.output.split())
-    state: State = "absent" if _UNKNOWN_TO_KERNEL.search(said) else "unknown"
-    return Feature(name, state, f"'{line}' in a network namespace: {said[:120]}")
+        return Feature(name, "present", f"'{command}' works in a network namespace")
+    output = " ".join(result.output.split())
+    state: State = "absent" if _UNKNOWN_TO_KERNEL.search(output) else "unknown"
+    return Feature(name, state, f"'{command}' in a network namespace: {output[:120]}")
 
 
 def _in_namespace(argv: Sequence[str]) -> shell.Result:
@@ -202,27 +215,29 @@ def _in_namespace(argv: Sequence[str]) -> shell.Result:
     return shell.run(["unshare", "--net", "--", *argv], check=False, timeout=5)
 
 
-def _config(*candidates: Path) -> tuple[str, str] | None:
+def _read_config(*candidates: Path) -> _Config | None:
+    """Return the first of these files that can be read."""
     for path in candidates:
         try:
-            text = (
-                gzip.decompress(path.read_bytes()).decode()
-                if path.suffix == ".gz"
-                else path.read_text()
-            )
+            if path.suffix == ".gz":
+                text = gzip.decompress(path.read_bytes()).decode()
+            else:
+                text = path.read_text()
         except (OSError, EOFError):
             continue
-        return str(path), text
+        return _Config(str(path), text)
     return None
 
 
-def _lines(path: Path) -> list[str] | None:
+def _read_lines(path: Path) -> list[str] | None:
     try:
         return path.read_text().splitlines()
     except OSError:
         return None
 
 
-def _module(path: str) -> str:
+def _module_name(path: str) -> str:
     """Return the module name of a path: 'kernel/net/sched/sch-netem.ko.xz' gives 'sch_netem'."""
-    return path.rpartition("/")[2].partition(".ko")[0].replace("-", "_")
+    _, _, file_name = path.rpartition("/")
+    name, _, _ = file_name.partition(".ko")
+    return name.replace("-", "_")

@@ -15,35 +15,34 @@ from kubedrill.system import paths
 from kubedrill.system.shell import Result
 
 # Where the sources of nodes leave their kubectl, below the cache.
-_BUILT = (
+_CACHED_KUBECTLS = (
     "components/kubernetes-*/kubectl",
     "packages/*/bin/kubectl",
     "packages/conda-forge-*/kubectl",
     "loaded/v*/kubectl",
 )
+# Values of the field e_machine, which is bytes 18 and 19 of an ELF header (elf(5)).
 _ELF_MACHINES = {b"\x3e\0": "amd64", b"\xb7\0": "arm64"}
 
 
 def program() -> str:
-    """Return the path of this host's kubectl,
-    or of the newest that kubedrill has built or fetched.
-    """
-    if found := shutil.which("kubectl"):
-        return found
+    """Return the path of this host's kubectl, or else of the newest one in kubedrill's cache."""
+    if installed := shutil.which("kubectl"):
+        return installed
+    cached: list[Path] = []
     # Nodes may have another processor or system than this host.
-    built = (
-        [found for pattern in _BUILT for found in paths.cache().glob(pattern)]
-        if processor.is_the_same()
-        else []
-    )
+    if processor.is_the_same():
+        for pattern in _CACHED_KUBECTLS:
+            cached += paths.cache().glob(pattern)
     # The cache may also hold a build for the nodes of another Docker host.
-    built = [path for path in built if _architecture(path) in (None, facts.architecture())]
-    if not built:
+    usable = [path for path in cached if _architecture(path) in (None, facts.architecture())]
+    if not usable:
         todo = ["install it: https://kubernetes.io/docs/tasks/tools/"]
         if processor.is_the_same():
             todo.append("or build one with the nodes: invoke build")
         raise MissingPrerequisite("there is no command 'kubectl' on this machine", todo=todo)
-    return str(max(built, key=lambda path: path.stat().st_mtime))
+    newest = max(usable, key=lambda path: path.stat().st_mtime)
+    return str(newest)
 
 
 def _architecture(binary: Path) -> str | None:
@@ -57,9 +56,7 @@ def _architecture(binary: Path) -> str | None:
 
 
 def offer(prefix: Path = Path(sys.prefix)) -> None:
-    """Link the kubectl that came with the nodes into this virtual environment,
-    if the host has none.
-    """
+    """If the host has no kubectl, link that of the nodes into this virtual environment."""
     if sys.prefix == sys.base_prefix or shutil.which("kubectl"):
         return
     link = prefix / "bin" / "kubectl"
@@ -74,8 +71,9 @@ def environment(files: Sequence[Path]) -> dict[str, str]:
 
 
 def has_constraints(kubectl: Callable[..., Result]) -> bool:
-    """Return whether a cluster has OpenShift's SecurityContextConstraints,
-    which decide as whom pods may run.
+    """Return whether a cluster has OpenShift's SecurityContextConstraints.
+
+    These decide as which user a pod may run.
 
     Args:
         kubectl: runs kubectl with the user's login. Every user may ask which APIs exist.

@@ -1,4 +1,4 @@
-"""Measure how much CPU time other programs of this host take away from a lab."""
+"""Measure how much CPU time other processes of this host take away from a cluster."""
 
 from __future__ import annotations
 
@@ -12,10 +12,13 @@ from pathlib import Path
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
 
-# Files with the CPU time of containers: {pattern: (which word, how many of its units are a
-# hundredth of a second)}. The cgroups of Docker are in a directory of its own, or are managed by
-# systemd.
-_V1, _V2 = (0, 1e7), (1, 1e4)
+# As in /proc/stat, times are counted in ticks: hundredths of a second.
+_TICKS_PER_SECOND = 100
+# Formats of a cgroup's CPU time: (the index of the word in the file, its units per tick).
+_V1 = (0, 1e7)
+_V2 = (1, 1e4)
+# Files with the CPU time of containers. The cgroups of Docker are in a directory of its own, or are
+# managed by systemd.
 _FILES = {
     "cpuacct/docker/cpuacct.usage": _V1,
     "cpuacct/system.slice/docker-*.scope/cpuacct.usage": _V1,
@@ -30,44 +33,57 @@ def reader(
     cgroups: Path = Path("/sys/fs/cgroup"),
     own: Callable[[], float] = lambda: sum(os.times()[:4]),
 ) -> Callable[[], CpuTime | None]:
-    """Return a function that reads the CPU time of all cores,
-    with the part that other programs have used since.
+    """Return a function like `read` that also fills in `CpuTime.others`, from its first call on.
 
-    Other programs are those outside of containers, except this process and the children that it has
-    waited for. If the cgroups of Docker cannot be read, that part stays 0.
+    Other processes are those outside of containers, except this process and the children that it
+    has waited for. If the cgroups of Docker cannot be read, their time stays 0.
 
     Args:
         own: returns the seconds that this process and its children have used.
     """
-    turn = threading.Lock()  # a run asks from several threads
-    last: dict[str, float] = {}
-    rest, others = 0.0, 0.0
+    lock = threading.Lock()  # a run reads from several threads
+    previous_by_cgroup: dict[str, float] = {}
+    previous_busy_ticks = 0.0
+    ticks_of_others = 0.0
 
-    def noted() -> CpuTime | None:
-        nonlocal last, rest, others
-        with turn:
-            time = read()
-            if time is None:
+    def read_with_others() -> CpuTime | None:
+        nonlocal previous_by_cgroup, previous_busy_ticks, ticks_of_others
+        with lock:
+            cpu_time = read()
+            if cpu_time is None:
                 return None
-            used, outside = _containers(cgroups), time.total - time.idle - time.stolen - 100 * own()
-            if used and last:
-                # The counter of a container begins anew when the container does.
-                inside = sum(
-                    now - last.get(key, 0) if now >= last.get(key, 0) else now
-                    for key, now in used.items()
-                )
-                others += max(0.0, outside - rest - inside)
-            last, rest = used, outside
-            return replace(time, others=int(others))
+            by_cgroup = _read_container_ticks(cgroups)
+            # The time of all processes but ours, inside and outside of containers.
+            busy_ticks = (
+                cpu_time.total - cpu_time.idle - cpu_time.stolen - _TICKS_PER_SECOND * own()
+            )
+            if by_cgroup and previous_by_cgroup:
+                in_containers = _total_increase(previous_by_cgroup, by_cgroup)
+                ticks_of_others += max(0.0, busy_ticks - previous_busy_ticks - in_containers)
+            previous_by_cgroup = by_cgroup
+            previous_busy_ticks = busy_ticks
+            return replace(cpu_time, others=int(ticks_of_others))
 
-    return noted
+    return read_with_others
 
 
-def _containers(cgroups: Path) -> dict[str, float]:
-    """Return the hundredths of a second that containers have used, by cgroup."""
-    found = {}
-    for pattern, (word, unit) in _FILES.items():
+def _total_increase(before: dict[str, float], after: dict[str, float]) -> float:
+    """Return the ticks that all containers have used between two readings."""
+    total = 0.0
+    for cgroup, ticks in after.items():
+        previous_ticks = before.get(cgroup, 0)
+        # The counter of a container begins anew when the container restarts.
+        has_restarted = ticks < previous_ticks
+        total += ticks if has_restarted else ticks - previous_ticks
+    return total
+
+
+def _read_container_ticks(cgroups: Path) -> dict[str, float]:
+    """Return the ticks that containers have used, by cgroup."""
+    ticks = {}
+    for pattern, (word_index, units_per_tick) in _FILES.items():
         for file in cgroups.glob(pattern):
             with contextlib.suppress(OSError):  # the container has just ended
-                found[str(file)] = int(file.read_text().split()[word]) / unit
-    return found
+                words = file.read_text().split()
+                ticks[str(file)] = int(words[word_index]) / units_per_tick
+    return ticks

@@ -59,7 +59,9 @@ class Prerequisite:
         exists: Callable[[str], bool] = path_exists,
     ) -> bool:
         """Return whether this host has the package, or its programs and files from elsewhere."""
-        return all(map(which, self.programs)) and (not self.files or any(map(exists, self.files)))
+        if not all(which(program) for program in self.programs):
+            return False
+        return not self.files or any(exists(file) for file in self.files)
 
 
 CLIENT = "docker-cli"
@@ -85,9 +87,8 @@ FOR_CONTAINERS = (
         files=("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"),
     ),
 )
-VAGRANT_HOME = Path(
-    os.environ.get("VAGRANT_HOME") or (paths.known_home() or Path("/nonexistent")) / ".vagrant.d"
-)
+_HOME = paths.known_home() or Path("/nonexistent")
+VAGRANT_HOME = Path(os.environ.get("VAGRANT_HOME") or _HOME / ".vagrant.d")
 VAGRANT = Prerequisite("vagrant", "creates and removes VMs", programs=("vagrant",))
 LIBVIRT_PLUGIN = Prerequisite(
     "vagrant-libvirt",
@@ -130,9 +131,7 @@ def policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run
 
 
 def candidates(policy: str) -> dict[str, str]:
-    """Return the versions that apt can install, by package,
-    from the output of `apt-cache policy`.
-    """
+    """Return the installable version of each package in the output of `apt-cache policy`."""
     pairs = re.findall(r"^(\S+):\n(?:  .*\n)*?  Candidate: (\S+)", policy, flags=re.MULTILINE)
     return {package: version for package, version in pairs if version != "(none)"}
 
@@ -140,8 +139,9 @@ def candidates(policy: str) -> dict[str, str]:
 @dry_run.forbidden
 def apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> None:
     """Run a command that begins with APT."""
-    variable, _, value = command[0].partition("=")
-    run(list(command[1:]), env={variable: value}, timeout=_APT_SECONDS)
+    assignment, *argv = command
+    variable, _, value = assignment.partition("=")
+    run(argv, env={variable: value}, timeout=_APT_SECONDS)
 
 
 # Name of earlier releases.

@@ -16,10 +16,12 @@ def of_nodes() -> str:
     If Docker does not answer, the architecture of this host is returned.
     """
     try:
-        status, told = docker_socket.call(docker_socket.local_socket(), "GET", "/version")
+        status, version = docker_socket.call(docker_socket.local_socket(), "GET", "/version")
     except (OSError, DaemonUnavailable):
         return facts.architecture()
-    return str(told["Arch"]) if status == 200 and "Arch" in told else facts.architecture()
+    if status == 200 and "Arch" in version:
+        return str(version["Arch"])
+    return facts.architecture()
 
 
 def is_the_same() -> bool:
@@ -28,7 +30,8 @@ def is_the_same() -> bool:
 
 
 def mark() -> tuple[str, ...]:
-    """Return what distinguishes the names of builds by architecture: nothing for 'amd64',
-    once the only one.
+    """Return the part of a build's name that stands for the nodes' architecture.
+
+    'amd64' has no such part, because it was once the only architecture.
     """
     return () if of_nodes() == "amd64" else (of_nodes(),)

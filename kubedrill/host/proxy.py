@@ -1,5 +1,7 @@
-"""Find the HTTP proxy that this host uses: HTTP_PROXY, HTTPS_PROXY and NO_PROXY,
-in upper or lower case.
+"""Find the HTTP proxy that this host uses.
+
+HTTP_PROXY, HTTPS_PROXY and NO_PROXY name it, in upper or lower case. Functions here pass a proxy as
+`urllib.request.getproxies` returns it: a mapping with the keys 'http', 'https' and 'no'.
 """
 
 from __future__ import annotations
@@ -13,25 +15,20 @@ from urllib.request import getproxies
 
 from kubedrill._renamed import old_parameters
 
+# Docker hides the password of a proxy, which is then of no use. The proxy of Docker Desktop's VM
+# serves only Docker itself.
 _USELESS = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
 _SCHEMES = ("http", "https")
 
 
 def of_docker(info: Mapping[str, Any]) -> dict[str, str]:
-    """Return the proxy through which Docker pulls images, in the form of `getproxies`.
-
-    Args:
-        info: what Docker says of itself. It hides the password of a proxy, which is then of no use.
-            The proxy of Docker Desktop's VM serves Docker alone.
-    """
-    told = {
-        "http": info.get("HttpProxy"),
-        "https": info.get("HttpsProxy"),
-        "no": info.get("NoProxy"),
-    }
-    return {
-        key: str(value) for key, value in told.items() if value and not _USELESS.search(str(value))
-    }
+    """Return the proxy through which Docker pulls images, given the output of `docker info`."""
+    proxies = {}
+    for key, field in (("http", "HttpProxy"), ("https", "HttpsProxy"), ("no", "NoProxy")):
+        value = str(info.get(field) or "")
+        if value and not _USELESS.search(value):
+            proxies[key] = value
+    return proxies
 
 
 @old_parameters(engine="docker")
@@ -47,64 +44,65 @@ def variables(
         docker: the result of `of_docker`, which counts if this process's environment names no
             proxy.
     """
-    return as_variables(_found(docker), direct)
+    return as_variables(_effective_proxies(docker), direct)
 
 
-def as_variables(found: Mapping[str, str], direct: Sequence[str] = ()) -> dict[str, str]:
-    """Return the environment variables for a proxy that is given in the form of `getproxies`."""
-    settings = {f"{scheme}_proxy": found[scheme] for scheme in _SCHEMES if scheme in found}
+def as_variables(proxies: Mapping[str, str], direct: Sequence[str] = ()) -> dict[str, str]:
+    """Return the environment variables for a proxy, which the subnets in `direct` bypass."""
+    settings = {f"{scheme}_proxy": proxies[scheme] for scheme in _SCHEMES if scheme in proxies}
     if not settings:
         return {}
-    if around := [*([found["no"]] if "no" in found else []), *direct]:
-        settings["no_proxy"] = ",".join(around)
+    bypassing = [proxies["no"]] if "no" in proxies else []
+    bypassing += direct
+    if bypassing:
+        settings["no_proxy"] = ",".join(bypassing)
     # curl reads http_proxy only in lower case, and other programs read only upper case.
     return settings | {name.upper(): value for name, value in settings.items()}
 
 
 def of_url(url: str) -> str:
-    """Return the proxy that the environment names for a URL; '' for none,
-    and always for this host itself.
-    """
+    """Return the proxy that the environment names for a URL; '' for none, or for a local URL."""
     from requests.utils import get_environ_proxies, select_proxy
 
     host = urlsplit(url).hostname or ""
     try:
-        local = ipaddress.ip_address(host).is_loopback
+        is_local_url = ipaddress.ip_address(host).is_loopback
     except ValueError:
-        local = host == "localhost"
-    return "" if local else select_proxy(url, get_environ_proxies(url)) or ""
+        is_local_url = host == "localhost"
+    if is_local_url:
+        return ""
+    return select_proxy(url, get_environ_proxies(url)) or ""
 
 
 def login(url: str) -> dict[str, str]:
     """Return the header with the name and password in a proxy's URL. Empty if the URL has none."""
     from urllib3.util import make_headers
 
-    who = urlsplit(url).netloc.rpartition("@")[0]
-    return dict(make_headers(proxy_basic_auth=unquote(who))) if who else {}
+    credentials = urlsplit(url).netloc.rpartition("@")[0]
+    return dict(make_headers(proxy_basic_auth=unquote(credentials))) if credentials else {}
 
 
 @old_parameters(engine="docker")
 def is_local(docker: Mapping[str, str] | None = None) -> bool:
-    """Return whether the proxy listens on a loopback address,
-    which containers and VMs cannot reach.
-    """
-    return is_loopback(_found(docker))
+    """Return whether the proxy is on a loopback address, which containers and VMs cannot reach."""
+    return is_loopback(_effective_proxies(docker))
 
 
-def is_loopback(found: Mapping[str, str]) -> bool:
-    """Return whether a proxy that is given in the form of `getproxies` listens on a
-    loopback address.
-    """
-    hosts = [_host(found[scheme]) for scheme in _SCHEMES if scheme in found]
+def is_loopback(proxies: Mapping[str, str]) -> bool:
+    """Return whether the given proxy listens on a loopback address."""
+    hosts = [_hostname(proxies[scheme]) for scheme in _SCHEMES if scheme in proxies]
     return any(host in ("localhost", "::1") or host.startswith("127.") for host in hosts)
 
 
-def _found(docker: Mapping[str, str] | None) -> Mapping[str, str]:
-    mine = getproxies()
-    return mine if docker is None or any(scheme in mine for scheme in _SCHEMES) else docker
+def _effective_proxies(dockers_proxies: Mapping[str, str] | None) -> Mapping[str, str]:
+    """Return the proxy of this process's environment, or else that of Docker."""
+    from_environment = getproxies()
+    if dockers_proxies is None or any(scheme in from_environment for scheme in _SCHEMES):
+        return from_environment
+    return dockers_proxies
 
 
-def _host(url: str) -> str:
+def _hostname(url: str) -> str:
     return urlsplit(url if "://" in url else f"//{url}").hostname or ""
 
 

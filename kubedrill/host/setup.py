@@ -15,7 +15,7 @@ from typing import Literal
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, kernel
-from kubedrill.host.capacity import INOTIFY, lower
+from kubedrill.host.capacity import INOTIFY, at_least_recommended, is_too_low
 from kubedrill.host.docker import capabilities, docker_socket, dockerd
 from kubedrill.host.docker.docker_check import CONTEXT, ELSEWHERE, START
 from kubedrill.host.docker.docker_socket import docker_responds
@@ -34,6 +34,11 @@ from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
 from kubedrill.host.prerequisites import Prerequisite as Prerequisite  # a released name
 from kubedrill.system import dry_run, shell
 
+# answers: Docker responds.
+# forbidden: this user may not use Docker's socket.
+# silent: the Docker daemon of this host does not respond.
+# remote: the Docker daemon of another host does not respond.
+# elsewhere: the Docker daemon of the docker command's context does not respond.
 DockerState = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
 
@@ -43,10 +48,10 @@ class Machine:
     """Facts about this host from which `plan` decides.
 
     Args:
-        docker: whether Docker daemon answers, is forbidden to this user, is silent, is remote and
-            silent, or is silent while the docker command uses another one.
+        packages: the missing packages.
         load_bridge_filter: whether br_netfilter is available but not loaded.
-        in_group: whether this user is in the group that may use Docker daemon.
+        lists_fresh: whether apt's package lists were just updated.
+        in_group: whether this user is in the group that may use Docker.
     """
 
     distribution: facts.Distribution
@@ -66,9 +71,7 @@ class Machine:
 
 @dataclass(frozen=True)
 class SetupStep:
-    """One step of the setup: its kind, the reason,
-    and the command that a person would type as root.
-    """
+    """One step of the setup: its kind, its reason, and the command that root would type."""
 
     kind: Literal["update", "install", "inotify", "bridge", "engine", "group"]
     why: str
@@ -93,22 +96,27 @@ def lacking(
     Args:
         unprivileged: whether a user other than root will use kubedrill.
     """
-    offers = offers or _offers
-    needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
+    offers = offers or _apt_offers
+    is_needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
     missing = [
-        item.package
-        for item in PREREQUISITES
-        if needed.get(item.package, True) and not item.installed(which, exists)
+        prerequisite.package
+        for prerequisite in PREREQUISITES
+        if is_needed.get(prerequisite.package, True) and not prerequisite.installed(which, exists)
     ]
-    return tuple(package for package in missing if package != CLIENT or offers(package))
+    # Only some distributions have a separate package of Docker's client.
+    if CLIENT in missing and not offers(CLIENT):
+        missing.remove(CLIENT)
+    return tuple(missing)
 
 
 def look(answers: Callable[[], bool] = docker_responds) -> Machine:
     """Find out what this host has and lacks."""
-    root, distribution, docker = facts.is_root(), facts.distribution(), _docker(answers)
-    installs = root and distribution.has_apt
+    root = facts.is_root()
+    distribution = facts.distribution()
+    docker = _docker_state(answers)
+    can_install = root and distribution.has_apt
     packages = lacking(docker=docker, unprivileged="SUDO_UID" in os.environ)
-    if not installs:
+    if not can_install:
         packages = tuple(package for package in packages if package == DOCKER)
     required = go_toolchain.required_version()
     return Machine(
@@ -119,8 +127,8 @@ def look(answers: Callable[[], bool] = docker_responds) -> Machine:
         docker=docker,
         go=go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False),
         inotify=facts.inotify_limits(),
-        load_bridge_filter=facts.is_linux() and _bridge_filter_waits(),
-        in_group=_in_group(),
+        load_bridge_filter=facts.is_linux() and _should_load_bridge_filter(),
+        in_group=_is_in_docker_group(),
     )
 
 
@@ -135,36 +143,24 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     steps = []
     if machine.packages:
         if not machine.lists_fresh:
-            steps.append(
-                SetupStep(
-                    "update", "apt needs the archive's current package lists", (*APT, "update")
-                )
-            )
-        reasons = {item.package: item.why for item in PREREQUISITES}
+            why = "apt needs the archive's current package lists"
+            steps.append(SetupStep("update", why, (*APT, "update")))
+        reasons = {prerequisite.package: prerequisite.why for prerequisite in PREREQUISITES}
         why = "; ".join(f"{package}: {reasons[package]}" for package in machine.packages)
         steps.append(SetupStep("install", why, (*INSTALL, *machine.packages)))
     # Nodes raise these limits, too, but Docker may start other containers first.
-    if machine.root and lower(machine.inotify, INOTIFY):
-        wanted = facts.Inotify(*map(max, machine.inotify, INOTIFY))
-        steps.append(
-            SetupStep("inotify", "all nodes share these limits", (facts.sysctl_command(wanted),))
-        )
+    if machine.root and is_too_low(machine.inotify, INOTIFY):
+        command = facts.sysctl_command(at_least_recommended(machine.inotify))
+        steps.append(SetupStep("inotify", "all nodes share these limits", (command,)))
     if machine.load_bridge_filter:
-        steps.append(
-            SetupStep(
-                "bridge",
-                "kube-proxy must see packets that cross a bridge",
-                ("modprobe", "br_netfilter"),
-            )
-        )
+        why = "kube-proxy must see packets that cross a bridge"
+        steps.append(SetupStep("bridge", why, ("modprobe", "br_netfilter")))
     if machine.docker == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
         steps.append(SetupStep("engine", "nodes are containers of this Docker daemon", start))
-    # A user whose Docker daemon is silent is told everything at once, and not asked again when
-    # Docker runs.
-    if machine.docker == "forbidden" or (
-        machine.docker == "silent" and not machine.root and not machine.in_group
-    ):
+    # Name the group now, so that the user is not sent back a second time once Docker runs.
+    will_be_forbidden = machine.docker == "silent" and not machine.root and not machine.in_group
+    if machine.docker == "forbidden" or will_be_forbidden:
         why = (
             "this user may not use Docker; "
             "its group is as powerful as root (log in again afterwards)"
@@ -184,6 +180,9 @@ def setup(
 
     Return a line for each thing that was done or was right already.
 
+    Args:
+        answers: returns whether Docker responds.
+
     Raises:
         MissingPrerequisite: this process may not install what is missing (it is not root, or there
             is no apt), or the Docker daemon of another host does not answer.
@@ -192,64 +191,68 @@ def setup(
     """
     machine = look(answers)
     steps = plan(machine)
-    _refuse(machine, steps)
+    _require_startable_docker(machine.docker)
+    _require_permission(machine, steps)
     if steps:
         commands = [step.line(root=machine.root) for step in steps]
         dry_run.stop_before_change("set up your machine with these commands:", commands)
-    done: list[str] = []
+    report: list[str] = []
     if steps and steps[0].kind == "update":
         apt(steps[0].argv, run)
-        done.append("updated apt's lists")
+        report.append("updated apt's lists")
         machine = replace(look(answers), lists_fresh=True)
         steps = plan(machine)
     for step in steps:
-        done.append(_perform(step, answers, run, start_engine))
-    return done + _right_already(machine, steps)
+        report.append(_perform(step, answers, run, start_engine))
+    return report + _describe_unchanged(machine, steps)
 
 
-def _refuse(machine: Machine, steps: Sequence[SetupStep]) -> None:
-    """Raise if this process may not do the steps."""
-    foreign = (
-        [step for step in steps if step.kind in ("update", "install")]
-        if not machine.distribution.has_apt
-        else []
-    )
-    if machine.docker == "remote":
+def _require_startable_docker(docker: DockerState) -> None:
+    """Raise if Docker does not respond, and is not a daemon that this setup could start."""
+    if docker == "remote":
         raise MissingPrerequisite(
             "the Docker daemon that DOCKER_HOST names does not respond",
             evidence=docker_socket.failure(),
             todo=[ELSEWHERE],
         )
-    if machine.docker == "silent" and not facts.is_linux():
+    if docker == "silent" and not facts.is_linux():
         raise MissingPrerequisite("no Docker daemon responds", todo=[START])
-    if machine.docker == "elsewhere" and (found := docker_socket.context()):
-        name, address = found
+    if docker == "elsewhere" and (context := docker_socket.context()):
+        name, address = context
         raise MissingPrerequisite(
             f"the Docker daemon of the docker command's context '{name}' does not respond",
             evidence=[f"its address is {address}", *docker_socket.failure()],
             todo=CONTEXT,
         )
-    if not steps or (machine.root and not foreign and machine.docker != "forbidden"):
+
+
+def _require_permission(machine: Machine, steps: Sequence[SetupStep]) -> None:
+    """Raise if this process cannot do the steps. The error says how the user can do them."""
+    apt_steps = [step for step in steps if step.kind in ("update", "install")]
+    lacks_apt = bool(apt_steps) and not machine.distribution.has_apt
+    can_do_all = machine.root and not lacks_apt and machine.docker != "forbidden"
+    if not steps or can_do_all:
         return
-    # One line to paste, for everything that needs root.
-    lines = [" && ".join(step.line(root=machine.root) for step in steps if step not in foreign)]
-    if any(step.kind == "group" for step in steps):
-        lines.append("log in again: only then does the group docker count")
-    if foreign:
+
+    todo = []
+    if lacks_apt:
+        reason = f"'{machine.distribution.id or 'unknown'}' has no apt"
         names = ", ".join(machine.packages)
-        lines = [line for line in lines if line]
-        lines.insert(
-            0, f"install with this distribution's package manager (Debian's names): {names}"
-        )
-    reason = (
-        f"'{machine.distribution.id or 'unknown'}' has no apt"
-        if foreign
-        else "this user is not root"
-    )
+        todo.append(f"install with this distribution's package manager (Debian's names): {names}")
+        pasteable_steps = [step for step in steps if step not in apt_steps]
+    else:
+        reason = "this user is not root"
+        pasteable_steps = list(steps)
+    if pasteable_steps:
+        # One line to paste, for everything that needs root.
+        todo.append(" && ".join(step.line(root=machine.root) for step in pasteable_steps))
+    if any(step.kind == "group" for step in steps):
+        todo.append("log in again: only then does the group docker count")
+    missing = [f"{step.kind}: {step.why}" for step in steps]
     raise MissingPrerequisite(
         "`invoke setup` may not add what is missing on this machine",
-        evidence=[reason, *(f"{step.kind}: {step.why}" for step in steps)],
-        todo=lines,
+        evidence=[reason, *missing],
+        todo=todo,
     )
 
 
@@ -259,6 +262,7 @@ def _perform(
     run: Callable[..., shell.Result],
     start_docker: Callable[[Callable[[], bool]], str],
 ) -> str:
+    """Do one step, and return a line that says what was done."""
     if step.kind == "engine":
         return start_docker(answers)
     if step.kind == "inotify":
@@ -269,41 +273,39 @@ def _perform(
             "for later boots too"
         )
     if step.kind == "bridge":
-        loaded = run(list(step.argv), check=False, timeout=30).status == 0
-        return (
-            "loaded br_netfilter"
-            if loaded
-            else "br_netfilter could not be loaded: see invoke doctor"
-        )
+        if run(list(step.argv), check=False, timeout=30).status == 0:
+            return "loaded br_netfilter"
+        return "br_netfilter could not be loaded: see invoke doctor"
     apt(step.argv, run)
-    return f"installed {', '.join(step.argv[len(INSTALL) :])}"
+    packages = step.argv[len(INSTALL) :]
+    return f"installed {', '.join(packages)}"
 
 
-def _right_already(machine: Machine, steps: Sequence[SetupStep]) -> list[str]:
+def _describe_unchanged(machine: Machine, steps: Sequence[SetupStep]) -> list[str]:
+    """Return a line for each thing that needed no step."""
     kinds = {step.kind for step in steps}
-    found = machine.go.found
     lines = []
     if "install" not in kinds:
         lines.append("packages: nothing is missing")
-    if found and machine.go.kind in ("enough", "fetches"):
-        more = (
-            ""
-            if machine.go.kind == "enough"
-            else ", which fetches the release that is needed when it builds"
-        )
-        lines.append(f"Go: {go_toolchain.name(found.version)} at {found.path}{more}")
-    else:
-        lines.append("Go: the first build fetches it into the cache")
+    lines.append(_describe_go(machine.go))
     if machine.root and "inotify" not in kinds:
-        lines.append(
-            f"inotify: {machine.inotify.instances} instances, {machine.inotify.watches} watches"
-        )
+        limits = machine.inotify
+        lines.append(f"inotify: {limits.instances} instances, {limits.watches} watches")
     if "engine" not in kinds:
         lines.append("Docker: responds")
     return lines
 
 
-def _docker(answers: Callable[[], bool]) -> DockerState:
+def _describe_go(go: go_toolchain.Choice) -> str:
+    if not go.found or not go.is_usable:
+        return "Go: the first build fetches it into the cache"
+    line = f"Go: {go_toolchain.name(go.found.version)} at {go.found.path}"
+    if go.kind == "fetches":
+        line += ", which fetches the release that is needed when it builds"
+    return line
+
+
+def _docker_state(answers: Callable[[], bool]) -> DockerState:
     if answers():
         return "answers"
     path = docker_socket.socket_path()
@@ -314,25 +316,27 @@ def _docker(answers: Callable[[], bool]) -> DockerState:
     return "remote" if path is None else "silent"
 
 
-def _in_group() -> bool:
+def _is_in_docker_group() -> bool:
     try:
         return grp.getgrnam("docker").gr_gid in os.getgroups()
     except KeyError:  # the package that creates the group is missing
         return False
 
 
-def _bridge_filter_waits() -> bool:
-    active = (facts.PROC / "sys/net/bridge/bridge-nf-call-iptables").exists()
-    if active or not program_path("modprobe"):
+def _should_load_bridge_filter() -> bool:
+    is_loaded = (facts.PROC / "sys/net/bridge/bridge-nf-call-iptables").exists()
+    if is_loaded or not program_path("modprobe"):
         return False
     # Privileged nodes load the module themselves.
     if capabilities.missing_docker_capabilities() == ():
         return False
-    found = next(feature for feature in kernel.kernel_features() if feature.name == "br_netfilter")
-    return found.state == "present"
+    bridge_filter = next(
+        feature for feature in kernel.kernel_features() if feature.name == "br_netfilter"
+    )
+    return bridge_filter.state == "present"
 
 
-def _offers(package: str) -> bool:
+def _apt_offers(package: str) -> bool:
     return package in go_toolchain.offered([package])
 
 

@@ -1,5 +1,4 @@
-"""Make TLS clients that accept the certificates which docker and kubectl accept,
-with any version of Python.
+"""Create TLS clients that accept the same certificates as docker and kubectl, in any Python.
 
 Since 3.13, Python and urllib3 refuse a CA without the extension keyUsage, and certificates without
 key identifiers. Docker's own manual makes such a CA, and so do many companies and older installers
@@ -27,7 +26,8 @@ def client(authority: str | None = None, *, verify: bool = True) -> ssl.SSLConte
     # As in Go, a trusted certificate need not be a root.
     tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if not verify:
-        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls.check_hostname = False
+        tls.verify_mode = ssl.CERT_NONE
     elif authority:
         tls.load_verify_locations(authority)
     else:
@@ -47,6 +47,6 @@ def session() -> requests.Session:
             host, pool = super().build_connection_pool_key_attributes(*arguments, **named)
             return host, {**pool, "ssl_context": client()}
 
-    made = requests.Session()
-    made.mount("https://", Adapter())
-    return made
+    new_session = requests.Session()
+    new_session.mount("https://", Adapter())
+    return new_session
