@@ -95,7 +95,7 @@ def _find_losses(
     """Return the emptyDir volumes with files, and the pods without a controller."""
 
     def describe(found: Sequence[node_data.Data]) -> list[str]:
-        return [data.what for data in found if pods is None or data.pod in pods]
+        return [data.description for data in found if pods is None or data.pod in pods]
 
     survey = Survey.of(cluster.nodes, cluster.slow)
     empty_dirs = node_data.select_existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))

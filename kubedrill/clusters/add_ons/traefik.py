@@ -1,4 +1,4 @@
-"""Traefik as the controller of Ingresses and Gateways, and the kinds of the Gateway API."""
+"""Install Traefik as the controller of Ingresses and Gateways, with the Gateway API's CRDs."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.access.rbac import identity, rule
 from kubedrill.system import shell
 
-# On one node. An image would take the binary's 200 MB to that node three times: as an archive, a
-# layer and a snapshot.
+# Path of the binary, on a single node. An image would take its 200 MB to that node three times: as
+# an archive, a layer and a snapshot.
 BINARY = "/var/lib/kubedrill/traefik"
+# Script that creates the GatewayClass, once the API knows that kind.
 GATEWAY_CLASS = """kubectl wait --for=condition=Established --timeout=60s crd/gatewayclasses.gateway.networking.k8s.io
 kubectl create --filename - <<END
 apiVersion: gateway.networking.k8s.io/v1
@@ -30,38 +31,46 @@ FOR_INGRESSES = (
     rule("discovery.k8s.io", "endpointslices", "list watch"),
     rule("networking.k8s.io", "ingressclasses ingresses", "get list watch"),
 )
-_NAME, _NAMESPACE = "traefik", "kube-system"
+_NAME = "traefik"
+_NAMESPACE = "kube-system"
 # The release that the Traefik in images/pinned.toml implements, with its checksum as in a go.sum.
-_MODULE, _SUM = "sigs.k8s.io/gateway-api@v1.5.1", "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0="
-# Ingresses and Gateways have separate ports, so that neither can solve the other's lab: port and
-# node port.
+_MODULE = "sigs.k8s.io/gateway-api@v1.5.1"
+_SUM = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0="
+# The port and the node port of each entry point. Ingresses and Gateways have separate ports, so
+# that neither can solve the other's lab.
 _PORTS = {"ingress": (8000, 30800), "gateway": (8080, 30880)}
+_CRD_NAME = re.compile(
+    r"^kind: CustomResourceDefinition$.*?^  name: (\S+)$", re.MULTILINE | re.DOTALL
+)
 
 
 def gateway_kinds(say: Callable[[str], None]) -> dict[str, str]:
     """Return upstream's CustomResourceDefinitions of the Gateway API, by name."""
-    argv, env = go_toolchain.go_command(say)
-    with tempfile.TemporaryDirectory() as outside:
-        said = shell.run(
-            [*argv, "mod", "download", "-json", _MODULE], cwd=Path(outside), env=env, check=False
-        )
-    found = json.loads(said.stdout or "{}")
-    if found.get("Sum") != _SUM:
+    directory = _download_gateway_api(say) / "config/crd/standard"
+    definitions = {}
+    for file in sorted(directory.glob("*.yaml")):
+        text = file.read_text()
+        if match := _CRD_NAME.search(text):
+            definitions[match[1]] = text
+    return definitions
+
+
+def _download_gateway_api(say: Callable[[str], None]) -> Path:
+    """Download the Go module of the Gateway API, check its checksum, and return its directory."""
+    go, env = go_toolchain.go_command(say)
+    command = [*go, "mod", "download", "-json", _MODULE]
+    with tempfile.TemporaryDirectory() as empty_directory:  # outside any Go module
+        result = shell.run(command, cwd=Path(empty_directory), env=env, check=False)
+    module = json.loads(result.stdout or "{}")
+    checksum = module.get("Sum")
+    if checksum != _SUM:
+        reason = module.get("Error") or result.stderr.strip() or f"its checksum is {checksum}"
         raise BuildFailed(
             f"{_MODULE} could not be fetched",
-            evidence=[
-                found.get("Error") or said.stderr.strip() or f"its checksum is {found.get('Sum')}"
-            ],
+            evidence=[reason],
             todo=["check that `go env GOPROXY` is reachable"],
         )
-    texts = [
-        file.read_text()
-        for file in sorted(Path(found["Dir"], "config/crd/standard").glob("*.yaml"))
-    ]
-    pattern = re.compile(
-        r"^kind: CustomResourceDefinition$.*?^  name: (\S+)$", re.MULTILINE | re.DOTALL
-    )
-    return {named[1]: text for text in texts if (named := pattern.search(text))}
+    return Path(module["Dir"])
 
 
 def objects(node: str) -> list[dict[str, Any]]:
@@ -72,8 +81,6 @@ def objects(node: str) -> list[dict[str, Any]]:
         "--entryPoints.ingress.asDefault",
         "--providers.kubernetesIngress",
         "--providers.kubernetesGateway",
-    ]
-    arguments += [
         "--global.checkNewVersion=false",
         "--providers.providersThrottleDuration=200ms",
         "--log.level=WARN",
@@ -92,9 +99,11 @@ def objects(node: str) -> list[dict[str, Any]]:
         "containers": [container],
         "volumes": [{"name": "binary", "hostPath": {"path": BINARY, "type": "File"}}],
     }
-    named, labels = {"name": _NAME, "namespace": _NAMESPACE}, {"app": _NAME}
+    metadata = {"name": _NAME, "namespace": _NAMESPACE}
+    labels = {"app": _NAME}
     ports = [
-        {"name": name, "port": port, "nodePort": outer} for name, (port, outer) in _PORTS.items()
+        {"name": name, "port": port, "nodePort": node_port}
+        for name, (port, node_port) in _PORTS.items()
     ]
     return [
         *identity(_NAME, _NAMESPACE, rules),
@@ -107,13 +116,13 @@ def objects(node: str) -> list[dict[str, Any]]:
         {
             "apiVersion": "v1",
             "kind": "Service",
-            "metadata": named,
+            "metadata": metadata,
             "spec": {"type": "NodePort", "selector": labels, "ports": ports},
         },
         {
             "apiVersion": "apps/v1",
             "kind": "Deployment",
-            "metadata": named,
+            "metadata": metadata,
             "spec": {
                 "selector": {"matchLabels": labels},
                 "template": {"metadata": {"labels": labels}, "spec": pod},

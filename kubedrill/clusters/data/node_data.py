@@ -35,14 +35,14 @@ class Data:
     """A user's data on a node: a volume, a directory, or a pod that nobody creates again.
 
     Args:
-        what: the data in words.
+        description: the data in words.
         path: the directory on the node; '' if it is unknown, or there is none.
         stops: whether the data stops a command that would delete it. If not, the command names it.
         in_use: whether the data counts without a look at the disk, if the node is not running.
         pod: NAMESPACE/NAME of the pod whose eviction deletes it; '' if no eviction does.
     """
 
-    what: str
+    description: str
     path: str = ""
     volume: Volume | None = None
     stops: bool = True
@@ -50,7 +50,7 @@ class Data:
     pod: str = ""
 
     def __str__(self) -> str:
-        return f"{self.what}: {printable(self.path)}" if self.path else self.what
+        return f"{self.description}: {printable(self.path)}" if self.path else self.description
 
 
 @dataclass(frozen=True)
