@@ -198,7 +198,7 @@ def only_in_one(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:
     return sorted(name for name, _ in old_keys.symmetric_difference(new_keys))
 
 
-def unlike(old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
+def list_machine_differences(old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
     """Return how two machines differ in ways that affect figures: 'cores: 2, now 4'."""
     return [
         f"{key}: {old.get(key)}, now {new.get(key)}"
@@ -228,3 +228,7 @@ def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now
         if (figure.taken or 0) > DISTURBED:
             remarks.append(f"{name} {percent(figure.taken)}")
     return ", ".join(remarks)
+
+
+# Name of earlier releases.
+unlike = list_machine_differences

@@ -102,7 +102,7 @@ class UserCommands:
 
 @old_parameters(place="platform")
 @contextlib.contextmanager
-def alone(platform: Platform, console: Console) -> Iterator[UserCommands]:
+def reserve(platform: Platform, console: Console) -> Iterator[UserCommands]:
     """Provide a runner of kubedrill commands to one benchmark at a time.
 
     Raises:
@@ -139,4 +139,5 @@ def require_no_other_cluster(provider: Provider) -> None:
 
 # Names of earlier releases.
 Fresh = UserCommands
+alone = reserve
 need_no_other = require_no_other_cluster

@@ -35,14 +35,14 @@ def require_known_to_hints(commands: Collection[CommandTask]) -> None:
     Hints are also printed where no command is imported, as in pytest. So they need their own lists.
     """
     on_one_cluster: set[str] = set()
-    others: set[str] = set()
+    other_commands: set[str] = set()
     for command in commands:
         forms = _list_forms_on_one_cluster(command)
         on_one_cluster.update(forms)
         if not forms:
-            others.add(command.typed_name)
+            other_commands.add(command.typed_name)
     _require_listed(on_one_cluster, program_name.ON_ONE_CLUSTER, "ON_ONE_CLUSTER")
-    _require_listed(others, program_name.OTHER_TASKS, "OTHER_TASKS")
+    _require_listed(other_commands, program_name.OTHER_TASKS, "OTHER_TASKS")
 
 
 def _list_forms_on_one_cluster(command: CommandTask) -> list[str]:

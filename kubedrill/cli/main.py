@@ -31,7 +31,8 @@ def program() -> Program:
     class Kubedrill(Program):
         def parse_core_args(self) -> None:
             super().parse_core_args()
-            if shell := self.args["print-completion-script"].value:
+            shell = self.args["print-completion-script"].value
+            if shell:
                 _print_completion_script(shell)
 
         def print_version(self) -> None:

@@ -71,10 +71,10 @@ class Kind:
     envoy: bool
     kubernetes: str = ""
 
-    def helps(self, control_planes: int) -> list[str]:
+    def list_workarounds(self, control_planes: int) -> list[str]:
         """Return a line for each workaround that kind needs on this machine."""
         spec = _build_spec(control_planes, 0)
-        return config.helps(spec, self.missing, facts.cgroup_version(), envoy=self.envoy)
+        return config.list_workarounds(spec, self.missing, facts.cgroup_version(), envoy=self.envoy)
 
     @property
     def kubeconfig(self) -> Path:
@@ -223,13 +223,16 @@ class Kind:
             self._run("export", "logs", str(directory), within=_DELETE_TIMEOUT)
         return directory
 
-    # Name of earlier releases.
+    # Names of earlier releases.
     engine = OldName("docker")
+    helps = OldName("list_workarounds")
 
 
 @old_parameters(place="platform")
 @contextlib.contextmanager
-def here(platform: Platform, kubernetes: str, console: Console, *, several: bool) -> Iterator[Kind]:
+def provide_kind(
+    platform: Platform, kubernetes: str, console: Console, *, several: bool
+) -> Iterator[Kind]:
     """Provide kind on this machine. At the end, nothing but its images is left.
 
     Args:
@@ -320,3 +323,7 @@ def _await_ready(api: Kube, spec: ClusterSpec) -> None:
 def _build_spec(control_planes: int, workers: int) -> ClusterSpec:
     settings = {"name": NAME, "control_planes": control_planes, "workers": workers}
     return spec_loader.load(None, settings)
+
+
+# Name of earlier releases.
+here = provide_kind

@@ -132,7 +132,9 @@ exec {shlex.quote(docker)} "$@"
 """
 
 
-def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: bool) -> list[str]:
+def list_workarounds(
+    spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: bool
+) -> list[str]:
     """Return a line for each workaround that kind needs on this machine.
 
     images/kind/kubedrill-help changes kind's nodes only if they are not privileged.
@@ -165,4 +167,5 @@ def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: boo
 
 # Names of earlier releases.
 entrance = endpoint_container
+helps = list_workarounds
 Image = KindImage

@@ -56,7 +56,7 @@ def bench(
     docker_info = platform.docker.info()
     kubernetes = versions.kubernetes_version(versions.FIXED[versions.DEFAULT])
     sheet = Sheet(machine.describe(docker_info, kubernetes), groups, output_file)
-    with user_commands.alone(platform, console) as commands, contextlib.ExitStack() as cleanup:
+    with user_commands.reserve(platform, console) as commands, contextlib.ExitStack() as cleanup:
         change = f"measure these groups, on clusters of its own: {', '.join(groups)}"
         dry_run.stop_before_change(change)
         if images.GROUP in groups:
@@ -154,8 +154,8 @@ def _measure_beside_kind(
     needs_balancer = most_control_planes > 1
     our_figures: list[Figure] = []
     kind_figures: list[Figure] = []
-    with clusters.here(platform, versions.DEFAULT, console, several=needs_balancer) as kind:
-        workarounds = kind.helps(most_control_planes)
+    with clusters.provide_kind(platform, versions.DEFAULT, console, several=needs_balancer) as kind:
+        workarounds = kind.list_workarounds(most_control_planes)
         sheet.machine |= {
             "kubernetes": kind.kubernetes,
             "peer": f"kind {image.version()}",
@@ -239,7 +239,7 @@ def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
     ]
     titles = ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %")
     _print_table(console, titles, rows)
-    for line in compare.unlike(old.machine, new.machine):
+    for line in compare.list_machine_differences(old.machine, new.machine):
         console.line(f"the machines differ, so ratios say little: {line}")
     for line in compare.explained(comparisons):
         console.line(line)

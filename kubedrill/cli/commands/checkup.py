@@ -70,15 +70,11 @@ def checkup(
         patch: a file for all safe changes; '' for none.
         prove: NAMESPACE/NAME of the workload for the drill; '' for none.
         delete_data: let the drill evict pods that have local data.
+        form: the value of `--format`.
+        gate: decides which findings are accepted, and which fail the command.
     """
     require_one_cluster(name, context, kubeconfig)
-    if delete_data and not prove:
-        raise InvalidSpec("--delete-emptydir-data needs --prove")
-    if prove and form != "text":
-        raise InvalidSpec(
-            "--prove is a drill, which has a report of its own", todo=["leave out --format"]
-        )
-    formats.writer(form)  # raises for an unknown format
+    _require_valid_flags(prove, form, delete_data=delete_data)
 
     login = _log_in(name, context, kubeconfig)
     gate = gate or CheckupGate()
@@ -90,7 +86,7 @@ def checkup(
     if prove:
         target = live.find_workload(inventory.serving, prove)
         findings = [finding for finding in findings if finding.subject is target.item]
-        proof.victim(target, delete_data=delete_data)
+        proof.victim(target, delete_data=delete_data)  # raises if no pod may be evicted
         rights.require(login.kubectl, rights.CHECKUP)
         obstacles.require_none(login.kubectl, rights.CHECKUP)
     elif not all_findings and not inventory.serving:
@@ -117,6 +113,16 @@ def checkup(
     proofs = _list_proofs(findings, inventory, commands)
     checkup_files.show(console, formats.Checked(inventory, all_findings, advice, proofs), form)
     return gate.status(findings)
+
+
+def _require_valid_flags(prove: str, form: str, *, delete_data: bool) -> None:
+    if delete_data and not prove:
+        raise InvalidSpec("--delete-emptydir-data needs --prove")
+    if prove and form != "text":
+        raise InvalidSpec(
+            "--prove is a drill, which has a report of its own", todo=["leave out --format"]
+        )
+    formats.writer(form)  # raises for an unknown format
 
 
 def _write_patches(file: str, findings: Sequence[Finding], inventory: Inventory) -> list[str]:

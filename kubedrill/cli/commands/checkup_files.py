@@ -34,6 +34,8 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
 
     Args:
         patch: a directory for the kustomize component; '' for none.
+        form: the value of `--format`.
+        gate: decides which findings are accepted, and which fail the command.
     """
     formats.writer(form)  # raises for an unknown format
     if Path(patch).suffix in (".yaml", ".yml", ".json"):
@@ -53,6 +55,7 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     component_files = component.files(findings, inventory) if patch else None
     if component_files:
         component.write(Path(patch), component_files)
+
     shown_findings = [finding for finding in findings if not (finding.known and gate.only_new)]
     fixes = _find_values(application, gate, findings)
     release_name = application.chart.release if application.chart else ""

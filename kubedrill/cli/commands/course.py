@@ -1,4 +1,8 @@
-"""The task `course`: lessons to read, and labs in which a learner repairs a cluster."""
+"""The command `course`: lessons to read, and labs in which a learner repairs a cluster.
+
+A lab is a `Repair`, and a learner's progress in the open lab is a `Practice`. Except in `course`,
+the parameter `name` is the name of the cluster.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from dataclasses import replace
 
 from kubedrill._renamed import old_parameters
 from kubedrill.cli import habits
-from kubedrill.cli.commands.operations import alone, require_healed
+from kubedrill.cli.commands.operations import lock_cluster, require_healed
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.config.spec import ClusterSpec
@@ -159,7 +163,7 @@ def prepare_cluster(
     if name not in platform.provider.clusters():
         up.up(platform, practice.spec_of(first_lab, name), console)
         kubectl.offer()
-    with alone(console, name) as (_, lab_cluster):
+    with lock_cluster(console, name) as (_, lab_cluster):
         _require_no_exam(name)
         lab = choose_lab(lab_cluster.spec)
         progress = practice.current(name)
@@ -256,7 +260,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
     """
     language = syllabus.language(language)
     _require_cluster_or_lab(console, name)
-    with alone(console, name) as (platform, lab_cluster):
+    with lock_cluster(console, name) as (platform, lab_cluster):
         if lab_cluster.installing:
             return _check_installation(console, platform, lab_cluster, language)
         repair, progress = _read_open_lab(name)
@@ -276,12 +280,13 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
             return 1
         # Read the progress again: hints and the solution change it without the lock.
         _, progress = _read_open_lab(name)
-        solved = progress if progress.solved else replace(progress, solved=time.time())
-        outages = practice.outages(lab_cluster, repair, solved)
-        practice.note(name, solved)
-        practice.record(solved)
-    seconds = solved.solved - solved.since
-    lines = pages.end(repair, seconds, solved.hints, outages, language, peeked=solved.peeked)
+        if not progress.solved:
+            progress = replace(progress, solved=time.time())
+        outages = practice.outages(lab_cluster, repair, progress)
+        practice.note(name, progress)
+        practice.record(progress)
+    seconds = progress.solved - progress.since
+    lines = pages.end(repair, seconds, progress.hints, outages, language, peeked=progress.peeked)
     show(console, lines)
     return 0
 
@@ -305,14 +310,12 @@ def _check_installation(
         show(console, pages.checks([(question, result)], lab_cluster.spec.name, language))
 
     is_installed = by_hand.check(lab_cluster, print_result)
-    if is_installed:
-        by_hand.take_in(platform, lab_cluster, console)
-    console.line(
-        pages.installed(lab_cluster.spec.name, language)
-        if is_installed
-        else pages.unfinished(language)
-    )
-    return 0 if is_installed else 1
+    if not is_installed:
+        console.line(pages.unfinished(language))
+        return 1
+    by_hand.take_in(platform, lab_cluster, console)
+    console.line(pages.installed(lab_cluster.spec.name, language))
+    return 0
 
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:
@@ -324,7 +327,10 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
     _require_no_exam(name)
     if lab and lab.isdecimal():
         lab = _find_lab_of_task(name, lab)
-    repair = catalogue.find(lab) if lab else _read_open_lab(name)[0]
+    if lab:
+        repair = catalogue.find(lab)
+    else:
+        repair, _ = _read_open_lab(name)
     progress = practice.current(name)
     if progress and progress.lab == repair.name and not progress.solved:
         dry_run.stop_before_change()
@@ -354,7 +360,7 @@ def parse_task_number(open_exam: exam.Exam, word: str) -> int:
 def undo(console: Console, name: str) -> None:
     """Undo the lab or the exam of a cluster."""
     progress = _read_progress(name)
-    with alone(console, name) as (_, lab_cluster):
+    with lock_cluster(console, name) as (_, lab_cluster):
         _undo_lab(console, lab_cluster, progress, for_next=False)
 
 

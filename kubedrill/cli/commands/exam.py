@@ -1,4 +1,7 @@
-"""`invoke course --exam`: begin an exam, show its tasks, and hand it in."""
+"""`invoke course --exam`: begin an exam, show its tasks, and hand it in.
+
+The parameter `name` is always the name of the cluster.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ import re
 import time
 
 from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, show
-from kubedrill.cli.commands.operations import alone
+from kubedrill.cli.commands.operations import lock_cluster
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, exam, exam_pages, practice, recovery, syllabus
 from kubedrill.course.exam import Exam
@@ -61,7 +64,7 @@ def begin(console: Console, name: str, seed: str, language: str, form: str = "")
         open_exam = _begin_new_exam(console, name, seed, form)
         console.line()
     elif _is_between_tasks(name):
-        with alone(console, name) as (_, exam_cluster):
+        with lock_cluster(console, name) as (_, exam_cluster):
             open_exam = _read_exam(name)
             if _is_between_tasks(name):  # else another process has just prepared the task
                 _prepare_next_task(console, exam_cluster, open_exam)
@@ -110,7 +113,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
     Return 1 for a failed exam, else 0.
     """
     language = syllabus.language(language)
-    with alone(console, name) as (_, exam_cluster):
+    with lock_cluster(console, name) as (_, exam_cluster):
         open_exam = _read_exam(name)
         progress = practice.current(name)
         is_last_task = len(open_exam.labs) in open_exam.open_numbers and not _is_between_tasks(name)

@@ -81,9 +81,9 @@ def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
 def addons(console: Console, name: str, *, remove: bool) -> None:
     """Put the add-ons of a cluster under an add-on manager, or remove the manager."""
     from kubedrill.addons import foreign, manager
-    from kubedrill.cli.commands.operations import alone, require_healed
+    from kubedrill.cli.commands.operations import lock_cluster, require_healed
 
-    with alone(console, name) as (_, named_cluster):
+    with lock_cluster(console, name) as (_, named_cluster):
         lifecycle.require_running(named_cluster)
         outage.require_api(named_cluster)
         require_healed(name)

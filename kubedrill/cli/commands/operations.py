@@ -27,7 +27,7 @@ from kubedrill.terminal.console import Console, several
 
 def stop(console: Console, name: str) -> None:
     """Stop all nodes of a cluster in order."""
-    with alone(console, name) as (_, target):
+    with lock_cluster(console, name) as (_, target):
         volatile.tell_losses(target, console.say)
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
@@ -36,7 +36,7 @@ def stop(console: Console, name: str) -> None:
 
 def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
-    with alone(console, name) as (platform, target):
+    with lock_cluster(console, name) as (platform, target):
         surroundings.require_usable_docker(platform.docker, target.spec)
         leftover_faults = fault_journals.announce_left(name, console.say)
         has_changed = lifecycle.start_and_wait(target, console, leftover_error=leftover_faults)
@@ -47,7 +47,7 @@ def start(console: Console, name: str) -> None:
 
 def pause(console: Console, name: str) -> None:
     """Freeze all nodes of a cluster."""
-    with alone(console, name) as (_, target):
+    with lock_cluster(console, name) as (_, target):
         has_changed = lifecycle.pause(target, console)
         if not has_changed and "paused" not in lifecycle.states(target).values():
             lifecycle.require_running(target)
@@ -57,7 +57,7 @@ def pause(console: Console, name: str) -> None:
 
 def resume(console: Console, name: str) -> None:
     """Resume a paused cluster, and wait until it is healthy."""
-    with alone(console, name) as (_, target):
+    with lock_cluster(console, name) as (_, target):
         has_changed = lifecycle.whole_after_pause(target, console)
     state = "goes on" if has_changed else "was not paused"
     console.say(f"{name} {state}: {_describe_access(target)}")
@@ -86,12 +86,12 @@ def checkpoint(
     if listing:
         _list_checkpoints(console, name)
     elif remove:
-        with alone(console, name) as (platform, target):
+        with lock_cluster(console, name) as (platform, target):
             require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
             checkpoints.remove(platform.provider, target, remove)
         console.say(f"removed checkpoint {remove} of {name}")
     elif checkpoint:
-        with alone(console, name) as (platform, target):
+        with lock_cluster(console, name) as (platform, target):
             require_healed(name)
             created = checkpoints.create(platform.provider, target, checkpoint, console)
         nodes = several(len(created.nodes), "node")
@@ -108,7 +108,7 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
     if name in provider.clusters():
         with locks.only_one(name):
             checkpoints.restore_network(provider, name, checkpoint)
-    with alone(console, name) as (platform, _):
+    with lock_cluster(console, name) as (platform, _):
         restored = checkpoints.restore(platform.provider, name, checkpoint, console)
     nodes = several(len(restored.nodes), "node")
     console.say(f"{name} is restored to checkpoint {checkpoint}: {nodes}, API at {restored.server}")
@@ -123,7 +123,7 @@ def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
 
 def add_node(console: Console, name: str, *, control_plane: bool) -> None:
     """Add a worker or a control plane to a cluster."""
-    with alone(console, name) as (platform, before):
+    with lock_cluster(console, name) as (platform, before):
         require_healed(name)
         after = scaling.add(platform, before, console, control_plane=control_plane)
     old_names = {node.name for node in before.nodes}
@@ -137,7 +137,7 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
-    with alone(console, name) as (platform, before):
+    with lock_cluster(console, name) as (platform, before):
         # `invoke heal` stops at a node that a drill added, if users have data on it. Only this
         # command can go on.
         faults, unreadable = Journal.of(name).read()
@@ -157,7 +157,7 @@ def remove_node(console: Console, node: str, name: str, *, delete_data: bool = F
 
 def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) -> None:
     """Upgrade a cluster to another Kubernetes version."""
-    with alone(console, name) as (platform, before):
+    with lock_cluster(console, name) as (platform, before):
         require_healed(name)
         after = upgrades.upgrade(platform, before, to, console, delete_data=delete_data)
     if after is not before:
@@ -170,7 +170,7 @@ def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) 
 
 def load(console: Console, name: str, image: str, *, registry: bool, new_name: str = "") -> None:
     """Load an image into every node, or push it to the cluster's registry for nodes to pull."""
-    with alone(console, name) as (platform, target), dry_run.preparing():
+    with lock_cluster(console, name) as (platform, target), dry_run.preparing():
         lifecycle.require_running(target)
         if registry:
             push = partial(registries.bring, say=console.say, proxy=target.proxy)
@@ -220,7 +220,7 @@ def _warn_of_latest_tag(console: Console, image_names: Iterable[str]) -> None:
 def run_registry(console: Console, name: str, source: str, upstream: str) -> None:
     """Run a registry in the cluster: for loaded images, or as a pull-through cache of `source`."""
     # Lock the cluster: two runs at once would choose the same port.
-    with alone(console, name) as (_, target), dry_run.preparing():
+    with lock_cluster(console, name) as (_, target), dry_run.preparing():
         lifecycle.require_running(target)
         if source:
             registries.require_valid_mirror(source, upstream)
@@ -267,7 +267,7 @@ def _list_checkpoints(console: Console, name: str) -> None:
 
 
 @contextlib.contextmanager
-def alone(console: Console, name: str) -> Iterator[tuple[Platform, Cluster]]:
+def lock_cluster(console: Console, name: str) -> Iterator[tuple[Platform, Cluster]]:
     """Lock a cluster, so that no other process changes it or runs drills on it meanwhile.
 
     Raises:
@@ -284,5 +284,6 @@ def alone(console: Console, name: str) -> Iterator[tuple[Platform, Cluster]]:
         yield platform, cluster.attach(platform.provider, name)
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+alone = lock_cluster
 need_checkpoint = require_checkpoint

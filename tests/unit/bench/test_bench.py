@@ -259,7 +259,7 @@ class TestAlone:
         place.clusters["bench"] = ["a node of mine"]
         with (
             pytest.raises(KubedrillError, match="invoke down --name bench"),
-            user_commands.alone(place.lab(), Console()),
+            user_commands.reserve(place.lab(), Console()),
         ):
             pass
         assert (place.commands, place.removed, place.clusters) == (

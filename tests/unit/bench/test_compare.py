@@ -91,8 +91,8 @@ class TestCompare:
 
     def test_machines_that_differ(self) -> None:
         old = {"cores": "2", "processor": "A", "load": "0.1", "kubedrill": "a"}
-        assert compare.unlike(old, {**old, "load": "0.2", "kubedrill": "b"}) == []
-        assert compare.unlike(old, {**old, "cores": "4"}) == ["cores: 2, now 4"]
+        assert compare.list_machine_differences(old, {**old, "load": "0.2", "kubedrill": "b"}) == []
+        assert compare.list_machine_differences(old, {**old, "cores": "4"}) == ["cores: 2, now 4"]
 
 
 ONE = '"what": "a", "unit": "s", "goal": ""'

@@ -155,7 +155,7 @@ class TestHere:
         self, engine: FakeEngine, *, missing: frozenset[str] = MISSING, several: bool = True
     ) -> Any:
         place: Any = SimpleNamespace(docker=engine, missing=missing)
-        return clusters.here(place, "1.37", Console(), several=several)
+        return clusters.provide_kind(place, "1.37", Console(), several=several)
 
     def test_all_helps_and_nothing_is_left(self, engine: FakeEngine) -> None:
         with self.here(engine) as kind:
@@ -163,7 +163,7 @@ class TestHere:
             assert "--cap-drop ALL" in (kind.folder / "docker").read_text()
             assert os.access(kind.folder / "docker", os.X_OK)
             assert engine.tags == {config.ENVOY: "balancer"}
-            assert any("HAProxy" in help for help in kind.helps(3))
+            assert any("HAProxy" in help for help in kind.list_workarounds(3))
             engine.there.append("made")
         assert (engine.there, engine.tags, engine.networks_removed) == ([], {}, ["kubedrill-peer"])
         assert not kind.folder.exists()

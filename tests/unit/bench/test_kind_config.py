@@ -104,7 +104,7 @@ class TestConfig:
         envoy: bool,
         words: list[str],
     ) -> None:
-        found = config.helps(asked(control_planes), missing, cgroup, envoy=envoy)
+        found = config.list_workarounds(asked(control_planes), missing, cgroup, envoy=envoy)
         assert len(found) == len(words)
         assert all(word in help for word, help in zip(words, found, strict=True))
 
@@ -119,7 +119,7 @@ class TestConfig:
         )
         parts = re.split(r"^# .*\n", script, flags=re.MULTILINE)[1:]
         assert len(parts) == 3
-        lines = config.helps(asked(3, 0), MISSING, 1, envoy=False)
+        lines = config.list_workarounds(asked(3, 0), MISSING, 1, envoy=False)
         own = config.cluster_config(asked(3, 0), IMAGE, 1)
         docker = config.wrapper("docker", config.flags(isolation.node_privileges(MISSING)))
         balancer = (
@@ -129,7 +129,8 @@ class TestConfig:
         for part in parts:
             topics = re.findall(r"/sys/fs/cgroup|/dev/kmsg|restrict_oom_score_adj", part)
             assert topics, (
-                f"what this does needs a line in config.helps, and its topic here:\n{part}"
+                "what this does needs a line in config.list_workarounds, "
+                f"and its topic here:\n{part}"
             )
             done |= dict.fromkeys(topics, part)
         for topic, where in done.items():

@@ -162,7 +162,7 @@ class TestCommand:
     def kind(self, place: Place, clock: Clock, monkeypatch: pytest.MonkeyPatch) -> list[bool]:
         several_asked: list[bool] = []
         side: Any = Side("kind", clock, [30, 33, 36], 300)
-        side.helps = lambda control_planes: [f"help with {control_planes}"]
+        side.list_workarounds = lambda control_planes: [f"help with {control_planes}"]
         side.kubernetes = "v1.34.3"
 
         @contextlib.contextmanager
@@ -172,7 +172,7 @@ class TestCommand:
 
         monkeypatch.setattr(bench.machine, "revision", lambda: "0.1.0")
         monkeypatch.setattr(bench.cluster, "local_platform", lambda _: place.lab())
-        monkeypatch.setattr(bench.clusters, "here", here)
+        monkeypatch.setattr(bench.clusters, "provide_kind", here)
         monkeypatch.setattr(bench.peer, "Ours", lambda *_: Side("ours", clock, [10, 11, 12], 100))
         return several_asked
 
