@@ -207,7 +207,7 @@ def test_the_box_is_ubuntu_or_the_job_fails() -> None:
 
 class TestBudget:
     def test_the_plan_counts_each_job(self) -> None:
-        """A new job needs an estimate: see `Rota._account`."""
+        """A new job needs an estimate: see `Rota._build_night`."""
         assert set(NIGHTLY) == {
             "plan",
             "build",
