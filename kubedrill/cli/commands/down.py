@@ -41,10 +41,14 @@ def _remove_all(console: Console, platform: cluster.Platform) -> None:
     # Remove builders first. One that copied disks for a killed run still uses them, and Docker
     # would refuse to remove these disks.
     platform.docker.remove_builders()
+    _remove_clusters(console, platform)
+    console.say("all clusters are removed")
+
+
+def _remove_clusters(console: Console, platform: cluster.Platform) -> None:
     for_each(
         everything(platform.provider),
         lambda name: remove(platform.provider, name, console),
         "some clusters could not be removed completely",
         lambda _: "when no other process uses them, run: invoke down --all",
     )
-    console.say("all clusters are removed")

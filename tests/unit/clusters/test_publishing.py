@@ -144,12 +144,12 @@ class TestDown:
         world.up(merge=False)
         (world.folder / "kubeconfig").write_text("{[")
         with pytest.raises(KubedrillError, match="removed completely") as caught:
-            down_command._remove_all(world.console, world.lab)
+            down_command._remove_clusters(world.console, world.lab)
         assert len(caught.value.evidence) == 1
         assert str(world.folder / "kubeconfig") in caught.value.evidence[0]
         assert world.provider.clusters() == []
         with pytest.raises(KubedrillError, match="cannot be read"):
-            down_command._remove_all(world.console, world.lab)
+            down_command._remove_clusters(world.console, world.lab)
 
 
 class TestRestore:
