@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from kubedrill._renamed import OldName
@@ -11,6 +11,7 @@ from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
+    Action,
     ClusterView,
     Command,
     NodeRef,
@@ -24,8 +25,8 @@ from kubedrill.kube.network import to_yaml
 
 # Kinds of objects that may have the manager's label.
 _KINDS = (
-    "apiservices,deployments,daemonsets,services,configmaps,serviceaccounts,roles,rolebindings,clusterroles,"
-    "clusterrolebindings"
+    "apiservices,deployments,daemonsets,services,configmaps,serviceaccounts,"
+    "roles,rolebindings,clusterroles,clusterrolebindings"
 )
 
 
@@ -61,85 +62,83 @@ class ManageAddOns:
         return join_names(*self.control_planes)
 
     def __str__(self) -> str:
-        how = (
-            "run the add-on manager on"
-            if self.managed
-            else "apply add-ons once, without a manager, from"
-        )
-        return f"{how} {self.subject}"
+        if self.managed:
+            return f"run the add-on manager on {self.subject}"
+        return f"apply add-ons once, without a manager, from {self.subject}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.control_planes]
-        free = (
-            f"test ! -e {manifests.DIRECTORY} && found=$({KUBECTL} get deployment --namespace "
-            "kube-system "
-            f'{metrics_server.NAME} --ignore-not-found --output name) && test -z "$found"'
-        )
-        files = [
-            _write(node, f"{manifests.DIRECTORY}/{name}", text)
-            for node in nodes
-            for name, text in self.files
-        ]
-        if self.managed:
-            start = [_write(node, manifests.STATIC_POD, manifests.static_pod()) for node in nodes]
-        else:
-            start = [_kubectl("apply -f -", text) for _, text in self.files]
-        delete = "delete --ignore-not-found --timeout=40s"
-        return (
-            Plan(
-                before=(*(StateIs(node, "running") for node in nodes), *_each(nodes, free)),
-                inject=(
-                    *files,
-                    *_each(nodes, CREDENTIALS),
-                    _kubectl("apply -f -", to_yaml([manifests.binding()])),
-                    *start,
-                ),
-                undo=(
-                    *_each(nodes, f"rm -f {manifests.STATIC_POD}"),
-                    # A manager that still runs could create again what the next actions remove.
-                    *_each(nodes, f"! pgrep -x {manifests.NAME}"),
-                    # The APIService goes first: without its Service, it blocks the deletion of
-                    # namespaces.
-                    _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
-                    _kubectl(
-                        f"{delete} -f -", to_yaml([*metrics_server.objects(), manifests.binding()])
-                    ),
-                    KeepObjects(ANY_CONTROL_PLANE, self.found),
-                    Command.shell(ANY_CONTROL_PLANE, _RESTORE, stdin=self.found),
-                    *_each(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
-                ),
-                healed=(
-                    *_each(
-                        nodes,
-                        f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}",
-                    ),
-                    Command.shell(ANY_CONTROL_PLANE, _NO_LABEL),
-                    Command.shell(ANY_CONTROL_PLANE, _SERVES, timeout=100),
-                ),
+        are_running = [StateIs(node, "running") for node in nodes]
+        plan = Plan(
+            before=(*are_running, *_on_each(nodes, _NOTHING_IS_INSTALLED)),
+            inject=self._list_install_steps(nodes),
+            undo=self._list_undo_steps(nodes),
+            healed=(
+                *_on_each(nodes, _FILES_ARE_GONE),
+                Command.shell(ANY_CONTROL_PLANE, _NOTHING_IS_MANAGED),
+                Command.shell(ANY_CONTROL_PLANE, _AWAIT_ROLLOUTS, timeout=100),
             ),
+        )
+        return (plan,)
+
+    def _list_install_steps(self, nodes: Sequence[str]) -> tuple[Command, ...]:
+        steps = []
+        for node in nodes:
+            for name, text in self.files:
+                steps.append(_write_file(node, f"{manifests.DIRECTORY}/{name}", text))
+        steps.extend(_on_each(nodes, CREDENTIALS))
+        steps.append(_kubectl("apply -f -", to_yaml([manifests.binding()])))
+        if self.managed:
+            for node in nodes:
+                steps.append(_write_file(node, manifests.STATIC_POD, manifests.static_pod()))
+        else:
+            for _, text in self.files:
+                steps.append(_kubectl("apply -f -", text))
+        return tuple(steps)
+
+    def _list_undo_steps(self, nodes: Sequence[str]) -> tuple[Action, ...]:
+        delete = "delete --ignore-not-found --timeout=40s"
+        created_objects = to_yaml([*metrics_server.objects(), manifests.binding()])
+        original_objects = self.found
+        return (
+            *_on_each(nodes, f"rm -f {manifests.STATIC_POD}"),
+            # A manager that still runs could create again what the next actions remove.
+            *_on_each(nodes, f"! pgrep -x {manifests.NAME}"),
+            # The APIService goes first: without its Service, it blocks the deletion of namespaces.
+            _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
+            _kubectl(f"{delete} -f -", created_objects),
+            KeepObjects(ANY_CONTROL_PLANE, original_objects),
+            Command.shell(ANY_CONTROL_PLANE, _RESTORE, stdin=original_objects),
+            *_on_each(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
         )
 
     # Name of earlier releases.
     ways = OldName("plans")
 
 
+_NOTHING_IS_INSTALLED = (
+    f"test ! -e {manifests.DIRECTORY} && "
+    f"found=$({KUBECTL} get deployment --namespace kube-system {metrics_server.NAME} "
+    '--ignore-not-found --output name) && test -z "$found"'
+)
+_FILES_ARE_GONE = f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}"
 # Creates missing objects and replaces existing ones. Both are in one action, because an undo
 # repeats whole actions.
 _RESTORE = (
     f"found=$(cat); printf '%s\\n' \"$found\" | {KUBECTL} create -f - >/dev/null 2>&1; "
     f"printf '%s\\n' \"$found\" | {KUBECTL} replace -f -"
 )
-_NO_LABEL = (
+_NOTHING_IS_MANAGED = (
     f'left=$({KUBECTL} get {_KINDS} -A -l {manifests.MODE} --output name) && echo "$left" && '
     'test -z "$left"'
 )
-_SERVES = (
+_AWAIT_ROLLOUTS = (
     "kubectl --namespace kube-system rollout status --timeout=90s deployment/coredns && "
     "kubectl --namespace kube-system rollout status --timeout=90s daemonset/kube-proxy"
 )
 
 
-def _each(nodes: Iterable[str], script: str) -> tuple[Command, ...]:
+def _on_each(nodes: Iterable[str], script: str) -> tuple[Command, ...]:
     return tuple(Command.shell(node, script) for node in nodes)
 
 
@@ -147,5 +146,5 @@ def _kubectl(arguments: str, stdin: str = "") -> Command:
     return Command.shell(ANY_CONTROL_PLANE, f"{KUBECTL} {arguments}", stdin=stdin)
 
 
-def _write(node: str, path: str, text: str) -> Command:
+def _write_file(node: str, path: str, text: str) -> Command:
     return Command.shell(node, script_to_write(path), stdin=text)

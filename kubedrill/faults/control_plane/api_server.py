@@ -1,4 +1,4 @@
-"""API servers that run with further flags for a while."""
+"""Fault that restarts API servers with additional flags."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.providers import text_files
 
-_API = "kube-apiserver"
-_MANIFEST = static_manifest.path_of(_API)
+_API_SERVER = "kube-apiserver"
+_MANIFEST = static_manifest.path_of(_API_SERVER)
 # The API server merges the keys of these flags if they occur twice.
-_MAPS = ("feature-gates", "runtime-config")
+_MAP_FLAGS = ("feature-gates", "runtime-config")
 # With open watches, an API server takes its whole grace period to end, and accepts no request
 # meanwhile.
-_FIND_OLD = "old=$(crictl ps --quiet --name '^kube-apiserver$')"
-_END_OLD = "for id in $old; do crictl stop --timeout 0 $id || true; done"
+_FIND_OLD_CONTAINERS = "old=$(crictl ps --quiet --name '^kube-apiserver$')"
+_STOP_OLD_CONTAINERS = "for id in $old; do crictl stop --timeout 0 $id || true; done"
 # Without the API, the controller manager and the scheduler may exit. The kubelet waits twice as
 # long after each exit, up to five minutes, and forgets that only when it restarts itself.
-_FORGET_EXITS = ("systemctl", "restart", "kubelet")
+_RESET_BACKOFF = ("systemctl", "restart", "kubelet")
 
 
 def name_directory(purpose: str) -> str:
@@ -45,9 +45,9 @@ class ApiServerFlags(OnNodes):
 
     Args:
         purpose: a word that names the change, and its directory.
-        file: the text of a file of that name in the directory, for a flag to name.
-        exclusive: the start of the names of flags that the API servers must not have, such as
-            'audit-', since those would change what `flags` do.
+        file: content for the file named 'file' in that directory. A flag may refer to this file.
+        exclusive: a prefix, such as 'audit-'. The API servers must have no flag with this prefix,
+            because such a flag would change the effect of `flags`.
     """
 
     needs_consent = True
@@ -60,77 +60,95 @@ class ApiServerFlags(OnNodes):
     exclusive: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        manifests = [
-            static_manifest.read(cluster.node(join_names(node)), _API) for node in self.nodes
-        ]
+        manifests = []
+        for node_ref in self.nodes:
+            handle = cluster.node(join_names(node_ref))
+            manifests.append(static_manifest.read(handle, _API_SERVER))
         for manifest in manifests:
             self._require_no_clash(manifest)
+
         nodes = [manifest.node for manifest in manifests]
         directory = name_directory(self.purpose)
-        saved = f"{directory}/kube-apiserver.yaml"
-        written = f"{saved}.written"
-        prepare = f"mkdir -p {directory} && cat >{directory}/file"
-        undo = f"if test -e {saved}; then {_FIND_OLD}; mv {saved} {_MANIFEST}; {_END_OLD}; fi"
-        undo += f"; rm -f {written}"
-        changes = [self._change(manifest, saved, written) for manifest in manifests]
-        return (
-            Plan(
-                before=tuple(StateIs(node, "running") for node in nodes),
-                inject=(
-                    *(Command.shell(node, prepare, stdin=self.file) for node in nodes),
-                    Together(tuple(changes)),
-                ),
-                undo=(
-                    *(KeepEdits(node, _MANIFEST, saved, written, mark) for node in nodes),
-                    *(Command.shell(node, undo) for node in nodes),
-                    *(action for node in nodes for action in list_restart_steps(node)),
-                    *(Command(node, ("rm", "-rf", directory)) for node in nodes),
-                ),
-                healed=(
-                    *(Command(node, ("test", "!", "-e", directory)) for node in nodes),
-                    *(as_written(node, _API) for node in nodes),
-                ),
+        saved_copy = f"{directory}/kube-apiserver.yaml"
+        written_copy = f"{saved_copy}.written"
+        write_file = f"mkdir -p {directory} && cat >{directory}/file"
+        restore_manifest = (
+            f"if test -e {saved_copy}; then {_FIND_OLD_CONTAINERS}; "
+            f"mv {saved_copy} {_MANIFEST}; {_STOP_OLD_CONTAINERS}; fi; rm -f {written_copy}"
+        )
+        rewrites = [
+            self._build_rewrite(manifest, saved_copy, written_copy) for manifest in manifests
+        ]
+
+        undo: list[Action] = []
+        undo += [KeepEdits(node, _MANIFEST, saved_copy, written_copy, mark) for node in nodes]
+        undo += [Command.shell(node, restore_manifest) for node in nodes]
+        for node in nodes:
+            undo += list_restart_steps(node)
+        undo += [Command(node, ("rm", "-rf", directory)) for node in nodes]
+
+        plan = Plan(
+            before=tuple(StateIs(node, "running") for node in nodes),
+            inject=(
+                *(Command.shell(node, write_file, stdin=self.file) for node in nodes),
+                Together(tuple(rewrites)),
+            ),
+            undo=tuple(undo),
+            healed=(
+                *(Command(node, ("test", "!", "-e", directory)) for node in nodes),
+                *(as_written(node, _API_SERVER) for node in nodes),
             ),
         )
+        return (plan,)
 
     def _require_no_clash(self, manifest: Manifest) -> None:
-        ours = dict(flag.removeprefix("--").split("=", 1) for flag in self.flags)
+        new_flags = dict(flag.removeprefix("--").split("=", 1) for flag in self.flags)
         # A flag that kubedrill sets is named before one that only gets in the way.
-        for name, value in sorted(manifest.flags, key=lambda flag: flag[0] not in ours):
-            if name in _MAPS:
-                clashes = name in ours and _disagree(value, ours[name])
+        for name, value in sorted(manifest.flags, key=lambda flag: flag[0] not in new_flags):
+            if name in _MAP_FLAGS:
+                clashes = name in new_flags and _disagree(value, new_flags[name])
             else:
-                clashes = name in ours or bool(self.exclusive and name.startswith(self.exclusive))
+                clashes = name in new_flags or bool(
+                    self.exclusive and name.startswith(self.exclusive)
+                )
             if clashes:
+                needed_flags = " ".join(f"--{new_name}" for new_name in new_flags)
                 raise SettingsClash(
                     f"{manifest} has --{name} already, and kubedrill needs its own "
-                    f"settings there: {' '.join(f'--{name}' for name in ours)}",
+                    f"settings there: {needed_flags}",
                     evidence=[f"in {manifest.path}: --{name}={value}"],
                 )
 
-    def _change(self, manifest: Manifest, saved: str, written: str) -> Command:
+    def _build_rewrite(self, manifest: Manifest, saved: str, written: str) -> Command:
+        """Return the command that saves a manifest, adds the flags, and stops the old server."""
         directory = name_directory(self.purpose)
-        new = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
+        new_text = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
         script = f"""set -e
 {text_files.has_text(_MANIFEST, manifest.text)} || {{ echo {_MANIFEST} has just changed; exit 1; }}
 cp -p {_MANIFEST} {saved}.new
 mv {saved}.new {saved}
-{text_files.write_script(written, new)} || exit 1
-{_FIND_OLD}
-{text_files.write_script(_MANIFEST, new)} <{written} || exit 1
-{_END_OLD}"""
-        return Command.shell(manifest.node, script, stdin=new)
+{text_files.write_script(written, new_text)} || exit 1
+{_FIND_OLD_CONTAINERS}
+{text_files.write_script(_MANIFEST, new_text)} <{written} || exit 1
+{_STOP_OLD_CONTAINERS}"""
+        return Command.shell(manifest.node, script, stdin=new_text)
 
 
-def _disagree(theirs: str, ours: str) -> bool:
+def _disagree(first_list: str, second_list: str) -> bool:
     """Return whether two lists such as 'A=true,B=false' give a key different values."""
-    first, second = (
-        dict(pair.strip().partition("=")[::2] for pair in text.split(","))
-        for text in (theirs, ours)
-    )
+    first = _parse_pairs(first_list)
+    second = _parse_pairs(second_list)
     return any(first[key] != second[key] for key in first.keys() & second.keys())
+
+
+def _parse_pairs(text: str) -> dict[str, str]:
+    values = {}
+    for pair in text.split(","):
+        key, _, value = pair.strip().partition("=")
+        values[key] = value
+    return values
 
 
 def list_restart_steps(node: str) -> tuple[Action, ...]:
     """Return the commands that finish a restart. Each must be repeated until it works."""
-    return as_written(node, _API), Command(node, _FORGET_EXITS)
+    return as_written(node, _API_SERVER), Command(node, _RESET_BACKOFF)

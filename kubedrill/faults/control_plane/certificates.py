@@ -28,39 +28,41 @@ from kubedrill.kube.components.static_pods import restart as restart
 from kubedrill.kube.components.static_pods import stop as stop
 
 KUBELET_PKI = "/var/lib/kubelet/pki"
+# The link to the kubelet's client certificate, and the short-lived certificate of a drill.
 CURRENT = f"{KUBELET_PKI}/kubelet-client-current.pem"
 SHORT = f"{KUBELET_PKI}/kubelet-client-short.pem"
+# kubeadm's configuration for a join, with the token.
 JOIN = f"{REMOVED}/join.yaml"
-_HOME = "/etc/kubernetes"
+_KUBE_DIR = "/etc/kubernetes"
 # Kubeconfigs that `kubeadm certs renew all` writes. The kubelet's own is not among them.
-_CONFIGS = "admin.conf super-admin.conf controller-manager.conf scheduler.conf"
+_KUBECONFIGS = "admin.conf super-admin.conf controller-manager.conf scheduler.conf"
 # A certificate expires soon if it has fewer seconds left than this: a day and some hours.
 _SOON = 100000
-# Succeeds if no certificate expires soon.
-_LONG = f"""long() {{
-    for f in {_HOME}/pki/*.crt {_HOME}/pki/etcd/*.crt; do
+# The shell function `long` succeeds if no certificate expires soon.
+_DEFINE_LONG = f"""long() {{
+    for f in {_KUBE_DIR}/pki/*.crt {_KUBE_DIR}/pki/etcd/*.crt; do
         openssl x509 -checkend {_SOON} -noout -in "$f" >/dev/null || return 1
     done
-    for c in {_CONFIGS}; do
-        [ -e {_HOME}/$c ] || continue
-        sed -n 's/^ *client-certificate-data: //p' {_HOME}/$c | base64 -d |
+    for c in {_KUBECONFIGS}; do
+        [ -e {_KUBE_DIR}/$c ] || continue
+        sed -n 's/^ *client-certificate-data: //p' {_KUBE_DIR}/$c | base64 -d |
             openssl x509 -checkend {_SOON} -noout >/dev/null || return 1
     done
 }}"""
 
-# Takes from the archive $1 each certificate that expires soon, after its key. All other files may
-# be newer on purpose.
-_RESTORE_SHORT = f"""restore_short() {{
+# The shell function `restore_short` replaces each certificate that expires soon with its copy in
+# the archive $1, the key first. It leaves all other files alone: they may be newer on purpose.
+_DEFINE_RESTORE_SHORT = f"""restore_short() {{
     for f in $(tar -tf "$1" | grep -E '[.](crt|conf)$'); do
         key=${{f%.crt}}.key
         if [ "${{f%.conf}}" != "$f" ]; then
-            sed -n 's/^ *client-certificate-data: //p' {_HOME}/$f | base64 -d |
+            sed -n 's/^ *client-certificate-data: //p' {_KUBE_DIR}/$f | base64 -d |
                 openssl x509 -checkend {_SOON} -noout >/dev/null && continue
         else
-            openssl x509 -checkend {_SOON} -noout -in {_HOME}/$f >/dev/null && continue
-            if tar -tf "$1" "$key" >/dev/null 2>&1; then tar -C {_HOME} -xpf "$1" "$key"; fi
+            openssl x509 -checkend {_SOON} -noout -in {_KUBE_DIR}/$f >/dev/null && continue
+            if tar -tf "$1" "$key" >/dev/null 2>&1; then tar -C {_KUBE_DIR} -xpf "$1" "$key"; fi
         fi
-        tar -C {_HOME} -xpf "$1" "$f"
+        tar -C {_KUBE_DIR} -xpf "$1" "$f"
     done
 }}"""
 
@@ -89,44 +91,49 @@ class RenewCertificates(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        saved, back = f"{REMOVED}/certificates.{mark}.tar", f"{REMOVED}/certificates.{mark}.back"
-        save = (
-            f"umask 077; mkdir -p {REMOVED} && cd {_HOME} && "
-            f"tar -cpf {saved}.new pki $(ls {_CONFIGS} 2>/dev/null) && mv {saved}.new {saved}"
+        archive = f"{REMOVED}/certificates.{mark}.tar"
+        restore_marker = f"{REMOVED}/certificates.{mark}.back"
+        save_script = (
+            f"umask 077; mkdir -p {REMOVED} && cd {_KUBE_DIR} && "
+            f"tar -cpf {archive}.new pki $(ls {_KUBECONFIGS} 2>/dev/null) && "
+            f"mv {archive}.new {archive}"
         )
-        # If an undo was interrupted while it restored files, the next one continues, whatever the
-        # files look like by then.
-        undo = (
-            f"{_LONG}\n{_RESTORE_SHORT}\nset -e\n"
-            f"if [ -e {saved} ] && {{ [ -e {back} ] || ! long; }}; then\n"
-            f"    touch {back}\n    restore_short {saved}\n    {restart()}\nfi\n"
-            f"rm -f {saved} {saved}.new {back}\nrmdir {REMOVED} 2>/dev/null || true"
+        # If an undo was interrupted while it restored files, the marker makes the next one
+        # continue, whatever the files look like by then.
+        restore_script = (
+            f"{_DEFINE_LONG}\n"
+            f"{_DEFINE_RESTORE_SHORT}\n"
+            "set -e\n"
+            f"if [ -e {archive} ] && {{ [ -e {restore_marker} ] || ! long; }}; then\n"
+            f"    touch {restore_marker}\n"
+            f"    restore_short {archive}\n"
+            f"    {restart()}\n"
+            "fi\n"
+            f"rm -f {archive} {archive}.new {restore_marker}\n"
+            f"rmdir {REMOVED} 2>/dev/null || true"
         )
-        long = Command.shell(node, f"{_LONG}\nlong")
-        serves = Command.shell(node, serving(cluster.node(node).address))
+        none_expires_soon = Command.shell(node, f"{_DEFINE_LONG}\nlong")
+        api_serves = Command.shell(node, serving(cluster.node(node).address))
         renew = ("kubeadm", "certs", "renew", "all", "--config", "/dev/stdin")
-        return (
-            Plan(
-                before=(StateIs(node, "running"), long),
-                inject=(
-                    *at_balancer(
-                        cluster, self.load_balancer, loadbalancer.set_state(node, "drain")
-                    ),
-                    Command.shell(node, save),
-                    Command(node, renew, stdin=self.config),
-                ),
-                undo=(
-                    Command.shell(node, undo, timeout=120),
-                    # This check is an action, because the undo repeats actions until they work. So
-                    # the load balancer sends no connections to an API server that does not serve.
-                    *([serves] if self.load_balancer else []),
-                    *at_balancer(
-                        cluster, self.load_balancer, loadbalancer.set_state(node, "ready")
-                    ),
-                ),
-                healed=(Command(node, ("test", "!", "-e", saved)), long, serves),
+        drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
+        readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
+
+        undo = [Command.shell(node, restore_script, timeout=120)]
+        if self.load_balancer:
+            # This check is an action, because the undo repeats actions until they work. So the
+            # load balancer sends no connections to an API server that does not serve.
+            undo += [api_serves, *readmit]
+        plan = Plan(
+            before=(StateIs(node, "running"), none_expires_soon),
+            inject=(
+                *drain,
+                Command.shell(node, save_script),
+                Command(node, renew, stdin=self.config),
             ),
+            undo=tuple(undo),
+            healed=(Command(node, ("test", "!", "-e", archive)), none_expires_soon, api_serves),
         )
+        return (plan,)
 
     # Name of earlier releases.
     entrance = OldName("load_balancer")
@@ -149,30 +156,37 @@ class ShortKubeletCertificate(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        noted = f"{REMOVED}/kubelet-client.{mark}"
-        long = f"openssl x509 -checkend {_SOON} -noout -in {CURRENT}"
-        note = f"mkdir -p {REMOVED} && readlink -f {CURRENT} >{noted}.new && mv {noted}.new {noted}"
-        undo = (
-            f"set -e\nif [ -e {noted} ] && ! {long}; then\n"
-            f'    ln -sfn "$(cat {noted})" {CURRENT}\n    systemctl restart kubelet\nfi\n'
-            f"rm -f {noted} {noted}.new {SHORT}\nrmdir {REMOVED} 2>/dev/null || true"
+        # This file holds the path of the old certificate.
+        path_file = f"{REMOVED}/kubelet-client.{mark}"
+        check_expiry = f"openssl x509 -checkend {_SOON} -noout -in {CURRENT}"
+        save_path = (
+            f"mkdir -p {REMOVED} && readlink -f {CURRENT} >{path_file}.new && "
+            f"mv {path_file}.new {path_file}"
         )
-        good = Command.shell(node, long)
-        return (
-            Plan(
-                before=(StateIs(node, "running"), good),
-                inject=(Command.shell(node, note),),
-                undo=(Command.shell(node, undo),),
-                healed=(good, Command(node, ("systemctl", "is-active", "kubelet"))),
-            ),
+        restore_link = (
+            "set -e\n"
+            f"if [ -e {path_file} ] && ! {check_expiry}; then\n"
+            f'    ln -sfn "$(cat {path_file})" {CURRENT}\n'
+            "    systemctl restart kubelet\n"
+            "fi\n"
+            f"rm -f {path_file} {path_file}.new {SHORT}\n"
+            f"rmdir {REMOVED} 2>/dev/null || true"
         )
+        is_long_lived = Command.shell(node, check_expiry)
+        plan = Plan(
+            before=(StateIs(node, "running"), is_long_lived),
+            inject=(Command.shell(node, save_path),),
+            undo=(Command.shell(node, restore_link),),
+            healed=(is_long_lived, Command(node, ("systemctl", "is-active", "kubelet"))),
+        )
+        return (plan,)
 
 
 @dataclass(frozen=True)
 class JoinToken(OnNode):
     """A token with which a node can join for ten minutes.
 
-    It is found by its description, and never printed.
+    The token is found by its description, and never printed.
 
     The undo deletes the token, and the file that the drill wrote with it on the joining node
     (JOIN).
@@ -183,9 +197,10 @@ class JoinToken(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        found = f"set -e; names=$({tokens_of(f'kubedrill-{mark}', '.metadata.name')})"
+        print_names = tokens_of(f"kubedrill-{mark}", ".metadata.name")
+        find_secrets = f"set -e; names=$({print_names})"
         delete = (
-            f"{found}; for n in $names; "
+            f"{find_secrets}; for n in $names; "
             "do kubectl --namespace kube-system delete secret $n --timeout=30s; done"
         )
         create = f"kubeadm token create --ttl 10m --description kubedrill-{mark} >/dev/null"
@@ -197,16 +212,16 @@ class JoinToken(OnNode):
                     Command.shell(node, f"rm -f {JOIN}; rmdir {REMOVED} 2>/dev/null || true"),
                     Command.shell(ANY_CONTROL_PLANE, delete),
                 ),
-                healed=(Command.shell(ANY_CONTROL_PLANE, f'{found}; test -z "$names"'),),
+                healed=(Command.shell(ANY_CONTROL_PLANE, f'{find_secrets}; test -z "$names"'),),
             ),
         )
 
 
 def tokens_of(description: str, wanted: str) -> str:
-    """Return the command, for a control plane,
-    that prints a field of all join tokens whose description starts so.
+    """Return the command that prints a field of certain join tokens, on a control plane.
 
     Args:
+        description: the start of the tokens' descriptions.
         wanted: field of each token's Secret, in the syntax of jq: '.metadata.name'.
     """
     return (
@@ -217,10 +232,11 @@ def tokens_of(description: str, wanted: str) -> str:
 
 
 def serving(address: str) -> str:
-    """Return the command, for a control plane,
-    that succeeds if its API server is ready and has a valid certificate.
+    """Return the command that checks an API server: it is ready, and its certificate is valid.
+
+    The command must run on a control plane.
     """
     return (
-        f"curl --silent --show-error --fail --max-time 3 --cacert {_HOME}/pki/ca.crt "
+        f"curl --silent --show-error --fail --max-time 3 --cacert {_KUBE_DIR}/pki/ca.crt "
         f"https://{address}:6443/readyz"
     )

@@ -1,6 +1,4 @@
-"""Faults of configuration: ConfigMaps, the number of pods,
-and flags of control plane components.
-"""
+"""Faults of configuration: ConfigMaps, replicas, and flags of control plane components."""
 
 from __future__ import annotations
 
@@ -11,6 +9,7 @@ from dataclasses import dataclass
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
+    Action,
     ClusterView,
     Command,
     Described,
@@ -28,6 +27,7 @@ from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.kube.components.static_pods import STATIC_PODS
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
+_KUBECTL_LINE = " ".join(_KUBECTL)
 # kubeadm's name for the phase that writes each component's manifest.
 _PHASE = {name: name.removeprefix("kube-") for name in STATIC_PODS if name != "etcd"}
 
@@ -53,36 +53,37 @@ class ChangeConfigMap(Described):
     after: str
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        field = f"jsonpath='{{.data.{self.key.replace('.', chr(92) + '.')}}}'"
-        read = (
-            f"{' '.join(_KUBECTL)} get configmap --namespace {self.namespace} "
-            f"{self.config_map} -o {field}"
+        escaped_key = self.key.replace(".", "\\.")
+        read_value = (
+            f"{_KUBECTL_LINE} get configmap --namespace {self.namespace} {self.config_map} "
+            f"-o jsonpath='{{.data.{escaped_key}}}'"
         )
-        old, new = (
-            hashlib.sha256(value.encode()).hexdigest() for value in (self.before, self.after)
+        old_digest = hashlib.sha256(self.before.encode()).hexdigest()
+        new_digest = hashlib.sha256(self.after.encode()).hexdigest()
+        has_old_value = Command.shell(
+            ANY_CONTROL_PLANE, f"{read_value} | sha256sum | grep -q ^{old_digest}"
         )
-        as_before = Command.shell(ANY_CONTROL_PLANE, f"{read} | sha256sum | grep -q ^{old}")
         # Only a value that was read counts, so the pipe must not hide a failure of kubectl.
-        taken_back = Command.shell(
-            ANY_CONTROL_PLANE, f"{read} >/dev/null && ! {read} | sha256sum | grep -q ^{new}"
+        lacks_new_value = Command.shell(
+            ANY_CONTROL_PLANE,
+            f"{read_value} >/dev/null && ! {read_value} | sha256sum | grep -q ^{new_digest}",
         )
         undo = TakeBackKey(
             ANY_CONTROL_PLANE, self.namespace, self.config_map, self.key, self.before, self.after
         )
-        return (
-            Plan(
-                before=(as_before,),
-                inject=(self._patch(self.after),),
-                undo=(undo,),
-                healed=(as_before if old == new else taken_back,),
-            ),
+        plan = Plan(
+            before=(has_old_value,),
+            inject=(self._patch(self.after),),
+            undo=(undo,),
+            healed=(has_old_value if old_digest == new_digest else lacks_new_value,),
         )
+        return (plan,)
 
     def _patch(self, value: str) -> Command:
         patch = json.dumps({"data": {self.key: value}})
-        where = ("configmap", "--namespace", self.namespace, self.config_map)
+        target = ("configmap", "--namespace", self.namespace, self.config_map)
         return Command(
-            ANY_CONTROL_PLANE, (*_KUBECTL, "patch", *where, "--type=merge", f"--patch={patch}")
+            ANY_CONTROL_PLANE, (*_KUBECTL, "patch", *target, "--type=merge", f"--patch={patch}")
         )
 
 
@@ -108,29 +109,27 @@ class Scale(Described):
     after: int
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        where = ("--namespace", self.namespace, f"deployment/{self.deployment}")
-        count = f"{' '.join(_KUBECTL)} get {' '.join(where)} -o jsonpath={{.spec.replicas}}"
-        as_before = Command.shell(ANY_CONTROL_PLANE, f'test "$({count})" = {self.before}')
-        back = f"{' '.join((*_KUBECTL, 'scale', *where))} --replicas={self.before}"
-        undo = f'now=$({count}) && if [ "$now" = {self.after} ]; then {back}; fi'
-        taken_back = Command.shell(
-            ANY_CONTROL_PLANE, f'now=$({count}) && [ "$now" != {self.after} ]'
+        target = ("--namespace", self.namespace, f"deployment/{self.deployment}")
+        target_line = " ".join(target)
+        read_replicas = f"{_KUBECTL_LINE} get {target_line} -o jsonpath={{.spec.replicas}}"
+        scale = (*_KUBECTL, "scale", *target, f"--replicas={self.after}")
+        scale_back = f"{_KUBECTL_LINE} scale {target_line} --replicas={self.before}"
+        undo = f'now=$({read_replicas}) && if [ "$now" = {self.after} ]; then {scale_back}; fi'
+        await_rollout = ("kubectl", "rollout", "status", *target, "--timeout=50s")
+        has_old_number = Command.shell(
+            ANY_CONTROL_PLANE, f'test "$({read_replicas})" = {self.before}'
         )
-        rolled = Command(
-            ANY_CONTROL_PLANE, ("kubectl", "rollout", "status", *where, "--timeout=50s")
+        lacks_new_number = Command.shell(
+            ANY_CONTROL_PLANE, f'now=$({read_replicas}) && [ "$now" != {self.after} ]'
         )
-        return (
-            Plan(
-                before=(as_before,),
-                inject=(
-                    Command(
-                        ANY_CONTROL_PLANE, (*_KUBECTL, "scale", *where, f"--replicas={self.after}")
-                    ),
-                ),
-                undo=(Command.shell(ANY_CONTROL_PLANE, undo),),
-                healed=(as_before if self.before == self.after else taken_back, rolled),
-            ),
+        is_undone = has_old_number if self.before == self.after else lacks_new_number
+        plan = Plan(
+            before=(has_old_number,),
+            inject=(Command(ANY_CONTROL_PLANE, scale),),
+            undo=(Command.shell(ANY_CONTROL_PLANE, undo),),
+            healed=(is_undone, Command(ANY_CONTROL_PLANE, await_rollout)),
         )
+        return (plan,)
 
 
 @old_parameters(entrance="load_balancer")
@@ -165,59 +164,52 @@ class Reconfigure(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        here, saved = f"{MANIFESTS}/{self.component}.yaml", saved_manifest(self.component, mark)
-        config, written = f"{REMOVED}/kubeadm.{mark}.yaml", f"{saved}.written"
-        # A copy beside the manifest would hide the change.
+        manifest = f"{MANIFESTS}/{self.component}.yaml"
+        saved_copy = saved_manifest(self.component, mark)
+        written_copy = f"{saved_copy}.written"
+        config_file = f"{REMOVED}/kubeadm.{mark}.yaml"
+        # This raises if a copy lies beside the manifest, because the copy would hide the change.
         static_manifest.find(cluster.node(node), self.component)
+
         # The copy gets its final name in one step, so the undo never restores half a copy.
-        save = f"mkdir -p {REMOVED} && cp -p {here} {saved}.new && mv {saved}.new {saved}"
-        back = (
-            f"if test -e {saved}; then mv {saved} {here}; fi; "
-            f"rm -f {config} {saved}.new {written}*; "
+        save_old = (
+            f"mkdir -p {REMOVED} && cp -p {manifest} {saved_copy}.new && "
+            f"mv {saved_copy}.new {saved_copy}"
+        )
+        phase = _PHASE[self.component]
+        rewrite = ("kubeadm", "init", "phase", "control-plane", phase, "--config", config_file)
+        save_new = f"cp -p {manifest} {written_copy}.new && mv {written_copy}.new {written_copy}"
+        restore = (
+            f"if test -e {saved_copy}; then mv {saved_copy} {manifest}; fi; "
+            f"rm -f {config_file} {saved_copy}.new {written_copy}*; "
             f"rmdir {REMOVED} 2>/dev/null || true"
         )
-        phase = (
-            "kubeadm",
-            "init",
-            "phase",
-            "control-plane",
-            _PHASE[self.component],
-            "--config",
-            config,
-        )
-        return (
-            Plan(
-                before=(StateIs(node, "running"), Command(node, ("test", "-e", here))),
-                inject=(
-                    *at_balancer(
-                        cluster, self.load_balancer, loadbalancer.set_state(node, "drain")
-                    ),
-                    Command.shell(node, save),
-                    Command.shell(node, f"umask 077 && cat > {config}", stdin=self.config),
-                    Command(node, phase),
-                    Command.shell(
-                        node, f"cp -p {here} {written}.new && mv {written}.new {written}"
-                    ),
-                ),
-                undo=(
-                    *at_balancer(
-                        cluster, self.load_balancer, loadbalancer.set_state(node, "drain")
-                    ),
-                    KeepEdits(node, here, saved, written, mark),
-                    Command.shell(node, back),
-                    # This check is an action, because the undo repeats actions until they work. So
-                    # the load balancer sends no connections to a component that is not healthy.
-                    *([as_written(node, self.component)] if self.load_balancer else []),
-                    *at_balancer(
-                        cluster, self.load_balancer, loadbalancer.set_state(node, "ready")
-                    ),
-                ),
-                healed=(
-                    Command(node, ("test", "!", "-e", saved)),
-                    as_written(node, self.component),
-                ),
+        drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
+        readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
+        runs_as_written = as_written(node, self.component)
+
+        undo: list[Action] = [
+            *drain,
+            KeepEdits(node, manifest, saved_copy, written_copy, mark),
+            Command.shell(node, restore),
+        ]
+        if self.load_balancer:
+            # This check is an action, because the undo repeats actions until they work. So the
+            # load balancer sends no connections to a component that is not healthy.
+            undo += [runs_as_written, *readmit]
+        plan = Plan(
+            before=(StateIs(node, "running"), Command(node, ("test", "-e", manifest))),
+            inject=(
+                *drain,
+                Command.shell(node, save_old),
+                Command.shell(node, f"umask 077 && cat > {config_file}", stdin=self.config),
+                Command(node, rewrite),
+                Command.shell(node, save_new),
             ),
+            undo=tuple(undo),
+            healed=(Command(node, ("test", "!", "-e", saved_copy)), runs_as_written),
         )
+        return (plan,)
 
     # Name of earlier releases.
     entrance = OldName("load_balancer")
@@ -227,14 +219,11 @@ class Reconfigure(OnNode):
 def at_balancer(
     cluster: ClusterView, load_balancer: str, order: tuple[str, ...]
 ) -> tuple[Command, ...]:
-    """Return the command that gives an order to the load balancer,
-    or nothing if `load_balancer` is ''.
-    """
-    return (
-        (Command(cluster.node(load_balancer).name, order, until_boot=True),)
-        if load_balancer
-        else ()
-    )
+    """Return the step that runs the command `order` on the load balancer, if there is one."""
+    if not load_balancer:
+        return ()
+    node = cluster.node(load_balancer).name
+    return (Command(node, order, until_boot=True),)
 
 
 def saved_manifest(component: str, mark: str) -> str:
@@ -243,9 +232,7 @@ def saved_manifest(component: str, mark: str) -> str:
 
 
 def as_written(node: str, component: str) -> RunsAsWritten:
-    """Return a check that a component is healthy and runs with exactly the flags
-    in its manifest.
-    """
+    """Return a check that a component is healthy, and has exactly the flags of its manifest."""
     return RunsAsWritten(node, component)
 
 
@@ -265,16 +252,15 @@ def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
         f"kubeadm init phase control-plane {_PHASE[component]} --config /dev/stdin >&2 && cat "
         f"{current.path}"
     )
-    output = node.run(
+    result = node.run(
         ["unshare", "--mount", "sh", "-c", script], stdin=config, show=False, timeout=120
-    ).stdout
-    theirs, kubeadms = _list_settings(current), _list_settings(Manifest(component, output))
-    edits = [setting for setting in theirs if setting not in kubeadms]
-    edits += [
-        f"no {setting}"
-        for setting in kubeadms
-        if setting.startswith("--") and setting not in theirs
-    ]
+    )
+    current_settings = _list_settings(current)
+    kubeadm_settings = _list_settings(Manifest(component, result.stdout))
+    edits = [setting for setting in current_settings if setting not in kubeadm_settings]
+    for setting in kubeadm_settings:
+        if setting.startswith("--") and setting not in current_settings:
+            edits.append(f"no {setting}")
     if edits:
         raise SettingsClash(
             f"{current} has {edits[0]}, which kubeadm would drop: "

@@ -1,10 +1,10 @@
-"""Faults of etcd: lose a member, lose the majority, and restore a snapshot.
+"""Faults of etcd: lose a member, lose the quorum, and restore a snapshot.
 
 See https://etcd.io/docs/v3.6/op-guide/recovery/
 and https://kubernetes.io/docs/tasks/administer-cluster/configure-upgrade-etcd/
 
 A member whose data is lost cannot return under its old identity: it is removed, and a new member
-takes its place. Without a majority, no member can be added. Then one member forms a new cluster
+takes its place. Without a quorum, no member can be added. Then one member forms a new cluster
 from a snapshot, and the others join that cluster.
 
 etcd starts an empty member only if its manifest names exactly the current members of the cluster.
@@ -51,8 +51,8 @@ from kubedrill.kube.components.etcd import END_API_SERVER, ETCDCTL, ETCDUTL, Dat
 from kubedrill.kube.network import etcd_client, etcd_peer
 
 _SNAPSHOT = "kubedrill-snapshot.db"
-# For programs that import them: where kubeadm has the data, and where the snapshot is then. See
-# `data_of`.
+# kubeadm's default directory of the data, and the snapshot in it. Only users' drills need these
+# constants: kubedrill reads the real directory with `data_of`.
 DATA = "/var/lib/etcd"
 SNAPSHOT = f"{DATA}/{_SNAPSHOT}"
 # Clients that watch have seen revisions that the restored store does not have. The restored store
@@ -60,28 +60,32 @@ SNAPSHOT = f"{DATA}/{_SNAPSHOT}"
 # watches again.
 # https://etcd.io/docs/v3.6/op-guide/recovery/#restoring-with-revision-bump
 BUMP = 1_000_000_000
-_HERE, _AWAY = f"{MANIFESTS}/etcd.yaml", f"{REMOVED}/etcd.yaml"
-_HEALTHY = f"[ -e {_HERE} ] && {ETCDCTL} endpoint health --command-timeout=3s"
+_MANIFEST = f"{MANIFESTS}/etcd.yaml"
+_MOVED_MANIFEST = f"{REMOVED}/etcd.yaml"
+_HEALTHY = f"[ -e {_MANIFEST} ] && {ETCDCTL} endpoint health --command-timeout=3s"
 # The kubelet stops a pod whose manifest is missing. The script waits until the process has ended.
 _STOP = (
-    f"mkdir -p {REMOVED} && if [ -e {_HERE} ]; then mv {_HERE} {_AWAY}; fi && "
+    f"mkdir -p {REMOVED} && "
+    f"if [ -e {_MANIFEST} ]; then mv {_MANIFEST} {_MOVED_MANIFEST}; fi && "
     "if pid=$(pgrep -x etcd); then timeout 50 tail --pid=$pid -f /dev/null; fi && ! pgrep -x etcd"
 )
 # An API server that kept failing without etcd may wait up to 5 minutes for its next start. A
 # restart of the kubelet ends this wait.
 _START_API_SERVER = (
-    f"{{ [ ! -e {MANIFESTS}/kube-apiserver.yaml ] || [ -n \"$(crictl ps --quiet --name '^kube-apiserver$')\" ] || "  # noqa: E501
+    f"{{ [ ! -e {MANIFESTS}/kube-apiserver.yaml ] || "
+    """[ -n "$(crictl ps --quiet --name '^kube-apiserver$')" ] || """
     "systemctl restart kubelet; }"
 )
 # A running member tells its status with or without a leader.
 _STATUS = "endpoint status --command-timeout=3s"
 # Names in the directory of the data.
-_LOST, _RESTORING = "kubedrill-lost", "kubedrill-restore"
+_LOST_MARKER = "kubedrill-lost"
+_RESTORE_DIRECTORY = "kubedrill-restore"
 # The most members of etcd that a cluster can have. They are on nodes of one role, numbered from 1.
 _MOST_MEMBERS = 5
-# Without this member, the others must still be a majority. Otherwise no new member could replace
+# Without this member, the others must still have a quorum. Otherwise no new member could replace
 # it.
-_SPARE = (
+_QUORUM_WOULD_REMAIN = (
     f"all=$({ETCDCTL} member list | wc -l); "
     f"rest=$(($({ETCDCTL} endpoint health --cluster --command-timeout=3s 2>&1 | grep -c ' is "
     "healthy') - 1)); "
@@ -100,14 +104,15 @@ class EtcdSnapshot(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         data = data_of(cluster.node(node))
-        file, in_container = data.quote(_SNAPSHOT), shlex.quote(f"{data.in_container}/{_SNAPSHOT}")
-        gone = _shell(node, f"test ! -e {file}")
+        file = data.quote(_SNAPSHOT)
+        path_in_container = shlex.quote(f"{data.in_container}/{_SNAPSHOT}")
+        file_is_absent = _shell(node, f"test ! -e {file}")
         return (
             Plan(
-                before=(StateIs(node, "running"), _shell(node, _HEALTHY), gone),
-                inject=(_shell(node, f"{ETCDCTL} snapshot save {in_container}"),),
+                before=(StateIs(node, "running"), _shell(node, _HEALTHY), file_is_absent),
+                inject=(_shell(node, f"{ETCDCTL} snapshot save {path_in_container}"),),
                 undo=(_shell(node, f"rm -f {file} {file}.part"),),
-                healed=(gone,),
+                healed=(file_is_absent,),
             ),
         )
 
@@ -122,28 +127,32 @@ class LoseMember(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        return (
-            Plan(
-                before=(StateIs(node, "running"), _shell(node, _HEALTHY), _shell(node, _SPARE)),
-                inject=(_shell(node, _destroy(cluster.node(node))),),
-                undo=rejoin(cluster, node),
-                healed=(
-                    _shell(node, _belongs(cluster, node)),
-                    Command(node, ("test", "!", "-e", _AWAY)),
-                ),
+        destroy_data = _build_destroy_script(cluster.node(node))
+        plan = Plan(
+            before=(
+                StateIs(node, "running"),
+                _shell(node, _HEALTHY),
+                _shell(node, _QUORUM_WOULD_REMAIN),
+            ),
+            inject=(_shell(node, destroy_data),),
+            undo=rejoin(cluster, node),
+            healed=(
+                _shell(node, _build_membership_check(cluster, node)),
+                Command(node, ("test", "!", "-e", _MOVED_MANIFEST)),
             ),
         )
+        return (plan,)
 
 
 @dataclass(frozen=True)
 class LoseQuorum(Described):
-    """A lost majority of etcd: the data of all members but one is destroyed.
+    """A lost quorum of etcd: the data of all members but one is destroyed.
 
     The undo restores the last member from its snapshot, and lets the others join it.
 
     Args:
         survivor: the node of the last member. It must have a snapshot (EtcdSnapshot).
-        bump: whether the restored store gets a higher revision, as it should.
+        bump: whether the restored store gets a bump_flags revision, as it should.
     """
 
     needs_consent = True
@@ -161,34 +170,36 @@ class LoseQuorum(Described):
         return join_names(*self.lost)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        survivor, lost = (
-            node_name(cluster, self.survivor),
-            [node_name(cluster, node) for node in self.lost],
-        )
+        survivor = node_name(cluster, self.survivor)
+        lost_nodes = [node_name(cluster, node) for node in self.lost]
+        all_nodes = [survivor, *lost_nodes]
         data = data_of(cluster.node(survivor))
-        return (
-            Plan(
-                before=(
-                    *(StateIs(node, "running") for node in (survivor, *lost)),
-                    *(_shell(node, _HEALTHY) for node in (survivor, *lost)),
-                    _shell(survivor, f"test -s {data.quote(_SNAPSHOT)}"),
-                ),
-                inject=(
-                    _shell(survivor, f"touch {data.quote(_LOST)}"),
-                    *(_shell(node, _destroy(cluster.node(node))) for node in lost),
-                ),
-                undo=(
-                    *restore(cluster, survivor, lost, bump=self.bump),
-                    *(action for node in lost for action in rejoin(cluster, node)),
-                ),
-                healed=(
-                    _shell(survivor, _HEALTHY),
-                    *(_shell(node, _belongs(cluster, node)) for node in lost),
-                    *(Command(node, ("test", "!", "-e", _AWAY)) for node in lost),
-                    _shell(survivor, f"test ! -e {data.quote(_RESTORING)}"),
-                ),
+
+        inject = [_shell(survivor, f"touch {data.quote(_LOST_MARKER)}")]
+        for node in lost_nodes:
+            destroy_data = _build_destroy_script(cluster.node(node))
+            inject.append(_shell(node, destroy_data))
+
+        undo: list[Action] = list(restore(cluster, survivor, lost_nodes, bump=self.bump))
+        for node in lost_nodes:
+            undo += rejoin(cluster, node)
+
+        plan = Plan(
+            before=(
+                *(StateIs(node, "running") for node in all_nodes),
+                *(_shell(node, _HEALTHY) for node in all_nodes),
+                _shell(survivor, f"test -s {data.quote(_SNAPSHOT)}"),
+            ),
+            inject=tuple(inject),
+            undo=tuple(undo),
+            healed=(
+                _shell(survivor, _HEALTHY),
+                *(_shell(node, _build_membership_check(cluster, node)) for node in lost_nodes),
+                *(Command(node, ("test", "!", "-e", _MOVED_MANIFEST)) for node in lost_nodes),
+                _shell(survivor, f"test ! -e {data.quote(_RESTORE_DIRECTORY)}"),
             ),
         )
+        return (plan,)
 
 
 @dataclass(frozen=True)
@@ -211,12 +222,12 @@ def data_of(node: NodeHandle) -> DataDirectory:
     """Return where the member of etcd on a node has its data.
 
     Raises:
-        SettingsClash: that is not one directory of the node, or etcdctl cannot reach the member as
-            kubeadm sets it up.
+        SettingsClash: the data is not in one directory of the node, or the member does not listen
+            on the local address that kubeadm gives it.
     """
-    manifest = static_manifest.read(node, "etcd", moved_to=_AWAY)
-    listens = manifest.flag("listen-client-urls").split(",")
-    if not {etcd_client("127.0.0.1"), etcd_client("0.0.0.0")} & set(listens):
+    manifest = static_manifest.read(node, "etcd", moved_to=_MOVED_MANIFEST)
+    client_urls = manifest.flag("listen-client-urls").split(",")
+    if not {etcd_client("127.0.0.1"), etcd_client("0.0.0.0")} & set(client_urls):
         raise manifest.clash("listen-client-urls", f"the drill needs {etcd_client('127.0.0.1')}")
     return DataDirectory.of(manifest)
 
@@ -227,21 +238,20 @@ def snapshot_of(node: NodeHandle) -> str:
 
 
 def snapshot_status(node: NodeHandle) -> dict[str, Any]:
-    """Return what etcdutl says of the snapshot of `EtcdSnapshot`,
-    such as its revision and totalSize.
-    """
+    """Return etcdutl's status of the file of `EtcdSnapshot`, such as revision and totalSize."""
     script = f"{ETCDUTL} snapshot status {data_of(node).for_etcdutl(_SNAPSHOT)} -w json"
-    status: dict[str, Any] = json.loads(
-        node.run(["sh", "-c", script], show=False, timeout=80).stdout
-    )
+    result = node.run(["sh", "-c", script], show=False, timeout=80)
+    status: dict[str, Any] = json.loads(result.stdout)
     return status
 
 
-def _replaceable_data(node: NodeHandle) -> DataDirectory:
-    """Return `data_of` a member, if a new one can take its place under the node's
-    name and address.
+def _find_replaceable_data(node: NodeHandle) -> DataDirectory:
+    """Return where a member has its data, after a check that the member can be replaced.
+
+    Raises:
+        SettingsClash: a new member could not take over under the node's name and address.
     """
-    manifest = static_manifest.read(node, "etcd", moved_to=_AWAY)
+    manifest = static_manifest.read(node, "etcd", moved_to=_MOVED_MANIFEST)
     expected = {
         "name": node.name,
         "initial-advertise-peer-urls": etcd_peer(node.address),
@@ -255,39 +265,41 @@ def _replaceable_data(node: NodeHandle) -> DataDirectory:
     return data_of(node)
 
 
-def _destroy(node: NodeHandle) -> str:
+def _build_destroy_script(node: NodeHandle) -> str:
     """Return the script that stops a member, and deletes its data."""
-    return f"{_STOP} && rm -rf {_replaceable_data(node).quote('member')}"
+    return f"{_STOP} && rm -rf {_find_replaceable_data(node).quote('member')}"
 
 
 def restore(
     cluster: ClusterView, survivor: str, lost: Sequence[str], *, bump: bool = True
 ) -> tuple[Command, ...]:
-    """Return the commands that form a new cluster from the snapshot of the last member,
-    after LoseQuorum.
+    """Return the commands that form a new cluster from the last member's snapshot.
 
-    The commands do nothing if they ran before, or if another member answers: two of three are a
-    majority.
+    They are the first part of the undo of `LoseQuorum`. The commands do nothing if they ran before,
+    or if another member responds: two of three are a quorum.
 
     The old process is suspended while its data is replaced, and then killed; the kubelet starts the
     next one. The API server is stopped too, because it remembers data that no longer exists.
     """
     peer = etcd_peer(cluster.node(survivor).address)
-    others = " ".join(etcd_client(cluster.node(node).address) for node in lost)
-    higher = f" --bump-revision {BUMP} --mark-compacted" if bump else ""
-    data = _replaceable_data(cluster.node(survivor))
-    marker, restoring, member = data.quote(_LOST), data.quote(_RESTORING), data.quote("member")
-    source, target = data.for_etcdutl(_SNAPSHOT), data.for_etcdutl(f"{_RESTORING}/new")
+    lost_endpoints = " ".join(etcd_client(cluster.node(node).address) for node in lost)
+    bump_flags = f" --bump-revision {BUMP} --mark-compacted" if bump else ""
+    data = _find_replaceable_data(cluster.node(survivor))
+    marker = data.quote(_LOST_MARKER)
+    restoring = data.quote(_RESTORE_DIRECTORY)
+    member = data.quote("member")
+    source = data.for_etcdutl(_SNAPSHOT)
+    target = data.for_etcdutl(f"{_RESTORE_DIRECTORY}/new")
     script = f"""[ -e {marker} ] || {{ rm -rf {restoring}; exit 0; }}
 set -e
 test -n "$(crictl ps --quiet --name '^etcd$')"
 if [ ! -e {restoring}/ready ]; then
-    for e in {others}; do
+    for e in {lost_endpoints}; do
         if {ETCDCTL} --endpoints=$e {_STATUS}; then rm {marker}; exit 0; fi
     done
     rm -rf {restoring}
     {ETCDUTL} snapshot restore {source} --data-dir {target} --name {survivor} \
-        --initial-cluster {survivor}={peer} --initial-advertise-peer-urls {peer}{higher}
+        --initial-cluster {survivor}={peer} --initial-advertise-peer-urls {peer}{bump_flags}
     touch {restoring}/ready
 fi
 pid=$(pgrep -x etcd) && kill -STOP $pid || true
@@ -296,9 +308,11 @@ if [ -e {restoring}/new/member ]; then rm -rf {member}; mv {restoring}/new/membe
 rm {marker}
 rm -rf {restoring}
 {END_API_SERVER}"""
+    commands = [_shell(survivor, script)]
     # If etcd has nodes of its own, all API servers run on other nodes.
-    elsewhere = (_shell(CONTROL_PLANES, END_API_SERVER),) if etcd.alone(survivor) else ()
-    return (_shell(survivor, script), *elsewhere)
+    if etcd.alone(survivor):
+        commands.append(_shell(CONTROL_PLANES, END_API_SERVER))
+    return tuple(commands)
 
 
 def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
@@ -310,84 +324,90 @@ def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
     starts again, this file is the sign that existing data may belong to a member that has been
     removed since.
     """
-    address = cluster.node(node).address
-    peer, client = etcd_peer(address), etcd_client(address)
-    find = f"{ETCDCTL} member list | grep -F ' {peer},' | cut -d, -f1"
-    replace = (
-        f"if {ETCDCTL} --endpoints={client} {_STATUS}; then exit 0; fi\n"
+    handle = cluster.node(node)
+    replace_member = _build_replace_script(node, handle.address)
+    clear_data = (
+        f"[ -e {_MOVED_MANIFEST} ] || exit 0; "
+        f"if [ -e {_MANIFEST} ] && {ETCDCTL} {_STATUS}; then exit 0; fi; "
+        f"{_build_destroy_script(handle)}"
+    )
+    peer_urls = tuple(etcd_peer(other.address) for other in _list_other_members(cluster, node))
+    # This waits for the new member, because etcd accepts one new member at a time.
+    finish = (
+        f"{_build_membership_check(cluster, node)} && {_START_API_SERVER} && "
+        f"rm -f {_MOVED_MANIFEST} && {{ rmdir {REMOVED} 2>/dev/null || true; }}"
+    )
+    return (
+        _shell(node, clear_data),
+        _shell(ANY_MEMBER, replace_member),
+        StartMember(node, _MOVED_MANIFEST, peer_urls),
+        _shell(node, finish),
+    )
+
+
+def _build_replace_script(node: str, address: str) -> str:
+    """Return the script that removes a node's old member from etcd, and adds a new one."""
+    peer_url = etcd_peer(address)
+    client_url = etcd_client(address)
+    print_ids = f"{ETCDCTL} member list | grep -F ' {peer_url},' | cut -d, -f1"
+    return (
+        f"if {ETCDCTL} --endpoints={client_url} {_STATUS}; then exit 0; fi\n"
         # An interrupted run may have added the member already. If there was one member before, the
-        # new one has half of the votes, and there is no majority until it starts. With
-        # --consistency=s any member answers without a majority, from what it knows itself.
-        f"if {ETCDCTL} member list --consistency=s | grep -F ', unstarted, "
-        f"' | grep -qF ' {peer},'; then exit 0; fi\n"
+        # new one has half of the votes, and there is no quorum until it starts. With
+        # --consistency=s any member responds without a quorum, from what it knows itself.
+        f"if {ETCDCTL} member list --consistency=s | grep -F ', unstarted, ' | "
+        f"grep -qF ' {peer_url},'; then exit 0; fi\n"
         "set -e\n"
         f"{ETCDCTL} endpoint health --command-timeout=3s\n"
-        f"for id in $({find}); do {ETCDCTL} member remove $id; done\n"
-        f"{ETCDCTL} member add {node} --peer-urls={peer}"
-    )
-    destroy = _destroy(cluster.node(node))
-    return (
-        _shell(
-            node,
-            f"[ -e {_AWAY} ] || exit 0; if [ -e {_HERE} ] && {ETCDCTL} {_STATUS}; then exit 0; "
-            f"fi; {destroy}",
-        ),
-        _shell(ANY_MEMBER, replace),
-        StartMember(
-            node, _AWAY, tuple(etcd_peer(other.address) for other in _others(cluster, node))
-        ),
-        # This waits for the new member, because etcd accepts one new member at a time.
-        _shell(
-            node,
-            f"{_belongs(cluster, node)} && {_START_API_SERVER} && rm -f {_AWAY} && "
-            f"{{ rmdir {REMOVED} 2>/dev/null || true; }}",
-        ),
+        f"for id in $({print_ids}); do {ETCDCTL} member remove $id; done\n"
+        f"{ETCDCTL} member add {node} --peer-urls={peer_url}"
     )
 
 
 def renewed(cluster: ClusterView, undo: Sequence[Action]) -> tuple[Action, ...]:
-    """Return an undo from the journal, with the current commands of `rejoin` in place of those of
-    an older version.
+    """Return an undo from the journal, with an older version's steps of `rejoin` replaced.
 
     Older versions deleted a constant path. Some also started the new member with kubeadm's
     manifest, which may start a second, empty cluster.
     """
-    actions = list(undo)
-    older = (
-        f"if [ -e {_AWAY} ] && [ ! -e {_HERE} ]; "
-        f"then cp -p {_AWAY} {_AWAY}.new && mv {_AWAY}.new {_HERE}; ",
-        f"if [ ! -e {_AWAY} ] || [ -e {_HERE} ]; then exit 0; fi\nfor peer in ",
+    # In older versions, the third of the four steps of `rejoin` began in one of these ways.
+    old_beginnings = (
+        f"if [ -e {_MOVED_MANIFEST} ] && [ ! -e {_MANIFEST} ]; "
+        f"then cp -p {_MOVED_MANIFEST} {_MOVED_MANIFEST}.new && "
+        f"mv {_MOVED_MANIFEST}.new {_MANIFEST}; ",
+        f"if [ ! -e {_MOVED_MANIFEST} ] || [ -e {_MANIFEST} ]; then exit 0; fi\nfor peer in ",
     )
-    for number, action in enumerate(undo):
-        if isinstance(action, Command) and action.argv[-1].startswith(older):
+    actions = list(undo)
+    for index, action in enumerate(undo):
+        if isinstance(action, Command) and action.argv[-1].startswith(old_beginnings):
             with contextlib.suppress(NotFound):  # a missing node needs no undo
-                actions[number - 2 : number + 2] = rejoin(cluster, action.node)
+                actions[index - 2 : index + 2] = rejoin(cluster, action.node)
     return tuple(actions)
 
 
-def _belongs(cluster: ClusterView, node: str) -> str:
-    """Return the script that checks whether a node's member is healthy,
-    and another member knows it as started.
+def _build_membership_check(cluster: ClusterView, node: str) -> str:
+    """Return the script that checks a member: it is healthy, and another one lists it as started.
 
     A member that is alone in a second cluster is healthy, too. So both members must list the same
     members.
     """
-    others = ",".join(etcd_client(other.address) for other in _others(cluster, node))
+    endpoints = ",".join(etcd_client(other.address) for other in _list_other_members(cluster, node))
     return (
-        f"{_HEALTHY} && known=$({ETCDCTL} --endpoints={others} member list) && "
-        f"""echo "$known" | grep -qF ', started, {node}, ' && [ "$known" = "$({ETCDCTL} member list)" ]"""  # noqa: E501
+        f"{_HEALTHY} && known=$({ETCDCTL} --endpoints={endpoints} member list) && "
+        f"""echo "$known" | grep -qF ', started, {node}, ' && """
+        f'[ "$known" = "$({ETCDCTL} member list)" ]'
     )
 
 
-def _others(cluster: ClusterView, node: str) -> list[NodeHandle]:
+def _list_other_members(cluster: ClusterView, node: str) -> list[NodeHandle]:
     """Return the other nodes that may have a member of etcd: those of the same role."""
-    role, _, own = node.rpartition("-")
-    found = []
+    prefix, _, own_number = node.rpartition("-")
+    members = []
     for number in range(1, _MOST_MEMBERS + 1):
-        if str(number) != own:
+        if str(number) != own_number:
             with contextlib.suppress(NotFound):
-                found.append(cluster.node(f"{role}-{number}"))
-    return found
+                members.append(cluster.node(f"{prefix}-{number}"))
+    return members
 
 
 def _shell(node: str, script: str) -> Command:

@@ -34,7 +34,7 @@ from kubedrill.kube.components import loadbalancer, static_manifest
 from kubedrill.providers import text_files
 
 _AGENT = "/usr/local/sbin/kubedrill-selfhosted"
-_ALL = " ".join(COMPONENTS)
+_COMPONENT_NAMES = " ".join(COMPONENTS)
 _CHECKPOINT = "kubedrill.local/checkpoint"
 _KUBELET_WRITTEN = f"{HOME}/as-found/kubelet.written"
 # Saves the manifests as they are. Beside each lies a copy with the flags that let a second process
@@ -42,10 +42,14 @@ _KUBELET_WRITTEN = f"{HOME}/as-found/kubelet.written"
 _SAVE = f"""set -e
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/kubelet.written
-for c in {_ALL}; do
+for c in {_COMPONENT_NAMES}; do
     cp -p {MANIFESTS}/$c.yaml {HOME}/.new/$c.yaml
 done
 mv {HOME}/.new {HOME}/as-found"""
+_HAS_STATIC_PODS = (
+    f"set -e; test -x {_AGENT}; test ! -e {HOME}; "
+    f"for c in {_COMPONENT_NAMES}; do test -e {MANIFESTS}/$c.yaml; done"
+)
 _STOP_AGENT = f"""set -e
 [ -d {HOME}/as-found ] || exit 0
 systemctl disable --quiet --now {TIMER}
@@ -53,7 +57,7 @@ systemctl stop kubedrill-selfhosted.service"""
 # Starts the static pods again, beside those of the DaemonSets. An unchanged manifest is left alone.
 _STATIC_AGAIN = f"""set -e
 [ -d {HOME}/as-found ] || exit 0
-for c in {_ALL}; do
+for c in {_COMPONENT_NAMES}; do
     cmp -s {HOME}/as-found/$c.yaml {MANIFESTS}/$c.yaml && continue
     cmp -s {HOME}/as-found/$c.shared {MANIFESTS}/$c.yaml && continue
     cp {HOME}/as-found/$c.shared {HOME}/.put && mv {HOME}/.put {MANIFESTS}/$c.yaml
@@ -63,11 +67,13 @@ done"""
 _LATEST_FIRST = " ".join(reversed(COMPONENTS))
 _SERVES = f"""[ -d {HOME}/as-found ] || exit 0
 for c in {_LATEST_FIRST}; do {_AGENT} static-serves $c || exit 1; done"""
-_DELETE = f"""kubectl --namespace kube-system delete daemonset --selector {LABEL} --timeout=60s || exit 1
+_LABELS_TO_REMOVE = " ".join(f"{node_label(component)}-" for component in COMPONENTS)
+_DELETE_DAEMON_SETS = f"""\
+kubectl --namespace kube-system delete daemonset --selector {LABEL} --timeout=60s || exit 1
 for _ in 1 2 3 4 5 6 7 8 9 10; do
     kubectl --namespace kube-system wait --for=delete pod --selector {LABEL} --timeout=5s && gone=yes && break
 done
-[ "$gone" ] && kubectl label nodes --all {" ".join(f"{node_label(component)}-" for component in COMPONENTS)}"""  # noqa: E501
+[ "$gone" ] && kubectl label nodes --all {_LABELS_TO_REMOVE}"""  # noqa: E501
 # Restores the manifests without the flags, on one control plane after the other: its API server is
 # unavailable until the new one serves. The kubelet's kubeconfig comes last, because until then the
 # kubelet needs the one in use.
@@ -107,81 +113,84 @@ class SelfHosted(OnNodes):
     load_balancer: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        names = [node_name(cluster, node) for node in self.nodes]
-        inject = _save(cluster, names)
+        nodes = [node_name(cluster, node) for node in self.nodes]
+        inject = _list_save_steps(cluster, nodes)
         if self.load_balancer:
             server = f"https://{cluster.node(self.load_balancer).address}:6443"
-            script = (
+            redirect_kubelet = (
                 f"sed -i 's#server: .*#server: {server}#' {KUBELET_KUBECONFIG} && "
                 f"cp -p {KUBELET_KUBECONFIG} {_KUBELET_WRITTEN} && systemctl restart kubelet"
             )
-            inject += [Command.shell(name, script) for name in names]
+            inject += [Command.shell(node, redirect_kubelet) for node in nodes]
+        have_static_pods = tuple(Command.shell(node, _HAS_STATIC_PODS) for node in nodes)
+        plan = Plan(
+            before=have_static_pods,
+            inject=tuple(inject),
+            undo=self._list_undo_steps(cluster, nodes, mark),
+            healed=(*have_static_pods, _build_leftover_check()),
+        )
+        return (plan,)
 
-        def unbalanced(name: str, *scripts: str) -> tuple[Command, ...]:
-            """Run scripts while the load balancer sends a node no new connections:
-            its API server answers badly.
-            """
-            return (
-                *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(name, "drain")),
-                *(Command.shell(name, script) for script in scripts),
-                # The service that told the load balancer this node's weight ended with the timer.
-                # So the weight must be set, too.
-                *at_balancer(cluster, self.load_balancer, loadbalancer.take_in(name)),
-            )
+    def _list_undo_steps(
+        self, cluster: ClusterView, nodes: list[str], mark: str
+    ) -> tuple[Action, ...]:
+        steps: list[Action] = [Command.shell(node, _STOP_AGENT) for node in nodes]
+        for node in nodes:
+            steps += _list_keep_steps(node, mark)
+        # One node at a time: three API servers that start at once leave each other no CPU time.
+        for node in nodes:
+            steps += self._list_drained_steps(cluster, node, _STATIC_AGAIN, _SERVES)
+        steps.append(Command.shell(ANY_CONTROL_PLANE, _DELETE_DAEMON_SETS, timeout=130))
+        for node in nodes:
+            steps += self._list_drained_steps(cluster, node, _AS_FOUND)
+        return tuple(steps)
 
-        undo: tuple[Action, ...] = (
-            *(Command.shell(name, _STOP_AGENT) for name in names),
-            *(step for name in names for step in _keep_edits(name, mark)),
-            # One node at a time: three API servers that start at once leave each other no CPU time.
-            *(action for name in names for action in unbalanced(name, _STATIC_AGAIN, _SERVES)),
-            Command.shell(ANY_CONTROL_PLANE, _DELETE, timeout=130),
-            *(action for name in names for action in unbalanced(name, _AS_FOUND)),
-        )
-        static = (
-            f"set -e; test -x {_AGENT}; test ! -e {HOME}; for c in {_ALL}; "
-            f"do test -e {MANIFESTS}/$c.yaml; done"
-        )
-        there = tuple(Command.shell(name, static) for name in names)
-        left = [f"kubectl --namespace kube-system get daemonset --selector {LABEL} -o name"]
-        left += [
-            f"kubectl get nodes --selector {node_label(component)} -o name"
-            for component in COMPONENTS
-        ]
-        none = "set -e; " + "; ".join(f'found=$({pod}); test -z "$found"' for pod in left)
-        return (
-            Plan(
-                before=there,
-                inject=tuple(inject),
-                undo=undo,
-                healed=(*there, Command.shell(ANY_CONTROL_PLANE, none)),
-            ),
-        )
+    def _list_drained_steps(self, cluster: ClusterView, node: str, *scripts: str) -> list[Command]:
+        """Return steps that run scripts while the load balancer sends the node no new connections.
+
+        The node's API server responds badly while the scripts run.
+        """
+        drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
+        commands = [Command.shell(node, script) for script in scripts]
+        # The service that told the load balancer this node's weight ended with the timer. So the
+        # weight must be set, too.
+        readmit = at_balancer(cluster, self.load_balancer, loadbalancer.take_in(node))
+        return [*drain, *commands, *readmit]
 
     # Name of earlier releases.
     entrance = OldName("load_balancer")
 
 
-def _save(cluster: ClusterView, names: list[str]) -> list[Command]:
+def _list_save_steps(cluster: ClusterView, nodes: list[str]) -> list[Command]:
     """Return the commands that save the manifests of all control planes."""
     commands = []
     for component in COMPONENTS:
-        manifests = [static_manifest.read(cluster.node(name), component) for name in names]
+        manifests = [static_manifest.read(cluster.node(node), component) for node in nodes]
         require_movable(manifests)
         for manifest in manifests:
-            shared = manifest.with_flags(flags(component)).text
-            write = text_files.write_script(f"{HOME}/.new/{component}.shared", shared)
+            shared_text = manifest.with_flags(flags(component)).text
+            write = text_files.write_script(f"{HOME}/.new/{component}.shared", shared_text)
             script = f"mkdir -p -m 700 {HOME}/.new && {write}"
-            commands.append(Command.shell(manifest.node, script, stdin=shared))
-    return [*commands, *(Command.shell(name, _SAVE) for name in names)]
+            commands.append(Command.shell(manifest.node, script, stdin=shared_text))
+    return [*commands, *(Command.shell(node, _SAVE) for node in nodes)]
 
 
-def _keep_edits(node: str, mark: str) -> list[KeepEdits]:
+def _list_keep_steps(node: str, mark: str) -> list[KeepEdits]:
     """Return the steps that carry later edits over into the saved files of a control plane."""
-    found = f"{HOME}/as-found"
-    steps = [KeepEdits(node, KUBELET_KUBECONFIG, f"{found}/kubelet.conf", _KUBELET_WRITTEN, mark)]
+    saved_kubeconfig = f"{HOME}/as-found/kubelet.conf"
+    steps = [KeepEdits(node, KUBELET_KUBECONFIG, saved_kubeconfig, _KUBELET_WRITTEN, mark)]
     for component in COMPONENTS:
-        path, saved = static_manifest.path_of(component), f"{found}/{component}"
-        steps.append(
-            KeepEdits(node, path, f"{saved}.yaml", f"{saved}.shared", mark, own_mark=_CHECKPOINT)
-        )
+        path = static_manifest.path_of(component)
+        saved_copy = f"{HOME}/as-found/{component}.yaml"
+        written_copy = f"{HOME}/as-found/{component}.shared"
+        steps.append(KeepEdits(node, path, saved_copy, written_copy, mark, own_mark=_CHECKPOINT))
     return steps
+
+
+def _build_leftover_check() -> Command:
+    """Return the check that the drill's DaemonSets and node labels are gone."""
+    queries = [f"kubectl --namespace kube-system get daemonset --selector {LABEL} -o name"]
+    for component in COMPONENTS:
+        queries.append(f"kubectl get nodes --selector {node_label(component)} -o name")
+    checks = "; ".join(f'found=$({query}); test -z "$found"' for query in queries)
+    return Command.shell(ANY_CONTROL_PLANE, f"set -e; {checks}")

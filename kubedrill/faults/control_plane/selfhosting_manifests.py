@@ -40,16 +40,12 @@ TIMER = "kubedrill-selfhosted.timer"
 
 
 def flags(component: str) -> tuple[str, ...]:
-    """Return the flags that a component's manifest gets before a DaemonSet replaces
-    the static pod.
-    """
+    """Return the flags that a static pod gets before a DaemonSet replaces it."""
     return (SHARE, *EXTRA.get(component, ()))
 
 
 def require_movable(manifests: Sequence[Manifest]) -> None:
-    """Raise SettingsClash unless one DaemonSet can replace a component's static pods on all
-    control planes.
-    """
+    """Raise SettingsClash unless one DaemonSet can replace all these static pods of a component."""
     first = manifests[0]
     for manifest in manifests:
         component = manifest.component
@@ -61,37 +57,45 @@ def require_movable(manifests: Sequence[Manifest]) -> None:
         manifest.require_flag("secure-port", port, f"the drill's checkpoint expects {port}")
         if manifest.flag("bind-address", "0.0.0.0") not in ("127.0.0.1", "0.0.0.0", "::"):
             raise manifest.clash("bind-address", "the drill's checkpoint expects it on 127.0.0.1")
-        if (
-            manifest.pod["spec"]["containers"] != [manifest.container]
-            or manifest.words[0] != component
-        ):
+        has_one_container = manifest.pod["spec"]["containers"] == [manifest.container]
+        if not has_one_container or manifest.words[0] != component:
             raise SettingsClash(
                 f"the pod of {manifest} must have one container, whose command is {component}"
             )
-        theirs, firsts = _list_shared_settings(manifest), _list_shared_settings(first)
-        for setting in sorted(theirs ^ firsts):
-            has, lacks = (manifest, first) if setting in theirs else (first, manifest)
-            raise SettingsClash(
-                f"{has} has {setting} and {lacks.node} has not, "
-                "but a DaemonSet is the same everywhere"
-            )
+        _require_same_settings(manifest, first)
+
+
+def _require_same_settings(manifest: Manifest, reference: Manifest) -> None:
+    settings = _list_shared_settings(manifest)
+    differences = settings ^ _list_shared_settings(reference)
+    if not differences:
+        return
+    setting = min(differences)
+    with_setting = manifest if setting in settings else reference
+    without_setting = reference if setting in settings else manifest
+    raise SettingsClash(
+        f"{with_setting} has {setting} and {without_setting.node} has not, "
+        "but a DaemonSet is the same everywhere"
+    )
 
 
 def _list_shared_settings(manifest: Manifest) -> set[str]:
+    """Return the settings that must be the same on all control planes."""
     volumes = manifest.pod["spec"].get("volumes") or []
-    return {
-        *(f"--{name}={value}" for name, value in manifest.flags if name != "advertise-address"),
-        *(
-            f"the hostPath {volume['hostPath']['path']}"
-            for volume in volumes
-            if volume.get("hostPath")
-        ),
-    }
+    settings = set()
+    for name, value in manifest.flags:
+        if name != "advertise-address":
+            settings.add(f"--{name}={value}")
+    for volume in volumes:
+        if volume.get("hostPath"):
+            settings.add(f"the hostPath {volume['hostPath']['path']}")
+    return settings
 
 
 def replace_static(components: Sequence[str], suffix: str) -> str:
-    """Return a script that replaces static pods by their saved manifests,
-    as-found/COMPONENT.SUFFIX, if these differ.
+    """Return a script that replaces static pods by their saved manifests, if these differ.
+
+    The saved manifests are the files as-found/COMPONENT.SUFFIX.
 
     Left to itself, the kubelet would give an old API server 30 s to end its watches, and would
     notice the end of an old pod up to 15 s late (allowPodStart in pkg/kubelet/pod_workers.go). A
@@ -124,11 +128,10 @@ def node_label(component: str) -> str:
 
 
 def daemon_set(manifest: str) -> dict[str, Any]:
-    """Build a DaemonSet from a static pod's manifest,
-    for the control planes that have the component's node label.
+    """Build a DaemonSet from a static pod's manifest, for control planes with the `node_label`.
 
     Raises:
-        ValueError: the manifest lacks that flag, so a second process could not start.
+        ValueError: the manifest lacks the flag SHARE, so a second process could not start.
     """
     pod = yaml.safe_load(manifest)
     component = pod["metadata"]["name"]
@@ -142,9 +145,9 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     container.pop("ports", None)
     for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
         if "httpGet" in container.get(kind, {}):
-            container[kind] = _probe(kind, container[kind], component)
+            container[kind] = _adapt_probe(kind, container[kind], component)
     # All nodes share this template, so the kubelet fills in the address of its own node.
-    container["command"] = [_everywhere(word) for word in container["command"]]
+    container["command"] = [_use_host_ip(word) for word in container["command"]]
     host_ip = {"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}
     container["env"] = [*(container.get("env") or []), host_ip]
     # The admission plugin Priority computes this value from the priority class.
@@ -181,20 +184,19 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     }
 
 
-def _probe(kind: str, probe: Mapping[str, Any], component: str) -> dict[str, Any]:
+def _adapt_probe(kind: str, probe: Mapping[str, Any], component: str) -> dict[str, Any]:
     request = {**probe["httpGet"], "port": PORTS[component]}
     if component == "kube-apiserver":
         # Without a host, the kubelet probes the pod's own address, which is the node's.
         request.pop("host", None)
-    # kubeadm's probe starts after 10 s. A probe every second notices a running component earlier,
-    # and waits as long for a slow one.
-    eager = (
-        {"initialDelaySeconds": 0, "periodSeconds": 1, "failureThreshold": 240}
-        if kind == "startupProbe"
-        else {}
-    )
-    return {**probe, **eager, "httpGet": request}
+    adapted_probe = dict(probe)
+    if kind == "startupProbe":
+        # kubeadm's probe starts after 10 s. A probe every second notices a running component
+        # earlier, and waits as long for a slow one.
+        adapted_probe.update(initialDelaySeconds=0, periodSeconds=1, failureThreshold=240)
+    adapted_probe["httpGet"] = request
+    return adapted_probe
 
 
-def _everywhere(word: str) -> str:
+def _use_host_ip(word: str) -> str:
     return "--advertise-address=$(HOST_IP)" if word.startswith("--advertise-address=") else word

@@ -8,8 +8,8 @@ from kubedrill.faults.model import Command, OnNode, Plan, StateIs, Text
 
 _UNIT = "kubedrill-slow-disk"
 _CALLS = "fsync,fdatasync"
-_LONGEST = 10_000
-# By its pod: a user's own etcd may run on the same node.
+_MAX_MILLISECONDS = 10_000
+# Finds etcd by its pod, because a user's own etcd may run on the same node.
 _FIND_ETCD = (
     "container=$(crictl ps --quiet --name '^etcd$' --label io.kubernetes.pod.namespace=kube-system)"
     " && pid=$(crictl inspect --output go-template --template '{{.info.pid}}' "
@@ -33,18 +33,23 @@ class SlowDisk(OnNode):
     milliseconds: int
 
     def __post_init__(self) -> None:
-        if not isinstance(self.milliseconds, int) or not 0 <= self.milliseconds <= _LONGEST:
-            raise ValueError(f"a delay is from 0 to {_LONGEST} ms, not {self.milliseconds!r}")
+        if (
+            not isinstance(self.milliseconds, int)
+            or not 0 <= self.milliseconds <= _MAX_MILLISECONDS
+        ):
+            raise ValueError(
+                f"a delay is from 0 to {_MAX_MILLISECONDS} ms, not {self.milliseconds!r}"
+            )
 
     def plan(self, node: str) -> Plan:
-        inject = f"inject={_CALLS}:delay_enter={max(1, self.milliseconds * 1000)}"
-        strace = f"strace -f -qq -o /dev/null -e trace={_CALLS} -e {inject} -p $pid"
-        runs = f"systemctl --quiet is-active {_UNIT}"
+        delay_option = f"inject={_CALLS}:delay_enter={max(1, self.milliseconds * 1000)}"
+        strace = f"strace -f -qq -o /dev/null -e trace={_CALLS} -e {delay_option} -p $pid"
+        strace_runs = f"systemctl --quiet is-active {_UNIT}"
         start = (
             f"{_FIND_ETCD} && {_IS_UNTRACED} || {{ echo 'etcd is missing or traced'; exit 1; }}; "
             f"systemd-run --quiet --collect --unit={_UNIT} {strace}; "
-            f"while {_IS_UNTRACED} && {runs}; do sleep 0.05; done; "
-            f"{runs} || {{ journalctl --unit={_UNIT} --lines=5 --output=cat; exit 1; }}"
+            f"while {_IS_UNTRACED} && {strace_runs}; do sleep 0.05; done; "
+            f"{strace_runs} || {{ journalctl --unit={_UNIT} --lines=5 --output=cat; exit 1; }}"
         )
         # 5 means: no such unit. The kernel lets etcd go on when its tracer ends.
         stop = f"systemctl stop {_UNIT} || [ $? = 5 ]"
@@ -52,5 +57,5 @@ class SlowDisk(OnNode):
             before=(StateIs(node, "running"),),
             inject=(Command.shell(node, start),),
             undo=(Command.shell(node, stop, until_boot=True),),
-            healed=(Command.shell(node, f"! {runs}", until_boot=True),),
+            healed=(Command.shell(node, f"! {strace_runs}", until_boot=True),),
         )
