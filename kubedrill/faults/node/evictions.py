@@ -22,7 +22,7 @@ from kubedrill.providers.control_planes import running_control_planes
 from kubedrill.system import live_line
 
 # Seconds for kubectl to exit after its own time limit.
-_EXIT = 15
+_EXIT_SECONDS = 15
 # How kubectl says that its --timeout has passed.
 _TIMED_OUT = re.compile(r"global timeout reached|context deadline")
 
@@ -35,8 +35,8 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
         CommandFailed: the drain failed for another reason.
     """
     node = evictions.node
-    planes = running_control_planes(cluster)
-    pods, budgets = _read_pods_and_budgets(planes, evictions)
+    control_planes = running_control_planes(cluster)
+    pods, budgets = _read_pods_and_budgets(control_planes, evictions)
     _require_possible(node, pods, budgets)
 
     limit = evictions.limit
@@ -45,32 +45,35 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
     argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
     try:
         with live_line.running(f"the pods to leave {node}, for up to {limit:g} s"):
-            _run_drain(planes, argv, timeout=limit + speed.limit(_EXIT, cluster.slow))
+            _run_drain(
+                control_planes, argv, timeout=limit + speed.limit(_EXIT_SECONDS, cluster.slow)
+            )
     except CommandFailed as error:
         if not _has_timed_out(error):
             raise
-        pods, budgets = _read_pods_and_budgets(planes, evictions)
+        pods, budgets = _read_pods_and_budgets(control_planes, evictions)
         reasons = _explain_remaining(pods, budgets)
         if not reasons:
             raise
-        what = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
-        raise DrainFailed(what, evidence=reasons[1:], is_hopeless=False) from error
+        message = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
+        raise DrainFailed(message, evidence=reasons[1:], is_hopeless=False) from error
 
 
 def _read_pods_and_budgets(
-    planes: Sequence[Node],
+    control_planes: Sequence[Node],
     evictions: Evictions,
 ) -> tuple[list[Object], list[Budget]]:
     """Return the pods that the drain has yet to remove, and all PodDisruptionBudgets.
 
     Both are empty if they cannot be read: a user may drain without the permission to list them.
     """
-    for plane in planes:
+    for control_plane in control_planes:
         with contextlib.suppress(CommandFailed, NotFound):
-            pod_names = drain.name_evicted_pods(plane, evictions.node, evictions.flags)
+            pod_names = drain.name_evicted_pods(control_plane, evictions.node, evictions.flags)
             if not pod_names:
                 break
-            return drain.read_pods(plane, evictions.node, pod_names), drain.list_budgets(plane)
+            pods = drain.read_pods(control_plane, evictions.node, pod_names)
+            return pods, drain.list_budgets(control_plane)
     return [], []
 
 
@@ -86,11 +89,11 @@ def _require_possible(node: str, pods: Sequence[Object], budgets: Sequence[Budge
         )
 
 
-def _run_drain(planes: Sequence[Node], argv: list[str], *, timeout: float) -> None:
+def _run_drain(control_planes: Sequence[Node], argv: list[str], *, timeout: float) -> None:
     """Run kubectl on the first control plane that works. After a timeout, no other is tried."""
-    for plane in planes[:-1]:
+    for control_plane in control_planes[:-1]:
         try:
-            plane.run(argv, timeout=timeout)
+            control_plane.run(argv, timeout=timeout)
         except NotFound:
             continue
         except CommandFailed as error:
@@ -98,7 +101,7 @@ def _run_drain(planes: Sequence[Node], argv: list[str], *, timeout: float) -> No
                 raise
         else:
             return
-    planes[-1].run(argv, timeout=timeout)
+    control_planes[-1].run(argv, timeout=timeout)
 
 
 def _has_timed_out(error: CommandFailed) -> bool:

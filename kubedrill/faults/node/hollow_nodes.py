@@ -12,8 +12,10 @@ _KUBECTL = ("kubectl", "--request-timeout=30s")
 
 @dataclass(frozen=True)
 class SilenceHollowNodes(OnNodes):
-    """Hollow nodes that fall silent, as if their machines had died: no heartbeat,
-    and no news of their pods.
+    """Hollow nodes that fall silent, as if their machines had died.
+
+    They send no heartbeats, and no status of their pods. The fault removes the label by which kwok
+    finds the nodes, and the undo sets the label again.
     """
 
     name = "silence hollow nodes"
@@ -21,22 +23,14 @@ class SilenceHollowNodes(OnNodes):
     nodes: tuple[str, ...]
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return a plan that removes the label by which kwok finds the nodes;
-        the undo sets the label again.
-        """
         label = (*_KUBECTL, "label", "--overwrite", "node", *self.nodes)
-        ready = (
-            *_KUBECTL,
-            "wait",
-            "--for=condition=Ready",
-            "--timeout=90s",
-            *(f"node/{name}" for name in self.nodes),
+        resources = [f"node/{name}" for name in self.nodes]
+        wait = (*_KUBECTL, "wait", "--for=condition=Ready", "--timeout=90s", *resources)
+        are_ready = Command(ANY_CONTROL_PLANE, wait, timeout=120)
+        plan = Plan(
+            before=(are_ready,),
+            inject=(Command(ANY_CONTROL_PLANE, (*label, f"{hollow_parts.PLAYED}-")),),
+            undo=(Command(ANY_CONTROL_PLANE, (*label, f"{hollow_parts.PLAYED}=runs")),),
+            healed=(are_ready,),
         )
-        return (
-            Plan(
-                before=(Command(ANY_CONTROL_PLANE, ready, timeout=120),),
-                inject=(Command(ANY_CONTROL_PLANE, (*label, f"{hollow_parts.PLAYED}-")),),
-                undo=(Command(ANY_CONTROL_PLANE, (*label, f"{hollow_parts.PLAYED}=runs")),),
-                healed=(Command(ANY_CONTROL_PLANE, ready, timeout=120),),
-            ),
-        )
+        return (plan,)

@@ -11,10 +11,10 @@ from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, StateIs, 
 LEFT = 60
 # MiB that the host must still have available when the node is full.
 _HOST_KEEPS = 512
-# Sets `available` as the kubelet computes it, in MiB: capacity less the working set of the root
-# cgroup
+# The shell function `look` sets `available` as the kubelet computes it, in MiB: capacity less the
+# working set of the root cgroup
 # (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#memory-signals).
-_AVAILABLE = """\
+_DEFINE_LOOK = """\
 look() {
     cd /sys/fs/cgroup
     if [ -e memory/memory.stat ]; then cd memory; fi
@@ -27,7 +27,7 @@ look() {
 """
 # Each dd holds its buffer, since nobody reads more than the first byte, which shows that the buffer
 # is full.
-_FILL = f"""{_AVAILABLE}\
+_FILL = f"""{_DEFINE_LOOK}\
 trap : USR1
 while sleep 0.5; do
     look
@@ -40,9 +40,9 @@ while sleep 0.5; do
     fi
 done
 """
-# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory. `needs`
-# refuses one without a limit.
-_HOST_HAS_ROOM = f"""{_AVAILABLE}\
+# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory. The
+# need 'memory_size' refuses a container without a limit.
+_HOST_HAS_ROOM = f"""{_DEFINE_LOOK}\
 [ -e /run/kubedrill-meminfo ] || exit 0
 look
 host=$(unshare --mount-proc awk '/^MemAvailable:/ {{ print int($2 / 1024) }}' /proc/meminfo)
@@ -67,15 +67,17 @@ class FillMemory(OnNode):
     sentence = Text("fill the memory of {self.node}")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        node, unit = node_name(cluster, self.node), f"kubedrill-fill-{mark}"
-        script, active = f"/run/{unit}.sh", f"systemctl --quiet is-active {unit}"
+        node = node_name(cluster, self.node)
+        unit = f"kubedrill-fill-{mark}"
+        script_file = f"/run/{unit}.sh"
+        is_active = f"systemctl --quiet is-active {unit}"
         start = (
-            f"cat >{script} && systemd-run --quiet --collect --unit {unit} -p "
-            f"OOMScoreAdjust=1000 sh {script}"
+            f"cat >{script_file} && systemd-run --quiet --collect --unit {unit} -p "
+            f"OOMScoreAdjust=1000 sh {script_file}"
         )
         stop = (
-            f"! {active} || systemctl stop {unit} && systemctl try-restart kubelet && "
-            f"rm -f {script}"
+            f"! {is_active} || systemctl stop {unit} && systemctl try-restart kubelet && "
+            f"rm -f {script_file}"
         )
         return (
             Plan(
@@ -83,7 +85,7 @@ class FillMemory(OnNode):
                 before=(StateIs(node, "running"), Command(node, ("sh",), _HOST_HAS_ROOM)),
                 inject=(Command.shell(node, start, stdin=_FILL),),
                 undo=(Command.shell(node, stop, until_boot=True),),
-                healed=(Command.shell(node, f"! {active}", until_boot=True),),
+                healed=(Command.shell(node, f"! {is_active}", until_boot=True),),
                 evicts=node,
             ),
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from kubedrill._renamed import OldName
 from kubedrill.faults.model import (
@@ -82,18 +83,22 @@ class PauseNode(OnNode):
         return outage([node], [Power(node, "pause")], [Power(node, "resume")])
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return a plan for VMs, and one for containers,
-        whose kernel would go on responding and forwarding.
+        """Return a plan for VMs, and one for containers.
+
+        A paused container also gets isolated, because its kernel would go on responding and
+        forwarding.
         """
         node = node_name(cluster, self.node)
-        pause, cut = self.plan(node), isolation(node, mark)
-        silent = replace(
-            cut,
-            inject=cut.inject + pause.inject,
-            undo=pause.undo + cut.undo,
-            healed=pause.healed + cut.healed,
+        pause = self.plan(node)
+        isolate = isolation(node, mark)
+        vm_plan = replace(pause, needs=((node, OWN_MACHINE),))
+        container_plan = replace(
+            isolate,
+            inject=isolate.inject + pause.inject,
+            undo=pause.undo + isolate.undo,
+            healed=pause.healed + isolate.healed,
         )
-        return replace(pause, needs=((node, OWN_MACHINE),)), silent
+        return vm_plan, container_plan
 
 
 @dataclass(frozen=True)
@@ -117,17 +122,21 @@ class PowerOff:
     @property
     def subject(self) -> str:
         """Names of the affected nodes."""
-        return join_names(*(place for group in self.groups for place in group))
+        return join_names(*chain.from_iterable(self.groups))
 
     def __str__(self) -> str:
         return f"shut {self.subject} down" if self.orderly else f"cut the power of {self.subject}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        groups = [[node_name(cluster, place) for place in group] for group in self.groups]
-        nodes = [name for group in groups for name in group]
-        do: PowerChange = "stop" if self.orderly else "kill"
-        off = [Together(tuple(Power(name, do) for name in group)) for group in groups]
-        return (outage(nodes, off, [Power(name, "start") for name in reversed(nodes)]),)
+        change: PowerChange = "stop" if self.orderly else "kill"
+        nodes = []
+        switch_off = []
+        for group in self.groups:
+            names = [node_name(cluster, node_ref) for node_ref in group]
+            nodes += names
+            switch_off.append(Together(tuple(Power(name, change) for name in names)))
+        switch_on = [Power(name, "start") for name in reversed(nodes)]
+        return (outage(nodes, switch_off, switch_on),)
 
     # Name of earlier releases.
     ways = OldName("plans")
@@ -148,17 +157,19 @@ class StopDocker(OnNodes):
     sentence = Text("stop Docker, which runs {self.subject}")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        nodes = [node_name(cluster, place) for place in self.nodes]
+        nodes = [node_name(cluster, node_ref) for node_ref in self.nodes]
         return (outage(nodes, [], [Power(name, "start") for name in nodes]),)
 
 
 def outage(
     nodes: Sequence[str], inject: Sequence[Command | Power | Together], undo: Sequence[Power]
 ) -> Plan:
-    """Return the plan of a fault after which all nodes must run and answer again."""
-    running = tuple(StateIs(node, "running") for node in nodes)
-    answer = tuple(Command(node, ("true",)) for node in nodes)
-    return Plan(before=running, inject=tuple(inject), undo=tuple(undo), healed=(*running, *answer))
+    """Return the plan of a fault after which all nodes must run and respond again."""
+    are_running = tuple(StateIs(node, "running") for node in nodes)
+    respond = tuple(Command(node, ("true",)) for node in nodes)
+    return Plan(
+        before=are_running, inject=tuple(inject), undo=tuple(undo), healed=(*are_running, *respond)
+    )
 
 
 def nodes_of(fault: OnNode | OnNodes | PowerOff) -> list[str]:
@@ -166,8 +177,8 @@ def nodes_of(fault: OnNode | OnNodes | PowerOff) -> list[str]:
     if isinstance(fault, OnNode):
         return [join_names(fault.node)]
     if isinstance(fault, OnNodes):
-        return [join_names(place) for place in fault.nodes]
-    return [join_names(place) for group in fault.groups for place in group]
+        return [join_names(node_ref) for node_ref in fault.nodes]
+    return [join_names(node_ref) for node_ref in chain.from_iterable(fault.groups)]
 
 
 # Name of earlier releases.

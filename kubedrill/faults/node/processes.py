@@ -24,13 +24,13 @@ class StopUnit(OnNode):
     unit: str
 
     def plan(self, node: str) -> Plan:
-        active = Command(node, ("systemctl", "is-active", self.unit), until_boot=True)
+        is_active = Command(node, ("systemctl", "is-active", self.unit), until_boot=True)
         return Plan(
-            before=(StateIs(node, "running"), active),
+            before=(StateIs(node, "running"), is_active),
             inject=(Command(node, ("systemctl", "stop", self.unit)),),
             # An enabled unit starts at boot, so a node that is off needs no undo.
             undo=(Command(node, ("systemctl", "start", self.unit), until_boot=True),),
-            healed=(active,),
+            healed=(is_active,),
         )
 
 
@@ -52,13 +52,13 @@ class KillProcess(OnNode):
     program: str
 
     def plan(self, node: str) -> Plan:
-        pattern = _match_program(self.program)
-        runs = Command(node, ("pgrep", "-f", pattern), until_boot=True)
+        pattern = _build_pattern(self.program)
+        is_running = Command(node, ("pgrep", "-f", pattern), until_boot=True)
         return Plan(
-            before=(StateIs(node, "running"), runs),
+            before=(StateIs(node, "running"), is_running),
             inject=(Command(node, ("pkill", "-KILL", "-f", pattern)),),
             undo=(),
-            healed=(runs,),
+            healed=(is_running,),
         )
 
 
@@ -75,7 +75,7 @@ class FreezeProcess(OnNode):
     program: str
 
     def plan(self, node: str) -> Plan:
-        pattern = _match_program(self.program)
+        pattern = _build_pattern(self.program)
         none_is_frozen = Command.shell(
             node, f"! pgrep --runstates T -f '{pattern}'", until_boot=True
         )
@@ -91,7 +91,8 @@ class FreezeProcess(OnNode):
         )
 
 
-def _match_program(program: str) -> str:
+def _build_pattern(program: str) -> str:
+    """Return the pattern with which `pgrep -f` finds a binary, in any directory."""
     return f"^([^ ]*/)?{re.escape(program)}( |$)"
 
 
@@ -111,10 +112,10 @@ class DisableUnit(OnNode):
     unit: str
 
     def plan(self, node: str) -> Plan:
-        enabled = Command(node, ("systemctl", "is-enabled", self.unit))
+        is_enabled = Command(node, ("systemctl", "is-enabled", self.unit))
         return Plan(
-            before=(StateIs(node, "running"), enabled),
+            before=(StateIs(node, "running"), is_enabled),
             inject=(Command(node, ("systemctl", "--quiet", "disable", self.unit)),),
             undo=(Command(node, ("systemctl", "--quiet", "enable", "--now", self.unit)),),
-            healed=(enabled, Command(node, ("systemctl", "is-active", self.unit))),
+            healed=(is_enabled, Command(node, ("systemctl", "is-active", self.unit))),
         )

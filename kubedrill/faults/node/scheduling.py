@@ -17,6 +17,7 @@ from kubedrill.faults.model import (
 from kubedrill.kube.namespaces import PROBE_LABEL
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
+_KUBECTL_LINE = " ".join(_KUBECTL)
 _TAINT = re.compile(
     r"[a-z0-9][a-z0-9./-]*(=[A-Za-z0-9._-]*)?:(NoSchedule|PreferNoSchedule|NoExecute)"
 )
@@ -33,7 +34,7 @@ class Cordon(OnNode):
     sentence = Text("cordon {self.node}")
 
     def plan(self, node: str) -> Plan:
-        return _unschedulable(node, Command(ANY_CONTROL_PLANE, (*_KUBECTL, "cordon", node)))
+        return _plan_cordon(node, Command(ANY_CONTROL_PLANE, (*_KUBECTL, "cordon", node)))
 
 
 @dataclass(frozen=True)
@@ -59,21 +60,20 @@ class Taint(OnNode):
     def plan(self, node: str) -> Plan:
         pair, _, effect = self.taint.rpartition(":")
         key = pair.partition("=")[0]
-        listed = 'jsonpath={range .spec.taints[*]}{.key}:{.effect}{"\\n"}{end}'
-        gone = (
-            f"taints=$({' '.join(_KUBECTL)} get node {node} -o '{listed}') && "
+        jsonpath = 'jsonpath={range .spec.taints[*]}{.key}:{.effect}{"\\n"}{end}'
+        check_absence = (
+            f"taints=$({_KUBECTL_LINE} get node {node} -o '{jsonpath}') && "
             f"! echo \"$taints\" | grep -qx '{key}:{effect}'"
         )
-        free = Command.shell(ANY_CONTROL_PLANE, gone)
+        lacks_taint = Command.shell(ANY_CONTROL_PLANE, check_absence)
+        untaint = f"{_KUBECTL_LINE} taint node {node} {key}:{effect}-"
         # kubectl fails if the taint is missing, but then there is nothing left to undo.
-        remove = (
-            f"if ! {{ {gone}; }}; then {' '.join(_KUBECTL)} taint node {node} {key}:{effect}-; fi"
-        )
+        remove = f"if ! {{ {check_absence}; }}; then {untaint}; fi"
         return Plan(
-            before=(free,),
+            before=(lacks_taint,),
             inject=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "taint", "node", node, self.taint)),),
             undo=(Command.shell(ANY_CONTROL_PLANE, remove),),
-            healed=(free,),
+            healed=(lacks_taint,),
             evicts=node if effect == "NoExecute" and not self.delete_data else "",
         )
 
@@ -101,31 +101,37 @@ class Drain(OnNode):
     delete_data: bool = False
 
     def plan(self, node: str) -> Plan:
-        everything = ("--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_LABEL}")
-        which = (f"--pod-selector={self.only}",) if self.only else everything
-        plan = _unschedulable(node, Evictions(node, ("--ignore-daemonsets", *which), self.limit))
+        flags = ["--ignore-daemonsets"]
+        if self.only:
+            flags.append(f"--pod-selector={self.only}")
+        else:
+            flags += ["--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_LABEL}"]
+        plan = _plan_cordon(node, Evictions(node, tuple(flags), self.limit))
+
+        undo = plan.undo
         # In a node the command outlives its caller. A drain of certain pods may run on the user's
         # host instead, where it ends with its caller, and where other drains are the user's own.
-        end = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
+        if not self.only:
+            end_drain = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
+            undo = (end_drain, *undo)
         evicts = "" if self.only or self.delete_data else node
-        return replace(
-            plan,
-            undo=plan.undo if self.only else (end, *plan.undo),
-            interruptible=True,
-            evicts=evicts,
-        )
+        return replace(plan, undo=undo, interruptible=True, evicts=evicts)
 
 
-def _unschedulable(node: str, inject: Command | Evictions) -> Plan:
+def _plan_cordon(node: str, inject: Command | Evictions) -> Plan:
     """Return the plan of a fault that cordons a node."""
     # The assignment is a command of its own. So if kubectl fails, the node does not count as
     # uncordoned.
-    script = (
-        f"found=$({' '.join(_KUBECTL)} get node {node} -o jsonpath={{.spec.unschedulable}}) && "
+    check_script = (
+        f"found=$({_KUBECTL_LINE} get node {node} -o jsonpath={{.spec.unschedulable}}) && "
         'test -z "$found"'
     )
-    open_ = Command.shell(ANY_CONTROL_PLANE, script)
+    is_schedulable = Command.shell(ANY_CONTROL_PLANE, check_script)
     # `kubectl uncordon` ends with status 0 even if its write has failed. With the check, the undo
     # is repeated then.
-    uncordon = Command.shell(ANY_CONTROL_PLANE, f"{' '.join(_KUBECTL)} uncordon {node} && {script}")
-    return Plan(before=(open_,), inject=(inject,), undo=(uncordon,), healed=(open_,))
+    uncordon = Command.shell(
+        ANY_CONTROL_PLANE, f"{_KUBECTL_LINE} uncordon {node} && {check_script}"
+    )
+    return Plan(
+        before=(is_schedulable,), inject=(inject,), undo=(uncordon,), healed=(is_schedulable,)
+    )

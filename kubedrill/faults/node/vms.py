@@ -14,11 +14,12 @@ from kubedrill.faults.model import (
     Text,
     node_name,
 )
-from kubedrill.faults.needs import OWN_MACHINE as OWN
+from kubedrill.faults.needs import OWN_MACHINE
 from kubedrill.faults.node.nodes import outage
 
 # The hardware clock. The hypervisor keeps it right, whatever the VM's own clock says.
 _RTC = "/sys/class/rtc/rtc0/since_epoch"
+# Succeeds if the VM's clock is within 5 s of the hardware clock.
 RIGHT = (
     f'off=$(($(date +%s) - $(cat {_RTC}))); echo "off by $off s"; '
     '[ "$off" -ge -5 ] && [ "$off" -le 5 ]'
@@ -48,18 +49,18 @@ class SkewClock(OnNode):
     seconds: int
 
     def __str__(self) -> str:
-        way = "ahead" if self.seconds > 0 else "back"
-        return f"set the clock of {self.node} {abs(self.seconds)} s {way}"
+        direction = "ahead" if self.seconds > 0 else "back"
+        return f"set the clock of {self.node} {abs(self.seconds)} s {direction}"
 
     def plan(self, node: str) -> Plan:
-        right = Command.shell(node, RIGHT, until_boot=True)
+        clock_is_correct = Command.shell(node, RIGHT, until_boot=True)
         jump = f'date --utc --set "@$(($(date +%s) + {self.seconds}))"'
         return Plan(
-            needs=((node, OWN),),
-            before=(StateIs(node, "running"), right),
+            needs=((node, OWN_MACHINE),),
+            before=(StateIs(node, "running"), clock_is_correct),
             inject=(Command.shell(node, jump),),
             undo=(Command.shell(node, SET_RIGHT, until_boot=True),),
-            healed=(right,),
+            healed=(clock_is_correct,),
         )
 
 
@@ -76,24 +77,22 @@ class FillDisk(OnNode):
     folder: str = "/var/lib"
 
     def __post_init__(self) -> None:
-        if (
-            not self.folder.startswith("/")
-            or not self.folder.replace("/", "").replace("-", "").isalnum()
-        ):
+        is_plain_path = self.folder.replace("/", "").replace("-", "").isalnum()
+        if not self.folder.startswith("/") or not is_plain_path:
             raise ValueError(f"{self.folder!r} is not a directory whose disk can be filled")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        node, file = node_name(cluster, self.node), f"{self.folder}/kubedrill-filled-{mark}"
-        room = Command.shell(
-            node, f'[ "$(stat --file-system --format %f {self.folder})" -gt 1000 ]'
-        )
+        node = node_name(cluster, self.node)
+        file = f"{self.folder}/kubedrill-filled-{mark}"
+        count_free_blocks = f"stat --file-system --format %f {self.folder}"
+        has_free_space = Command.shell(node, f'[ "$({count_free_blocks})" -gt 1000 ]')
         return (
             Plan(
-                needs=((node, OWN),),
-                before=(StateIs(node, "running"), room),
+                needs=((node, OWN_MACHINE),),
+                before=(StateIs(node, "running"), has_free_space),
                 inject=(Command.shell(node, _FILL.format(file=file), timeout=120),),
                 undo=(Command(node, ("rm", "-f", file)),),
-                healed=(Command(node, ("test", "!", "-e", file)), room),
+                healed=(Command(node, ("test", "!", "-e", file)), has_free_space),
             ),
         )
 
@@ -109,8 +108,8 @@ class PowerCut(OnNode):
     sentence = Text("cut the power of {self.node}")
 
     def plan(self, node: str) -> Plan:
-        cut = outage([node], [Power(node, "kill")], [Power(node, "start")])
-        return replace(cut, needs=((node, OWN),))
+        plan = outage([node], [Power(node, "kill")], [Power(node, "start")])
+        return replace(plan, needs=((node, OWN_MACHINE),))
 
 
 @dataclass(frozen=True)
@@ -124,13 +123,17 @@ class KernelPanic(OnNode):
     sentence = Text("let the kernel of {self.node} panic")
 
     def plan(self, node: str) -> Plan:
-        running = StateIs(node, "running")
-        later = "setsid sh -c 'sleep 1; echo c >/proc/sysrq-trigger' >/dev/null 2>&1 &"
-        crash = f"echo 0 >/proc/sys/kernel/panic; {later}"
+        is_running = StateIs(node, "running")
+        panic_in_a_second = "setsid sh -c 'sleep 1; echo c >/proc/sysrq-trigger' >/dev/null 2>&1 &"
+        crash = f"echo 0 >/proc/sys/kernel/panic; {panic_in_a_second}"
         return Plan(
-            needs=((node, OWN),),
-            before=(running, Command(node, ("true",))),
+            needs=((node, OWN_MACHINE),),
+            before=(is_running, Command(node, ("true",))),
             inject=(Command.shell(node, crash),),
             undo=(Power(node, "kill"), Power(node, "start")),
-            healed=(running, Command(node, ("true",))),
+            healed=(is_running, Command(node, ("true",))),
         )
+
+
+# Name of earlier releases.
+OWN = OWN_MACHINE
