@@ -37,6 +37,9 @@ class Entry:
     Args:
         number: position in the order of the cluster's faults.
         mark: eight hexadecimal digits, unique to this entry.
+        fault: the fault in words.
+        means: how the fault was done, if there are several ways.
+        healed: checks that must hold after the undo.
         at: when the entry was made, in seconds since 1970.
         whole: undo of the whole cluster, for changes that actions on nodes cannot undo.
     """
@@ -58,34 +61,29 @@ class Entry:
 
     def to_json(self) -> str:
         """Return the text of the entry's file."""
-        undo, healed = (
-            [to_data(action) for action in self.undo],
-            [to_data(condition) for condition in self.healed],
-        )
-        whole = None if self.whole is None else to_data(self.whole)
-        return (
-            json.dumps({**asdict(self), "undo": undo, "healed": healed, "whole": whole}, indent=1)
-            + "\n"
-        )
+        data = asdict(self)
+        data["undo"] = [to_data(action) for action in self.undo]
+        data["healed"] = [to_data(check) for check in self.healed]
+        data["whole"] = None if self.whole is None else to_data(self.whole)
+        return json.dumps(data, indent=1) + "\n"
 
     @classmethod
     def from_json(cls, text: str) -> Entry:
         """Read an entry from the text of its file."""
         data: Any = json.loads(text)
         try:
-            owner = Owner(
-                int(data["owner"]["pid"]), int(data["owner"]["started"]), str(data["owner"]["boot"])
-            )
+            process = data["owner"]
+            owner = Owner(int(process["pid"]), int(process["started"]), str(process["boot"]))
             return cls(
-                int(data["number"]),
-                str(data["mark"]),
-                str(data["fault"]),
-                str(data["means"]),
-                parse_actions(data["undo"]),
-                parse_checks(data["healed"]),
-                owner,
-                float(data["at"]),
-                parse_cluster_undo(data.get("whole")),  # missing in entries of older versions
+                number=int(data["number"]),
+                mark=str(data["mark"]),
+                fault=str(data["fault"]),
+                means=str(data["means"]),
+                undo=parse_actions(data["undo"]),
+                healed=parse_checks(data["healed"]),
+                owner=owner,
+                at=float(data["at"]),
+                whole=parse_cluster_undo(data.get("whole")),  # older versions wrote none
             )
         except (KeyError, TypeError) as error:
             raise ValueError(f"not a journal entry: {type(error).__name__} {error}") from error
@@ -100,9 +98,7 @@ class Journal:
 
     @classmethod
     def of(cls, cluster: str) -> Journal:
-        """Return the journal of one of this user's clusters,
-        with this process as the owner of new entries.
-        """
+        """Return the journal of a cluster of this user. New entries belong to this process."""
         return cls(fault_journals.journal_folder(cluster), Owner.me())
 
     def entry(
@@ -118,21 +114,21 @@ class Journal:
 
         Its number follows the highest one in the journal.
         """
-        number = 1 + max((_number(path) for path in self._files()), default=0)
+        number = 1 + max((_parse_number(path) for path in self._list_files()), default=0)
         return Entry(number, mark, fault, means, undo, healed, self.owner, time.time(), whole)
 
     def write(self, entry: Entry) -> None:
         """Write an entry so that it survives a power cut right after this call."""
         self.folder.mkdir(parents=True, exist_ok=True)
-        unfinished = self.folder / f".{entry.id}-{secrets.token_hex(4)}"
+        temporary_file = self.folder / f".{entry.id}-{secrets.token_hex(4)}"
         try:
-            with unfinished.open("w") as sink:
-                sink.write(entry.to_json())
-                sink.flush()
-                os.fsync(sink.fileno())
-            unfinished.rename(self.folder / f"{entry.id}{_SUFFIX}")
+            with temporary_file.open("w") as stream:
+                stream.write(entry.to_json())
+                stream.flush()
+                os.fsync(stream.fileno())
+            temporary_file.rename(self.folder / f"{entry.id}{_SUFFIX}")
         finally:
-            unfinished.unlink(missing_ok=True)
+            temporary_file.unlink(missing_ok=True)
         # A directory stores the names of its files, and its parent directory stores the directory's
         # name. Both must reach the disk.
         for directory in (self.folder, self.folder.parent):
@@ -150,32 +146,32 @@ class Journal:
 
     def ids(self) -> list[str]:
         """Return the ids of all entries, readable or not, the oldest first."""
-        return [path.stem for path in self._files()]
+        return [path.stem for path in self._list_files()]
 
     def drop(self, entry_id: str) -> None:
         """Remove an entry, readable or not, without undoing its fault."""
-        for path in self._files():
+        for path in self._list_files():
             if path.stem == entry_id:
                 path.unlink()
                 _sync(self.folder)
 
     def read(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
-        """Return all entries, the oldest first,
-        and a sentence for each file that cannot be read.
-        """
-        entries, broken = [], []
-        for path in self._files():
+        """Return all entries, the oldest first, and a sentence for each unreadable file."""
+        entries = []
+        unreadable_files = []
+        for path in self._list_files():
             try:
                 entries.append(Entry.from_json(path.read_text()))
             except FileNotFoundError:
                 continue  # its owner has just undone the fault
             except (OSError, ValueError) as error:
-                broken.append(f"{path}: {error}")
-        return tuple(sorted(entries, key=lambda entry: (entry.number, entry.mark))), tuple(broken)
+                unreadable_files.append(f"{path}: {error}")
+        entries.sort(key=lambda entry: (entry.number, entry.mark))
+        return tuple(entries), tuple(unreadable_files)
 
     def is_empty(self) -> bool:
         """Return whether the journal has no files. Then there is nothing to undo."""
-        return not self._files()
+        return not self._list_files()
 
     def claim(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
         """Return the result of `read`, if no entry belongs to another running process.
@@ -183,7 +179,7 @@ class Journal:
         Raises:
             Busy: another running process is breaking this cluster.
         """
-        entries, broken = self.read()
+        entries, unreadable_files = self.read()
         for entry in entries:
             if entry.owner != self.owner and entry.owner.is_alive():
                 raise Busy(
@@ -192,13 +188,13 @@ class Journal:
                     evidence=[f"process {entry.owner.pid}, {self.folder / entry.id}{_SUFFIX}"],
                     todo=["wait until that process ends: it undoes its own faults"],
                 )
-        return entries, broken
+        return entries, unreadable_files
 
-    def _files(self) -> Sequence[Path]:
+    def _list_files(self) -> Sequence[Path]:
         return fault_journals.list_entry_files(self.folder)
 
 
-def _number(path: Path) -> int:
+def _parse_number(path: Path) -> int:
     number = path.name.partition("-")[0]
     return int(number) if number.isdecimal() else 0
 

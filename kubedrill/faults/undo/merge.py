@@ -31,45 +31,49 @@ def take_back(before: str, written: str, current: str) -> str:
     its lines.
 
     Raises:
-        Overlap: that is impossible.
+        Overlap: the later edits cannot be separated from the fault's change.
     """
     if current in (before, written):
         return before
-    old, ours = _load(before), _load(written)
-    if old is None or ours is None or old == ours:
+    before_data = _load_mapping(before)
+    written_data = _load_mapping(written)
+    if before_data is None or written_data is None or before_data == written_data:
         return _merge_lines(before, written, current)
-    theirs = _load(current)
-    if theirs is None:
+    current_data = _load_mapping(current)
+    if current_data is None:
         raise Overlap
-    merged = _merge(old, ours, theirs)
-    edited = yaml_text.edit(current, merged)
-    if edited is None or (_has_sound_volumes(old) and not _has_sound_volumes(merged)):
+    merged_data = _merge(before_data, written_data, current_data)
+    merged_text = yaml_text.edit(current, merged_data)
+    if merged_text is None:
         raise Overlap
-    return edited
+    if _has_sound_volumes(before_data) and not _has_sound_volumes(merged_data):
+        raise Overlap
+    return merged_text
 
 
 def _has_sound_volumes(pod: Any) -> bool:
     """Return whether a pod's volumes and mounts fit together, as a kubelet demands."""
     try:
-        volumes = pod["spec"].get("volumes") or []
+        spec = pod["spec"]
+        volumes = spec.get("volumes") or []
         names = [volume["name"] for volume in volumes]
-        for container in [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]:
+        init_containers = spec.get("initContainers") or []
+        for container in [*spec["containers"], *init_containers]:
             mounts = container.get("volumeMounts") or []
-            if len({mount["mountPath"] for mount in mounts if mount["name"] in names}) != len(
-                mounts
-            ):
+            # Each mount needs a volume, and a path of its own.
+            valid_paths = {mount["mountPath"] for mount in mounts if mount["name"] in names}
+            if len(valid_paths) != len(mounts):
                 return False
         has_paths = all(volume["hostPath"]["path"] for volume in volumes if "hostPath" in volume)
-        return (
-            has_paths
-            and len(set(names)) == len(names)
-            and all(len(volume) <= 2 for volume in volumes)
-        )
+        has_unique_names = len(set(names)) == len(names)
+        # A volume has two keys at most: its name and one source.
+        has_single_sources = all(len(volume) <= 2 for volume in volumes)
+        return has_paths and has_unique_names and has_single_sources
     except (KeyError, TypeError, AttributeError):
         return False
 
 
-def _load(text: str) -> dict[Any, Any] | None:
+def _load_mapping(text: str) -> dict[Any, Any] | None:
     with contextlib.suppress(yaml.YAMLError, ValueError):
         data = yaml.safe_load(text)
         if isinstance(data, dict):
@@ -78,6 +82,7 @@ def _load(text: str) -> dict[Any, Any] | None:
 
 
 def _merge(before: Any, written: Any, current: Any) -> Any:
+    """Return the current value without the fault's change. A value may be _MISSING."""
     if before == written:
         return current
     if current == written:
@@ -87,9 +92,11 @@ def _merge(before: Any, written: Any, current: Any) -> Any:
     if current is _MISSING:
         return current
     if kinds == {dict}:
-        return _merge_mappings(*({} if version is _MISSING else version for version in versions))
+        mappings = [{} if version is _MISSING else version for version in versions]
+        return _merge_mappings(*mappings)
     if kinds == {list}:
-        return _merge_lists(*([] if version is _MISSING else version for version in versions))
+        lists = [[] if version is _MISSING else version for version in versions]
+        return _merge_lists(*lists)
     if all(isinstance(version, str) for version in versions) and "\n" in before:
         return take_back(before, written, current)
     return current
@@ -98,7 +105,9 @@ def _merge(before: Any, written: Any, current: Any) -> Any:
 def _merge_mappings(before: Any, written: Any, current: Any) -> dict[Any, Any]:
     merged = {}
     for key in {**current, **before}:
-        value = _merge(*(version.get(key, _MISSING) for version in (before, written, current)))
+        value = _merge(
+            before.get(key, _MISSING), written.get(key, _MISSING), current.get(key, _MISSING)
+        )
         if value is not _MISSING:
             merged[key] = value
     return merged
@@ -106,22 +115,36 @@ def _merge_mappings(before: Any, written: Any, current: Any) -> dict[Any, Any]:
 
 def _merge_lists(before: list[Any], written: list[Any], current: list[Any]) -> list[Any]:
     """Merge items with names, such as volumes, by their names. Merge others by their values."""
-    by_name = [_index_by_name(version) for version in (before, written, current)]
-    if None not in by_name:
-        old, ours, theirs = (items or {} for items in by_name)
-        # What is left of an item that the fault added would have no name.
-        later = {name: item for name, item in theirs.items() if name in old or name not in ours}
-        return list(_merge_mappings(old, ours, later).values())
+    before_by_name = _index_by_name(before)
+    written_by_name = _index_by_name(written)
+    current_by_name = _index_by_name(current)
+    if before_by_name is None or written_by_name is None or current_by_name is None:
+        return _merge_by_value(before, written, current)
+    # An item that the fault added goes as a whole: its later edits alone would have no name.
+    for added_name in written_by_name.keys() - before_by_name.keys():
+        current_by_name.pop(added_name, None)
+    merged = _merge_mappings(before_by_name, written_by_name, current_by_name)
+    return list(merged.values())
+
+
+def _merge_by_value(before: list[Any], written: list[Any], current: list[Any]) -> list[Any]:
+    """Drop the items that the fault added, and restore those that it removed.
+
+    A removed flag is not restored if somebody has set it again since.
+    """
     merged = [item for item in current if item in before or item not in written]
-    set_anew = {_name_flag(item) for item in current if item not in written}
+    flags_set_since = {_name_flag(item) for item in current if item not in written}
     for index, item in enumerate(before):
-        if item not in written and _name_flag(item) not in set_anew:
-            earlier = [merged.index(other) + 1 for other in before[:index] if other in merged]
-            merged.insert(earlier[-1] if earlier else 0, item)
+        if item in written or _name_flag(item) in flags_set_since:
+            continue
+        predecessors = [other for other in before[:index] if other in merged]
+        position = merged.index(predecessors[-1]) + 1 if predecessors else 0
+        merged.insert(position, item)
     return merged
 
 
 def _index_by_name(items: list[Any]) -> dict[str, Any] | None:
+    """Return the items by their names; None unless each item has a name of its own."""
     named = {str(item["name"]): item for item in items if isinstance(item, dict) and "name" in item}
     return named if len(named) == len(items) else None
 
@@ -133,26 +156,31 @@ def _name_flag(item: Any) -> str:
 
 
 def _merge_lines(before: str, written: str, current: str) -> str:
+    """Apply two sets of changes to the written text: the fault's undo, and the later edits."""
     lines = written.splitlines(keepends=True)
     hunks = sorted({*_find_hunks(lines, before), *_find_hunks(lines, current)})
     merged: list[str] = []
-    previous = (-1, 0)
+    previous_start = -1
+    previous_end = 0
     for start, end, replacement in hunks:
-        if start < previous[1] or (start, end) == previous:
+        if start < previous_end or (start, end) == (previous_start, previous_end):
             raise Overlap
-        merged += [*lines[previous[1] : start], *replacement]
-        previous = (start, end)
-    merged += lines[previous[1] :]
+        merged += lines[previous_end:start]
+        merged += replacement
+        previous_start = start
+        previous_end = end
+    merged += lines[previous_end:]
     if any(not line.endswith("\n") for line in merged[:-1]):  # two lines would become one
         raise Overlap
     return "".join(merged)
 
 
 def _find_hunks(lines: list[str], text: str) -> list[_Hunk]:
-    other = text.splitlines(keepends=True)
-    opcodes = SequenceMatcher(None, lines, other, autojunk=False).get_opcodes()
+    """Return the changes that turn `lines` into `text`."""
+    new_lines = text.splitlines(keepends=True)
+    opcodes = SequenceMatcher(None, lines, new_lines, autojunk=False).get_opcodes()
     return [
-        (start, end, tuple(other[first:last]))
-        for kind, start, end, first, last in opcodes
+        (start, end, tuple(new_lines[new_start:new_end]))
+        for kind, start, end, new_start, new_end in opcodes
         if kind != "equal"
     ]

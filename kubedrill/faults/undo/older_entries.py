@@ -11,10 +11,10 @@ from kubedrill.faults.model import Action, Check, ClusterView, Command
 from kubedrill.faults.undo.steps import KeepEdits, RunsAsWritten
 from kubedrill.kube.components import static_manifest
 
-# Read the flags of a manifest by its lines, and never holds if a flag has quotes.
-_READS_LINES = re.compile(r"wanted=\$\(sed -n .*? /etc/kubernetes/manifests/([a-z-]+)\.yaml \|")
-# Puts a saved manifest back, whatever has become of the manifest since.
-_PUTS_BACK = re.compile(
+# This old check read the flags of a manifest line by line, and never held if a flag had quotes.
+_OLD_FLAG_CHECK = re.compile(r"wanted=\$\(sed -n .*? /etc/kubernetes/manifests/([a-z-]+)\.yaml \|")
+# This old action restored a saved manifest, and overwrote all later edits.
+_OLD_RESTORE = re.compile(
     r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manifests/([a-z-]+)\.yaml"
 )
 _Item = TypeVar("_Item", Action, Check)
@@ -25,16 +25,19 @@ def renew_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[
     actions: list[Action] = []
     is_older = not any(isinstance(action, KeepEdits) for action in undo)
     for action in etcd.renewed(cluster, undo):
-        found = _PUTS_BACK.match(action.argv[-1]) if isinstance(action, Command) else None
-        if found and is_older:
+        old_restore = _OLD_RESTORE.match(action.argv[-1]) if isinstance(action, Command) else None
+        if old_restore and is_older:
             # Nobody knows what the fault wrote, so any other version than the saved one is kept.
-            path = static_manifest.path_of(found[2])
-            actions.append(KeepEdits(action.node, path, found[1], "", mark, merges=False))
+            saved_copy, component = old_restore.groups()
+            path = static_manifest.path_of(component)
+            actions.append(KeepEdits(action.node, path, saved_copy, "", mark, merges=False))
         actions.append(renew_check(action))
     return actions
 
 
 def renew_check(item: _Item) -> _Item | RunsAsWritten:
     """Return a check, or an action that waits for one, as this version would run it."""
-    found = _READS_LINES.match(item.argv[-1]) if isinstance(item, Command) else None
-    return RunsAsWritten(item.node, found[1]) if found else item
+    old_check = _OLD_FLAG_CHECK.match(item.argv[-1]) if isinstance(item, Command) else None
+    if old_check:
+        return RunsAsWritten(item.node, component=old_check[1])
+    return item

@@ -24,15 +24,15 @@ from kubedrill.terminal.console import Reporter
 def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
     """Return the function that undoes changes of a whole cluster. `injection.heal` takes it."""
 
-    def go(whole: ClusterUndo) -> None:
+    def run_undo(undo: ClusterUndo) -> None:
         platform = cluster.local_platform(console)
-        if isinstance(whole, PutBack):
-            _require_nothing_newer(platform.provider, name, whole.checkpoint)
-            put_back(platform.provider, name, whole.checkpoint, console)
+        if isinstance(undo, PutBack):
+            _require_nothing_newer(platform.provider, name, undo.checkpoint)
+            put_back(platform.provider, name, undo.checkpoint, console)
         else:
-            shrink(platform, name, whole.control_planes, whole.workers, console)
+            shrink(platform, name, undo.control_planes, undo.workers, console)
 
-    return go
+    return run_undo
 
 
 def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> None:
@@ -43,16 +43,18 @@ def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> No
     Raises:
         DataInTheWay: the checkpoint would replace such data.
     """
-    there = cluster.attach(provider, name)
-    if there.restoring or checkpoint not in [
-        checkpoint.name for checkpoint in checkpoints.keeper_of(provider).saved(name)
-    ]:
+    attached = cluster.attach(provider, name)
+    if attached.restoring:
         return
-    if found := user_data.stored(there):
+    saved_checkpoints = checkpoints.keeper_of(provider).saved(name)
+    if checkpoint not in [saved.name for saved in saved_checkpoints]:
+        return
+    data_at_risk = user_data.stored(attached)
+    if data_at_risk:
         raise DataInTheWay(
             f"restoring the checkpoint {checkpoint} would roll back data of pods; "
             "nothing was changed",
-            evidence=found,
+            evidence=data_at_risk,
             todo=[f"save what you need, then: invoke restore {checkpoint} --name {name}"],
         )
 
@@ -68,12 +70,13 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
         KubedrillError: a step failed. Another call starts from the beginning.
     """
     keeper = checkpoints.keeper_of(provider)
-    if checkpoints.valid_name(checkpoint) in [checkpoint.name for checkpoint in keeper.saved(name)]:
+    if checkpoints.valid_name(checkpoint) in [saved.name for saved in keeper.saved(name)]:
         checkpoints.restore(provider, name, checkpoint, console, forget=False)
     else:
-        there = cluster.attach(provider, name)
-        cluster.require_no_unfinished_upgrade(there)  # half upgraded, and no checkpoint to restore
-        lifecycle.start_and_wait(there, console)
+        attached = cluster.attach(provider, name)
+        # Without a checkpoint, a cluster that is half upgraded cannot be restored.
+        cluster.require_no_unfinished_upgrade(attached)
+        lifecycle.start_and_wait(attached, console)
     keeper.forget(name, checkpoint)
 
 
@@ -86,19 +89,19 @@ def shrink(
     Raises:
         KubedrillError: a step failed. Another call continues from there.
     """
-    there = cluster.attach(platform.provider, name)
-    if there.spec.control_planes == 1 and any(node.role == "load-balancer" for node in there.nodes):
+    attached = cluster.attach(platform.provider, name)
+    has_balancer = any(node.role == "load-balancer" for node in attached.nodes)
+    if attached.spec.control_planes == 1 and has_balancer:
         # An interrupted run added the load balancer, but not the second control plane. The load
         # balancer can only be removed together with that control plane, so this adds the control
         # plane first.
-        there = scaling.add(platform, there, console, control_plane=True)
-    while key := surplus(there.spec, control_planes, workers):
-        there = scaling.remove(platform.provider, there, key, console)
+        attached = scaling.add(platform, attached, console, control_plane=True)
+    while surplus_node := surplus(attached.spec, control_planes, workers):
+        attached = scaling.remove(platform.provider, attached, surplus_node, console)
 
 
 def surplus(spec: ClusterSpec, control_planes: int, workers: int) -> str:
-    """Return the next node to remove on the way to a size, without the cluster's name;
-    '' if there is none.
+    """Return the short name of the next node to remove on the way to a size; '' for none.
 
     The recorded size decides: if the creation of a node was interrupted, the record may be all that
     exists of the node.
