@@ -15,7 +15,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import steps
 from kubedrill.faults.model import Target
 from kubedrill.faults.needs import lacks_of_plan
-from kubedrill.faults.targets import NoTarget, _known, _kubectl
+from kubedrill.faults.targets import NoTarget, _kubectl, _make_target
 from kubedrill.kube.objects import Object
 from kubedrill.probes.in_pod import process_logs
 from kubedrill.probes.manifest import NAMESPACE
@@ -93,7 +93,9 @@ def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default"
     first_pod = min(ready_pods, key=lambda pod: pod["metadata"]["name"])
     name = first_pod["metadata"]["name"]
     node = first_pod["spec"].get("nodeName", "")
-    return _known(cluster, node, f"node of a pod with {selector}", f"the pod {namespace}/{name}")
+    return _make_target(
+        cluster, node, f"node of a pod with {selector}", f"the pod {namespace}/{name}"
+    )
 
 
 def _is_ready(pod: Object) -> bool:

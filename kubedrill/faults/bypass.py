@@ -25,7 +25,10 @@ _OF_PODS = (DropForward, SlowService)
 
 def name_ebpf_plugin(devices: Collection[str]) -> str:
     """Return the plugin that forwards with eBPF, given the nodes' devices; '' if there is none."""
-    return next((name for device, name in _WITH_EBPF.items() if device in devices), "")
+    for device, plugin in _WITH_EBPF.items():
+        if device in devices:
+            return plugin
+    return ""
 
 
 def list_devices(cluster: ClusterNodes) -> set[str]:
@@ -33,13 +36,16 @@ def list_devices(cluster: ClusterNodes) -> set[str]:
     devices: set[str] = set()
     for node in cluster.nodes:
         if node.role in KUBERNETES and node.state() == "running":
-            devices.update(node.run(["ls", "/sys/class/net"], show=False).stdout.split())
+            listing = node.run(["ls", "/sys/class/net"], show=False).stdout
+            devices.update(listing.split())
     return devices
 
 
 def find_reason(fault: Fault, devices: Collection[str]) -> str:
-    """Return why a fault would miss the packets of pods, given the nodes' devices;
-    '' if it hits them.
+    """Return why a fault would miss the packets of pods; '' if it hits them.
+
+    Args:
+        devices: the names of the nodes' network devices.
     """
     plugin = name_ebpf_plugin(devices)
     if plugin and isinstance(fault, _OF_PODS):

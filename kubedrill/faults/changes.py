@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
+    Check,
     ClusterView,
     Command,
     Described,
@@ -61,52 +62,65 @@ class ChangeFile(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        saved, missing = f"{_COPIES}/{mark}", f"{_COPIES}/{mark}.none"
-        # Hidden, so that the kubelet does not take the new file for another manifest.
-        directory, _, file = self.path.rpartition("/")
-        new = f"{directory}/.{file}.{mark}"
+        saved_copy = f"{_COPIES}/{mark}"
+        written_copy = "" if self.gone else f"{saved_copy}.written"
+        # Exists if the file was missing before the fault.
+        missing_marker = f"{saved_copy}.none"
+        # Hidden, so that the kubelet does not take the temporary file for another manifest.
+        directory, _, file_name = self.path.rpartition("/")
+        temporary_file = f"{directory}/.{file_name}.{mark}"
+
         save = (
-            f"if test -e {self.path}; then cp -p {self.path} {saved}.new && mv "
-            f"{saved}.new {saved}; "
+            f"if test -e {self.path}; "
+            f"then cp -p {self.path} {saved_copy}.new && mv {saved_copy}.new {saved_copy}; "
+            f"else touch {missing_marker}; fi"
         )
-        save += f"else touch {missing}; fi"
-        written = "" if self.gone else f"{saved}.written"
-        put = f"cp -p {new} {written}; mv {new} {self.path}"
-        write = f"cp -p {self.path} {new} 2>/dev/null || true; cat >{new}; {put}"
-        if self.sed:
-            write = (
-                f"cp -p {self.path} {new}; sed -E -i {shlex.quote(self.sed)} {new}; "
-                f"if cmp {new} {self.path}; then rm {new}; exit 1; fi; {put}"
-            )
-        elif self.gone:
-            write = f"rm {self.path}"
-        undo = (
-            f"if test -e {saved} && ! {{ {self._repaired(cluster.node(node), saved)}; }}; "
-            f"then cp -p {saved} {new} && mv {new} {self.path} && {self._restarted()}; fi; "
-            f"if test -e {missing}; then rm -f {self.path} && {self._restarted()}; fi; "
-            f"rm -f {saved}* {new}"
-        )
-        return (
-            Plan(
-                before=(
-                    StateIs(node, "running"),
-                    *([] if self.text else [Command(node, ("test", "-e", self.path))]),
-                ),
-                inject=(
-                    Command.shell(node, f"set -e; mkdir -p {_COPIES}; {save}"),
-                    Command.shell(node, f"set -e; {write}; {self._restarted()}", stdin=self.text),
-                ),
-                undo=(
-                    KeepEdits(node, self.path, saved, written, mark),
-                    Command.shell(node, f"set -e; {undo}"),
-                ),
-                healed=(Command.shell(node, f"test ! -e {saved} && test ! -e {missing}"),),
-            ),
+        change = self._build_change(temporary_file, written_copy)
+        restart = self._build_restart()
+        is_repaired = self._build_repair_check(cluster.node(node), saved_copy)
+        restore = (
+            f"if test -e {saved_copy} && ! {{ {is_repaired}; }}; "
+            f"then cp -p {saved_copy} {temporary_file} && "
+            f"mv {temporary_file} {self.path} && {restart}; fi; "
+            f"if test -e {missing_marker}; then rm -f {self.path} && {restart}; fi; "
+            f"rm -f {saved_copy}* {temporary_file}"
         )
 
-    def _repaired(self, node: NodeHandle, saved: str) -> str:
-        """Return the command that succeeds if a static pod runs as before:
-        each restart delays the next one.
+        before: list[Check] = [StateIs(node, "running")]
+        if not self.text:
+            before.append(Command(node, ("test", "-e", self.path)))
+        plan = Plan(
+            before=tuple(before),
+            inject=(
+                Command.shell(node, f"set -e; mkdir -p {_COPIES}; {save}"),
+                Command.shell(node, f"set -e; {change}; {restart}", stdin=self.text),
+            ),
+            undo=(
+                KeepEdits(node, self.path, saved_copy, written_copy, mark),
+                Command.shell(node, f"set -e; {restore}"),
+            ),
+            healed=(Command.shell(node, f"test ! -e {saved_copy} && test ! -e {missing_marker}"),),
+        )
+        return (plan,)
+
+    def _build_change(self, temporary_file: str, written_copy: str) -> str:
+        """Return the script that edits, replaces or removes the file."""
+        if self.gone:
+            return f"rm {self.path}"
+        copy = f"cp -p {self.path} {temporary_file}"
+        install = f"cp -p {temporary_file} {written_copy}; mv {temporary_file} {self.path}"
+        if self.sed:
+            return (
+                f"{copy}; sed -E -i {shlex.quote(self.sed)} {temporary_file}; "
+                f"if cmp {temporary_file} {self.path}; then rm {temporary_file}; exit 1; fi; "
+                f"{install}"
+            )
+        return f"{copy} 2>/dev/null || true; cat >{temporary_file}; {install}"
+
+    def _build_repair_check(self, node: NodeHandle, saved: str) -> str:
+        """Return the command that succeeds if a static pod runs as before the fault.
+
+        The undo then skips the restart, because each restart delays the next one.
 
         The kubelet may have missed that its manifest was repaired, so the process must have all of
         its flags.
@@ -117,24 +131,28 @@ class ChangeFile(OnNode):
             words = static_manifest.read(node, self.restart).words
         except SettingsClash:  # a lab may begin with a manifest that is broken
             return "false"
-        digest = hashlib.sha256("".join(f"{word}\0" for word in words).encode()).hexdigest()
+        command_line = "".join(f"{word}\0" for word in words)
+        digest = hashlib.sha256(command_line.encode()).hexdigest()
         return (
             f"cmp -s {saved} {self.path} && process=$(pgrep -o -f '^{self.restart} ') && "
             f"sha256sum </proc/$process/cmdline | grep -q ^{digest}"
         )
 
-    def _restarted(self) -> str:
+    def _build_restart(self) -> str:
         """Return the command that restarts what reads the file."""
         if self.restart not in STATIC_PODS:
             return f"systemctl restart {self.restart}"
-        # The kubelet gives an API server half a minute to end. If it was restarted while the API
-        # was away, it does not replace a static pod before the API answers, and so never the API
-        # server's: another restart ends that wait.
-        # An API server without etcd answers nothing for a minute, and the kubelet waits for it
-        # before it starts etcd.
-        which = "(etcd|kube-apiserver)" if self.restart == "etcd" else self.restart
-        ends = f'for i in $(crictl ps --quiet --name "^{which}\\$"); do {stop("$i")}; done'
-        return f"{{ {ends}; systemctl restart kubelet; }}"
+        # The script stops the containers itself: the kubelet gives an API server half a minute.
+        #
+        # For etcd, it stops the API server, too. An API server without etcd does not respond for a
+        # minute, and the kubelet waits for it before it starts etcd.
+        #
+        # If the kubelet was restarted while the API was down, it replaces no static pod until the
+        # API responds, and so never the API server's. Another restart ends that wait.
+        pattern = "(etcd|kube-apiserver)" if self.restart == "etcd" else self.restart
+        list_containers = f'crictl ps --quiet --name "^{pattern}\\$"'
+        stop_containers = f"for i in $({list_containers}); do {stop('$i')}; done"
+        return f"{{ {stop_containers}; systemctl restart kubelet; }}"
 
 
 @dataclass(frozen=True)
@@ -163,58 +181,54 @@ class ChangeObject(OnNode):
 
     def __post_init__(self) -> None:
         require_safe_name(self.namespace, "namespace")
-        for resource in (self.resource, *([self.restart] if self.restart else [])):
+        resources = [self.resource, self.restart] if self.restart else [self.resource]
+        for resource in resources:
             kind, _, name = resource.partition("/")
             require_safe_name(kind, "kind")
             require_safe_name(name, "object")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        node, saved = node_name(cluster, self.node), f"{_COPIES}/{mark}"
+        node = node_name(cluster, self.node)
+        saved_copy = f"{_COPIES}/{mark}"
+        written_copy = f"{saved_copy}.written"
         kubectl = f"kubectl --request-timeout=10s --namespace {self.namespace}"
-        # The API gives these anew.
-        server = "sed -E '/^  (resourceVersion|uid|creationTimestamp):/d'"
-        again = f"; {kubectl} rollout restart {self.restart}" if self.restart else ""
-        again += (
-            f"; kubectl --namespace {self.namespace} rollout status {self.restart} --timeout=50s"
-            if again
-            else ""
+        read_object = f"{kubectl} get --ignore-not-found {self.resource} -o yaml"
+        # Leaves out the fields that the API server sets.
+        print_saved = f"sed -E '/^  (resourceVersion|uid|creationTimestamp):/d' {saved_copy}"
+        then_restart = ""
+        if self.restart:
+            then_restart = (
+                f"; {kubectl} rollout restart {self.restart}"
+                f"; kubectl --namespace {self.namespace} rollout status {self.restart} "
+                "--timeout=50s"
+            )
+
+        change = (
+            f"set -e; mkdir -p {_COPIES}; "
+            f"{kubectl} get {self.resource} -o yaml >{saved_copy}.new; "
+            f"mv {saved_copy}.new {saved_copy}; "
+            f"{print_saved} | sed -E {shlex.quote(self.sed)} | {kubectl} replace -f -; "
+            f"{read_object} >{written_copy}.new; "
+            f"mv {written_copy}.new {written_copy}{then_restart}"
         )
-        change = f"{server} {saved} | sed -E {shlex.quote(self.sed)} | {kubectl} replace -f -"
-        written, read = (
-            f"{saved}.written",
-            f"{kubectl} get --ignore-not-found {self.resource} -o yaml",
+        replace_or_create = (
+            f"{print_saved} | {kubectl} replace -f - || {print_saved} | {kubectl} create -f -"
         )
-        change += f"; {read} >{written}.new; mv {written}.new {written}"
-        back = (
-            f"{server} {saved} | {kubectl} replace -f - || {server} {saved} | {kubectl} create -f -"
+        restore = (
+            f"set -e; if test -e {saved_copy}; then {{ {replace_or_create}; }}{then_restart}; fi; "
+            f"rm -f {saved_copy}*"
         )
-        return (
-            Plan(
-                before=(
-                    StateIs(node, "running"),
-                    Command.shell(node, f"{kubectl} get {self.resource}"),
-                ),
-                inject=(
-                    Command.shell(
-                        node,
-                        f"set -e; mkdir -p {_COPIES}; "
-                        f"{kubectl} get {self.resource} -o yaml >{saved}.new; "
-                        f"mv {saved}.new {saved}; {change}{again}",
-                        timeout=90,
-                    ),
-                ),
-                undo=(
-                    KeepEdits(node, self.resource, saved, written, mark, read),
-                    Command.shell(
-                        node,
-                        f"set -e; if test -e {saved}; then {{ {back}; }}{again}; fi; "
-                        f"rm -f {saved}*",
-                        timeout=90,
-                    ),
-                ),
-                healed=(Command(node, ("test", "!", "-e", saved)),),
+        object_exists = Command.shell(node, f"{kubectl} get {self.resource}")
+        plan = Plan(
+            before=(StateIs(node, "running"), object_exists),
+            inject=(Command.shell(node, change, timeout=90),),
+            undo=(
+                KeepEdits(node, self.resource, saved_copy, written_copy, mark, read_object),
+                Command.shell(node, restore, timeout=90),
             ),
+            healed=(Command(node, ("test", "!", "-e", saved_copy)),),
         )
+        return (plan,)
 
 
 @dataclass(frozen=True)
@@ -263,18 +277,16 @@ class Objects(Described):
     manifest: str
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        there = "found=$(kubectl --request-timeout=10s get --ignore-not-found -o name -f -)"
-        gone = Command.shell(ANY_CONTROL_PLANE, f'{there} && test -z "$found"', stdin=self.manifest)
-        delete = ("kubectl", "delete", "--ignore-not-found", "--timeout=50s", "-f", "-")
-        return (
-            Plan(
-                before=(gone,),
-                inject=(
-                    Command(
-                        ANY_CONTROL_PLANE, ("kubectl", "apply", "-f", "-"), stdin=self.manifest
-                    ),
-                ),
-                undo=(Command(ANY_CONTROL_PLANE, delete, stdin=self.manifest),),
-                healed=(gone,),
-            ),
+        find_objects = "found=$(kubectl --request-timeout=10s get --ignore-not-found -o name -f -)"
+        none_exists = Command.shell(
+            ANY_CONTROL_PLANE, f'{find_objects} && test -z "$found"', stdin=self.manifest
         )
+        apply = ("kubectl", "apply", "-f", "-")
+        delete = ("kubectl", "delete", "--ignore-not-found", "--timeout=50s", "-f", "-")
+        plan = Plan(
+            before=(none_exists,),
+            inject=(Command(ANY_CONTROL_PLANE, apply, stdin=self.manifest),),
+            undo=(Command(ANY_CONTROL_PLANE, delete, stdin=self.manifest),),
+            healed=(none_exists,),
+        )
+        return (plan,)

@@ -8,7 +8,7 @@ once. A packet that leaves a queue skips the other rules of its table. So the ru
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 
@@ -29,8 +29,8 @@ from kubedrill.providers.base import KUBERNETES, ClusterNodes
 
 # Milliseconds. With more, TCP gives up, and a partition is the same.
 MAX_DELAY = 10_000
-_FAMILIES = {4: "iptables", 6: "ip6tables"}
-# A kernel without IPv6 has no such rules, and no such packets.
+_IPTABLES_BY_VERSION = {4: "iptables", 6: "ip6tables"}
+# Begins a loop over iptables and ip6tables. A kernel without IPv6 gets only the first.
 EACH_FAMILY = "for ipt in iptables $([ ! -e /proc/net/if_inet6 ] || echo ip6tables); do"
 
 
@@ -55,18 +55,20 @@ class SlowNetwork(OnNodes):
     jitter: float = 0
 
     def __post_init__(self) -> None:
-        _require_delay(self.milliseconds, self.jitter)
+        _require_valid_delay(self.milliseconds, self.jitter)
         if not self.nodes or not self.others:
             raise ValueError("a slow network needs nodes at both ends")
 
     def __str__(self) -> str:
-        ends = (", ".join(map(str, side)) for side in (self.nodes, self.others))
-        return f"delay packets from {' to '.join(ends)} by {_told(self.milliseconds, self.jitter)}"
+        sources = ", ".join(map(str, self.nodes))
+        destinations = ", ".join(map(str, self.others))
+        delay = _describe_delay(self.milliseconds, self.jitter)
+        return f"delay packets from {sources} to {destinations} by {delay}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        near = list(dict.fromkeys(node_name(cluster, node) for node in self.nodes))
-        far = [cluster.node(node_name(cluster, other)) for other in self.others]
-        addresses = sorted({other.address for other in far if other.name not in near})
+        senders = list(dict.fromkeys(node_name(cluster, node) for node in self.nodes))
+        receivers = [cluster.node(node_name(cluster, other)) for other in self.others]
+        addresses = sorted({other.address for other in receivers if other.name not in senders})
         if not addresses:
             raise ValueError(f"{self.subject} cannot be far from itself")
         rules = []
@@ -74,21 +76,20 @@ class SlowNetwork(OnNodes):
             # With flannel's host-gw, packets for pods keep their addresses, and have the node as
             # their next hop.
             version = ip_address(address).version
-            routed = (
+            pod_networks = (
                 f"$(ip -{version} route show via {address} 2>/dev/null | cut -d ' ' -f 1 | "
                 "grep -v default)"
             )
-            rules.append(
-                f'for to in {address} {routed}; do delay {_FAMILIES[version]} -d "$to"; done'
-            )
-        return (_plan(near, rules, self.milliseconds, self.jitter, mark),)
+            iptables = _IPTABLES_BY_VERSION[version]
+            rules.append(f'for to in {address} {pod_networks}; do delay {iptables} -d "$to"; done')
+        return (_plan_delay(senders, rules, self.milliseconds, self.jitter, mark),)
 
 
 @dataclass(frozen=True)
 class SlowService(Described):
     """A Service whose clients wait longer for each round trip.
 
-    A request over a new connection takes at least two.
+    A request over a new connection takes at least two round trips.
 
     `SlowService.of` fills in the fields. The kubelet's probes are not delayed, so the pods stay
     ready.
@@ -119,14 +120,14 @@ class SlowService(Described):
         Raises:
             NoTarget: there is no such Service, or it has no address.
         """
-        found = targets.service(cluster, service)
+        target = targets.service(cluster, service)
         nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES)
         return cls(
-            service, milliseconds, jitter, nodes, found.addresses, found.node_ports, found.pods
+            service, milliseconds, jitter, nodes, target.addresses, target.node_ports, target.pods
         )
 
     def __post_init__(self) -> None:
-        _require_delay(self.milliseconds, self.jitter)
+        _require_valid_delay(self.milliseconds, self.jitter)
         if not self.nodes or not (self.addresses or self.pods):
             raise ValueError("a slow Service needs nodes and addresses: use SlowService.of")
 
@@ -136,42 +137,35 @@ class SlowService(Described):
         return self.service
 
     def __str__(self) -> str:
-        return (
-            f"delay packets to the Service {self.service} by "
-            f"{_told(self.milliseconds, self.jitter)}"
-        )
+        delay = _describe_delay(self.milliseconds, self.jitter)
+        return f"delay packets to the Service {self.service} by {delay}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        rules = [
-            f"delay {match}"
-            for match in service_matches(self.addresses, self.node_ports, self.pods)
-        ]
+        matches = service_matches(self.addresses, self.node_ports, self.pods)
+        rules = [f"delay {match}" for match in matches]
         nodes = [node_name(cluster, node) for node in self.nodes]
-        return (_plan(nodes, rules, self.milliseconds, self.jitter, mark),)
+        return (_plan_delay(nodes, rules, self.milliseconds, self.jitter, mark),)
 
 
 def service_matches(
     addresses: Sequence[str], node_ports: Sequence[tuple[int, str]], pods: Sequence[str]
 ) -> list[str]:
-    """Return 'iptables MATCH' or 'ip6tables MATCH' for each way on which packets of clients
-    go to a Service.
-    """
+    """Return 'iptables MATCH' or 'ip6tables MATCH' for each path from clients to a Service."""
     # Only the first node of a connection knows its original address. A pod's address stays, so
     # there the rule is for packets from the node's own pods.
-    wanted: Mapping[str, Sequence[str]] = {"": addresses, "-i cni0 ": pods}
-    return [
-        f"{_FAMILIES[to.version]} {source}-m conntrack --ctdir ORIGINAL --ctorigdst {to}"
-        for source, listed in wanted.items()
-        for to in map(ip_address, listed)
-    ] + [
-        f"{command} -p {'udp' if protocol == 'udp' else 'tcp'} "
-        f"-m conntrack --ctdir ORIGINAL --ctstate DNAT --ctorigdstport {port:d}"
-        for port, protocol in node_ports
-        for command in _FAMILIES.values()
-    ]
+    matches = [_match_destination(address) for address in addresses]
+    matches += [_match_destination(address, source="-i cni0 ") for address in pods]
+    for port, protocol in node_ports:
+        transport = "udp" if protocol == "udp" else "tcp"
+        for iptables in _IPTABLES_BY_VERSION.values():
+            matches.append(
+                f"{iptables} -p {transport} "
+                f"-m conntrack --ctdir ORIGINAL --ctstate DNAT --ctorigdstport {port:d}"
+            )
+    return matches
 
 
-def _require_delay(milliseconds: float, jitter: float) -> None:
+def _require_valid_delay(milliseconds: float, jitter: float) -> None:
     if not 0 < milliseconds <= MAX_DELAY:
         raise ValueError(
             f"a delay must be more than 0 ms and at most {MAX_DELAY} ms, not {milliseconds}"
@@ -180,54 +174,62 @@ def _require_delay(milliseconds: float, jitter: float) -> None:
         raise ValueError(f"jitter must be from 0 ms to the delay, not {jitter}")
 
 
-def _told(milliseconds: float, jitter: float) -> str:
-    return f"{milliseconds:g} ms" + (f" ± {jitter:g} ms" if jitter else "")
+def _match_destination(address: str, *, source: str = "") -> str:
+    destination = ip_address(address)
+    iptables = _IPTABLES_BY_VERSION[destination.version]
+    return f"{iptables} {source}-m conntrack --ctdir ORIGINAL --ctorigdst {destination}"
 
 
-def _plan(
+def _describe_delay(milliseconds: float, jitter: float) -> str:
+    if jitter:
+        return f"{milliseconds:g} ms ± {jitter:g} ms"
+    return f"{milliseconds:g} ms"
+
+
+def _plan_delay(
     nodes: Sequence[str], rules: Sequence[str], milliseconds: float, jitter: float, mark: str
 ) -> Plan:
     """Return the plan that delays packets on nodes.
 
     `rules` are lines of a script that call `delay COMMAND MATCH`.
     """
-    unit, chain, queue = (
-        f"kubedrill-delay-{mark}",
-        f"KUBEDRILL-DELAY-{mark}",
-        1000 + int(mark, 16) % 60_000,
+    unit = f"kubedrill-delay-{mark}"
+    chain = f"KUBEDRILL-DELAY-{mark}"
+    queue = 1000 + int(mark, 16) % 60_000
+    iptables = "$ipt -w -t security"
+
+    # Without priority, busy cores would add to the delay.
+    start_queue = (
+        f"systemd-run --quiet --collect --unit {unit} "
+        "-p Type=notify -p Nice=-20 -p CPUWeight=10000 "
+        f"kubedrill-delay --queue {queue} --delay {milliseconds:.3f}ms --jitter {jitter:.3f}ms"
     )
-    table = "$ipt -w -t security"
-    inject = [
-        "set -e",
-        # Without priority, busy cores would add to the delay.
-        f"systemd-run --quiet --collect --unit {unit} -p Type=notify -p Nice=-20 -p "
-        "CPUWeight=10000 "
-        f"kubedrill-delay --queue {queue} --delay {milliseconds:.3f}ms --jitter {jitter:.3f}ms",
-        (
-            f"{EACH_FAMILY} {table} -N {chain}; {table} -A OUTPUT -j {chain}; "
-            f"{table} -A FORWARD -j {chain}; done"
-        ),
-        'delay() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0',
-        f'{table} -A {chain} "$@" -j NFQUEUE --queue-num {queue} --queue-bypass; }}',
-        *rules,
-    ]
-    undo = [
-        (
-            f"{EACH_FAMILY} {table} -F {chain}; {table} -D OUTPUT -j {chain}; "
-            f"{table} -D FORWARD -j {chain}"
-        ),
-        f"{table} -X {chain}; done 2>/dev/null",
-        f"! systemctl --quiet is-active {unit} || systemctl stop {unit}",
-    ]
-    gone = f"{EACH_FAMILY} all=$({table} -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
+    add_chain = (
+        f"{EACH_FAMILY} {iptables} -N {chain}; "
+        f"{iptables} -A OUTPUT -j {chain}; {iptables} -A FORWARD -j {chain}; done"
+    )
+    define_delay = (
+        'delay() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0\n'
+        f'{iptables} -A {chain} "$@" -j NFQUEUE --queue-num {queue} --queue-bypass; }}'
+    )
+    inject = "\n".join(["set -e", start_queue, add_chain, define_delay, *rules])
+
+    is_stopped = f"! systemctl --quiet is-active {unit}"
+    undo = (
+        f"{EACH_FAMILY} {iptables} -F {chain}; "
+        f"{iptables} -D OUTPUT -j {chain}; {iptables} -D FORWARD -j {chain}\n"
+        f"{iptables} -X {chain}; done 2>/dev/null\n"
+        f"{is_stopped} || systemctl stop {unit}"
+    )
+    is_undone = (
+        f"{EACH_FAMILY} all=$({iptables} -S) || exit 1; "
+        f"case $all in *{chain}*) exit 1;; esac; done; {is_stopped}"
+    )
     return Plan(
         before=tuple(StateIs(node, "running") for node in nodes),
-        inject=(Together(tuple(Command.shell(node, "\n".join(inject)) for node in nodes)),),
-        undo=tuple(Command.shell(node, "\n".join(undo), until_boot=True) for node in nodes),
-        healed=tuple(
-            Command.shell(node, f"{gone}; ! systemctl --quiet is-active {unit}", until_boot=True)
-            for node in nodes
-        ),
+        inject=(Together(tuple(Command.shell(node, inject) for node in nodes)),),
+        undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
+        healed=tuple(Command.shell(node, is_undone, until_boot=True) for node in nodes),
         needs=tuple((node, "delay") for node in nodes),
         at_once=True,
     )

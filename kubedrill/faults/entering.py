@@ -47,11 +47,11 @@ def must_be_entered(generator: Callable[P, Iterator[T]]) -> Callable[P, Abstract
         yield from steps
 
     @functools.wraps(generator)
-    def make(*arguments: P.args, **named: P.kwargs) -> AbstractContextManager[T]:
+    def record_call(*args: P.args, **kwargs: P.kwargs) -> AbstractContextManager[T]:
         caller = traceback.extract_stack(limit=2)[0]
         call = FaultCall(generator.__name__, caller.filename, caller.lineno or 0)
         for record in _records:
             record.append(call)
-        return enter(call, generator(*arguments, **named))
+        return enter(call, generator(*args, **kwargs))
 
-    return make
+    return record_call

@@ -53,11 +53,11 @@ class HealFailed(KubedrillError):
         during: BaseException | None = None,
         late: bool = False,
     ) -> None:
-        also = (
-            []
-            if during is None
-            else [f"before the undo, the drill ended with {type(during).__name__}: {during}"]
-        )
+        all_evidence = list(evidence)
+        if during is not None:
+            error_name = type(during).__name__
+            all_evidence.append(f"before the undo, the drill ended with {error_name}: {during}")
         todo = ["run: invoke heal", DROP, "or remove the cluster: invoke down"]
-        super().__init__(what, evidence=[*evidence, *also], todo=todo)
-        self.during, self.late = during, late
+        super().__init__(what, evidence=all_evidence, todo=todo)
+        self.during = during
+        self.late = late

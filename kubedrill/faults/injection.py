@@ -47,6 +47,7 @@ from kubedrill.system import endings
 if TYPE_CHECKING:  # callers pass the journal: this module needs only its types
     from kubedrill.faults.undo.journal import Entry, Journal
 
+# A function that shows a line of progress.
 Tell = Callable[[str], None]
 _Step = TypeVar("_Step")
 
@@ -86,14 +87,16 @@ def inject(
         user_data.require_evictable(cluster, plan.evicts, str(fault))
     endings.raise_if_requested()
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
-    skips_undo, block_error = False, None
+    skips_undo = False
+    block_error = None
     with endings.heeded():
         try:
             journal.write(entry)
             for action in plan.inject:
                 with contextlib.nullcontext() if plan.interruptible else _hold_signals(always=True):
                     perform(cluster, action)
-            tell(f"injected: {entry.fault}{f' (by {entry.means})' if entry.means else ''}")
+            means = f" (by {entry.means})" if entry.means else ""
+            tell(f"injected: {entry.fault}{means}")
             skips_undo = plan.left_out
             yield entry
         except BaseException as error:
@@ -127,7 +130,8 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
     """
     endings.raise_if_requested()
     _require_no_leftovers(journal)
-    entry = journal.entry(secrets.token_hex(4), str(whole), "", (), (), whole)
+    mark = secrets.token_hex(4)
+    entry = journal.entry(mark, str(whole), means="", undo=(), healed=(), whole=whole)
     block_error = None
     with endings.heeded():
         try:
@@ -242,9 +246,8 @@ def _require_healable(fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nes
                 todo=["see what is broken: invoke status", f"or {FRESH}"],
             )
 
-    _run_steps(
-        require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once
-    )
+    untested_checks = [check for check in plan.healed if check not in plan.before]
+    _run_steps(require, untested_checks, at_once=plan.at_once)
 
 
 def _lacks_api(check: Check, reason: str) -> bool:
@@ -262,21 +265,7 @@ def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: b
     """
     lacks: list[needs.Lack] = []
     for plan in _list_plans_or_refuse(fault, cluster, mark):
-        try:
-            results = [holds(cluster, check) for check in plan.before]
-        except KubedrillError as error:
-            raise FaultRefused(
-                f"this fault cannot be injected: {fault!s}",
-                evidence=[str(error)],
-                todo=["see the nodes: invoke status"],
-            ) from error
-        problems = [reason for is_met, reason in results if not is_met]
-        if problems:
-            raise FaultRefused(
-                f"this fault cannot be injected: {fault!s}",
-                evidence=[f"its target is broken already: {reason}" for reason in problems],
-                todo=["see what is broken: invoke status", "undo earlier faults: invoke heal"],
-            )
+        _require_intact_target(fault, cluster, plan)
         plan_lacks = needs.lacks_of_plan(cluster.node, plan.needs)
         if not plan_lacks:
             _require_healable(fault, cluster, plan, is_nested=is_nested)
@@ -289,6 +278,25 @@ def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: b
     elif needs.OWN_MACHINE in unmet_needs:
         todo.append("use VMs, on a machine that runs Linux: docs/virtual-machines.md")
     raise Unsupported(f"the nodes do not support this fault: {fault!s}", lacks, todo=todo)
+
+
+def _require_intact_target(fault: Fault, cluster: ClusterNodes, plan: Plan) -> None:
+    """Raise FaultRefused unless all checks of `plan.before` hold."""
+    try:
+        results = [holds(cluster, check) for check in plan.before]
+    except KubedrillError as error:
+        raise FaultRefused(
+            f"this fault cannot be injected: {fault!s}",
+            evidence=[str(error)],
+            todo=["see the nodes: invoke status"],
+        ) from error
+    problems = [reason for is_met, reason in results if not is_met]
+    if problems:
+        raise FaultRefused(
+            f"this fault cannot be injected: {fault!s}",
+            evidence=[f"its target is broken already: {reason}" for reason in problems],
+            todo=["see what is broken: invoke status", "undo earlier faults: invoke heal"],
+        )
 
 
 def _undo_or_raise(
@@ -350,10 +358,10 @@ def _try_undo(
             if whole is None:
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
-        _run_steps(undo, older_entries.renew_undo(cluster, entry.undo, entry.mark), at_once=at_once)
-        _run_steps(
-            partial(verify, cluster), map(older_entries.renew_check, entry.healed), at_once=at_once
-        )
+        actions = older_entries.renew_undo(cluster, entry.undo, entry.mark)
+        _run_steps(undo, actions, at_once=at_once)
+        checks = map(older_entries.renew_check, entry.healed)
+        _run_steps(partial(verify, cluster), checks, at_once=at_once)
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
         return error
@@ -367,7 +375,8 @@ def _run_steps(run_step: Callable[[_Step], None], steps: Iterable[_Step], *, at_
             run_step(step)
         return
     with ThreadPoolExecutor(max_workers=16) as pool:
-        for future in [pool.submit(run_step, step) for step in steps]:
+        futures = [pool.submit(run_step, step) for step in steps]
+        for future in futures:
             future.result()
 
 
@@ -386,10 +395,10 @@ def _hold_signals(*, always: bool = False) -> Iterator[None]:
         return
     pending_signals: list[int] = []
 
-    def note(number: int, _: FrameType | None) -> None:
+    def remember(number: int, _: FrameType | None) -> None:
         pending_signals.append(number)
 
-    old_handlers = {number: signal.signal(number, note) for number in endings.SIGNALS}
+    old_handlers = {number: signal.signal(number, remember) for number in endings.SIGNALS}
     must_deliver = always
     try:
         yield

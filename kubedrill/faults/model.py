@@ -144,8 +144,7 @@ ClusterUndo = PutBack | ShrinkBack
 
 @dataclass(frozen=True)
 class Plan:
-    """Steps of a fault: what breaks the cluster, what undoes it,
-    and what must hold before and afterwards.
+    """Steps of a fault: the injection, the undo, and the checks before and afterwards.
 
     Args:
         undo: the actions that repair, in order. Each must be safe to run twice, and after only a
@@ -192,7 +191,9 @@ class Target:
     why: str = ""
 
     def __str__(self) -> str:
-        return f"{self.node} ({self.role}{': ' + self.why if self.why else ''})"
+        if self.why:
+            return f"{self.node} ({self.role}: {self.why})"
+        return f"{self.node} ({self.role})"
 
 
 NodeRef = str | Target
@@ -324,7 +325,8 @@ def list_plans(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...
 
     Users' faults may define or override them under the released name `ways`.
     """
-    plans: tuple[Plan, ...] = (getattr(fault, "ways", None) or fault.plans)(cluster, mark)
+    make_plans = getattr(fault, "ways", None) or fault.plans
+    plans: tuple[Plan, ...] = make_plans(cluster, mark)
     return plans
 
 
@@ -361,7 +363,7 @@ def parse_actions(data: Any) -> tuple[Action, ...]:
 
 def parse_checks(data: Any) -> tuple[Check, ...]:
     """Convert a list from JSON to checks."""
-    return tuple(_parse(action, StateIs, Command, RunsAsWritten) for action in _require_list(data))
+    return tuple(_parse(check, StateIs, Command, RunsAsWritten) for check in _require_list(data))
 
 
 def parse_cluster_undo(data: Any) -> ClusterUndo | None:
@@ -372,15 +374,17 @@ def parse_cluster_undo(data: Any) -> ClusterUndo | None:
 def _parse(data: Any, *kinds: type[Any]) -> Any:
     """Convert data from JSON to an object of one of these kinds."""
     for kind in kinds:
-        if isinstance(data, Mapping) and data.get("kind") == kind.__name__:
-            if unknown_fields := data.keys() - {"kind", *(field.name for field in fields(kind))}:
-                raise ValueError(
-                    f"{kind.__name__} with unknown fields: {', '.join(sorted(unknown_fields))}"
-                )
-            # As text, because pydantic's strict mode accepts a list for a tuple only in JSON.
-            text = json.dumps({key: data[key] for key in data if key != "kind"})
-            return TypeAdapter(kind).validate_json(text, strict=True)
-    raise ValueError(f"none of {', '.join(kind.__name__ for kind in kinds)}: {data!r}")
+        if not isinstance(data, Mapping) or data.get("kind") != kind.__name__:
+            continue
+        values = {key: value for key, value in data.items() if key != "kind"}
+        unknown_fields = values.keys() - {field.name for field in fields(kind)}
+        if unknown_fields:
+            field_names = ", ".join(sorted(unknown_fields))
+            raise ValueError(f"{kind.__name__} with unknown fields: {field_names}")
+        # As text, because pydantic's strict mode accepts a list for a tuple only in JSON.
+        return TypeAdapter(kind).validate_json(json.dumps(values), strict=True)
+    kind_names = ", ".join(kind.__name__ for kind in kinds)
+    raise ValueError(f"none of {kind_names}: {data!r}")
 
 
 def _require_list(data: Any) -> list[Any]:

@@ -1,8 +1,8 @@
 """What faults need of their nodes, and whether a kernel or a node has it.
 
 An event or a drill lists its needs as `kernel=[...]`. Before there are nodes, the files of a host's
-kernel may show that a need is missing. The last word has a trial in the node itself, whose kernel
-and programs differ in a VM or a pod.
+kernel may show that a need is missing. A trial in the node itself decides, because a VM or a pod
+has another kernel and other binaries.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from kubedrill.providers.base import Node
 OWN_MACHINE = "own_machine"
 _POSTROUTING = "add chain inet kd c { type filter hook postrouting priority raw; }"
 _NFT = "nft 'add table inet kd; {chain}; add rule inet kd c {rule}'"
+# For each need, a script that succeeds on a node that meets the need.
 TRIALS = {
     "iptables": "iptables -w -I FORWARD -m comment --comment kd -j DROP",
     "nftables": _NFT.format(chain=_POSTROUTING, rule="ip daddr 192.0.2.1 drop"),
@@ -78,7 +79,7 @@ class Lack:
 
 
 def declared(needs: Iterable[str]) -> tuple[str, ...]:
-    """Return the argument `kernel` of an event or a drill."""
+    """Return the needs in the argument `kernel` of an event or a drill; raise if one is unknown."""
     names = tuple(needs)
     if not OF_KERNEL.keys() >= set(names):
         raise ValueError(f"kernel takes a list of these: {', '.join(OF_KERNEL)}; not {needs!r}")
@@ -120,26 +121,31 @@ def describe(lacks: Iterable[Lack]) -> str:
 
 def lacks_of_plan(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[Lack]:
     """Return the needs of a fault's plan that are not met, or could not be tested."""
-    return [lack for node, need in needs if (lack := try_need(find(node), need))]
+    lacks = []
+    for node_name, need in needs:
+        lack = try_need(find(node_name), need)
+        if lack:
+            lacks.append(lack)
+    return lacks
 
 
 def try_need(node: Node, need: str) -> Lack | None:
     """Run the trial of a need in a network namespace of its own. Return None if it works."""
-    where = f"{need} on {node.name}"
+    subject = f"{need} on {node.name}"
     command = ["unshare", "--net", "--", "sh", "-c", TRIALS[need]]
     try:
         result = node.run(command, check=False, timeout=60, show=False)
     except CommandFailed:
-        return Lack(need, f"{where}: '{TRIALS[need]}' did not end", is_certain=False)
+        return Lack(need, f"{subject}: '{TRIALS[need]}' did not end", is_certain=False)
     except KubedrillError as error:
-        return Lack(need, f"{where}: could not be tested: {error}", is_certain=False)
+        return Lack(need, f"{subject}: could not be tested: {error}", is_certain=False)
     if result.status == 0:
         return None
-    said = " ".join(result.output.split())[:160]
+    output = " ".join(result.output.split())[:160]
     if need in ("close_sockets", "memory_size"):  # these trials explain their failure
-        return Lack(need, f"on {node.name}, {said}")
-    shown = "the check" if need == "delay" else f"'{TRIALS[need]}'"
-    return Lack(need, f"{where}: {shown} says: {said}")
+        return Lack(need, f"on {node.name}, {output}")
+    trial = "the check" if need == "delay" else f"'{TRIALS[need]}'"
+    return Lack(need, f"{subject}: {trial} says: {output}")
 
 
 # A released name that has moved to another module.

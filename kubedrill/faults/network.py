@@ -28,14 +28,18 @@ from kubedrill.kube.network import API_PORT
 Direction = Literal["both", "in", "out"]
 # Handle of the fault's qdisc: 'kd' in hexadecimal. By this handle the undo spares all other qdiscs.
 _HANDLE = "6b64:"
+_DIRECTION_REMARKS = {
+    "both": "",
+    "in": " (incoming packets only)",
+    "out": " (outgoing packets only)",
+}
 # The network cards of a node: eth0, ens5.
 _CARDS = '"e*"'
 
 
 @dataclass(frozen=True)
 class Partition(OnNode):
-    """A node that is cut off from others: no packets pass between them,
-    not even those of existing connections.
+    """A node that is cut off from others: no packets pass, not even those of open connections.
 
     The node drops packets from the addresses of the others, and packets whose next hop is one of
     the others. With flannel's vxlan backend, this includes all traffic between their pods, because
@@ -59,10 +63,8 @@ class Partition(OnNode):
             raise ValueError("a partition needs at least one other node")
 
     def __str__(self) -> str:
-        way = {"both": "", "in": " (incoming packets only)", "out": " (outgoing packets only)"}[
-            self.direction
-        ]
-        return f"cut {self.node} off from {', '.join(map(str, self.others))}{way}"
+        others = ", ".join(map(str, self.others))
+        return f"cut {self.node} off from {others}{_DIRECTION_REMARKS[self.direction]}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
@@ -71,21 +73,21 @@ class Partition(OnNode):
         if not addresses:
             raise ValueError(f"{node} cannot be cut off from itself")
         # Without IPv6, no packet has these addresses.
-        sets = {"ip": ", ".join(addresses), "ip6": ", ".join(map(ipv6.address, addresses))}.items()
+        ipv6_addresses = [ipv6.address(address) for address in addresses]
+        incoming_rules = []
+        outgoing_rules = []
+        for family, family_addresses in (("ip", addresses), ("ip6", ipv6_addresses)):
+            address_set = "{ " + ", ".join(family_addresses) + " }"
+            incoming_rules.append(f"{family} saddr {address_set} drop")
+            outgoing_rules.append(f"{family} daddr {address_set} drop")
+            outgoing_rules.append(f"rt {family} nexthop {address_set} drop")
         chains = []
         if self.direction != "out":
-            rules = [f"{ip} saddr {{ {among} }} drop" for ip, among in sets]
-            chains.append(_chain("arriving", "prerouting priority raw", *rules))
+            chains.append(_format_chain("arriving", "prerouting priority raw", *incoming_rules))
         if self.direction != "in":
-            rules = [
-                f"{to} {{ {among} }} drop"
-                for ip, among in sets
-                for to in (f"{ip} daddr", f"rt {ip} nexthop")
-            ]
-            chains.append(_chain("leaving", "postrouting priority raw", *rules))
-        return (
-            _table(node, mark, chains, needs=["nftables" if self.direction == "in" else "nft_rt"]),
-        )
+            chains.append(_format_chain("leaving", "postrouting priority raw", *outgoing_rules))
+        need = "nftables" if self.direction == "in" else "nft_rt"
+        return (_plan_table(node, mark, chains, needs=[need]),)
 
 
 @dataclass(frozen=True)
@@ -111,36 +113,31 @@ class PacketLoss(OnNode):
             )
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return two plans: netem, or an nftables rule that draws a random number
-        for each packet.
-        """
+        """Return two plans: netem, and an nftables rule that draws a number for each packet."""
         node = node_name(cluster, self.node)
         rule = f"iifname {_CARDS} numgen random mod 10000 < {round(self.percent * 100)} drop"
         # nft refuses to compare the draw with 10000, which is always greater.
         if self.percent == 100:
             rule = f"iifname {_CARDS} drop"
         # Before routing, so that packets for pods and node ports are lost, too.
-        chain = _chain("arriving", "prerouting priority raw", rule)
-        return (
-            self._netem(node, cluster.node(node).address),
-            _table(
-                node, mark, [chain], needs=["nft_numgen"], means="nftables, on incoming packets"
-            ),
+        chain = _format_chain("arriving", "prerouting priority raw", rule)
+        with_netem = self._plan_netem(node, cluster.node(node).address)
+        with_nftables = _plan_table(
+            node, mark, [chain], needs=["nft_numgen"], means="nftables, on incoming packets"
         )
+        return with_netem, with_nftables
 
-    def _netem(self, node: str, address: str) -> Plan:
-        device = (
-            f"dev=$(ip -o -4 addr show | awk '$4 ~ /^{address.replace('.', '[.]')}[/]/ "
-            f"{{ print $2 }}')"
-        )
-        mine = f'tc qdisc show dev "$dev" | grep -q "qdisc netem {_HANDLE}"'
+    def _plan_netem(self, node: str, address: str) -> Plan:
+        pattern = address.replace(".", "[.]")
+        find_device = f"dev=$(ip -o -4 addr show | awk '$4 ~ /^{pattern}[/]/ {{ print $2 }}')"
+        has_qdisc = f'tc qdisc show dev "$dev" | grep -q "qdisc netem {_HANDLE}"'
         add = f'tc qdisc add dev "$dev" root handle {_HANDLE} netem loss {self.percent:g}%'
-        delete = f'if {mine}; then tc qdisc del dev "$dev" root; fi'
+        delete = f'if {has_qdisc}; then tc qdisc del dev "$dev" root; fi'
         return Plan(
             before=(StateIs(node, "running"),),
-            inject=(Command.shell(node, f"set -e; {device}; {add}"),),
-            undo=(Command.shell(node, f"set -e; {device}; {delete}", until_boot=True),),
-            healed=(Command.shell(node, f"set -e; {device}; ! {mine}", until_boot=True),),
+            inject=(Command.shell(node, f"set -e; {find_device}; {add}"),),
+            undo=(Command.shell(node, f"set -e; {find_device}; {delete}", until_boot=True),),
+            healed=(Command.shell(node, f"set -e; {find_device}; ! {has_qdisc}", until_boot=True),),
             needs=((node, "netem"),),
             means="netem, on outgoing packets",
         )
@@ -183,7 +180,7 @@ class DropForward(OnNodes):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
         rule = f"FORWARD -m comment --comment {self.comment}-{mark} -j DROP"
-        gone = f'rules=$(iptables -w -S FORWARD) && ! echo "$rules" | grep -q -- -{mark}'
+        is_removed = f'rules=$(iptables -w -S FORWARD) && ! echo "$rules" | grep -q -- -{mark}'
         # Deletes every copy of the rule, because the undo may run twice, and also after an
         # injection that worked but did not seem to end.
         delete = f"while iptables -w -C {rule} 2>/dev/null; do iptables -w -D {rule}; done"
@@ -194,7 +191,7 @@ class DropForward(OnNodes):
                     Command(node, ("iptables", "-w", "-I", *rule.split())) for node in nodes
                 ),
                 undo=tuple(Command.shell(node, delete, until_boot=True) for node in nodes),
-                healed=tuple(Command.shell(node, gone, until_boot=True) for node in nodes),
+                healed=tuple(Command.shell(node, is_removed, until_boot=True) for node in nodes),
                 needs=tuple((node, "iptables") for node in nodes),
             ),
         )
@@ -202,8 +199,7 @@ class DropForward(OnNodes):
 
 @dataclass(frozen=True)
 class SilenceConnections(OnNodes):
-    """Control planes whose open connections to the API lose all packets,
-    while new connections work.
+    """Control planes whose open connections to the API lose all packets. New connections work.
 
     Neither side gets a reset, as when a load balancer or a firewall forgets its connections. The
     API server's connections to itself are spared.
@@ -213,29 +209,20 @@ class SilenceConnections(OnNodes):
     sentence = Text("silence the open connections to the API on {self.subject}")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        # A connection that begins under these rules gets a mark, which is another for each
-        # injection.
-        new = f"0x{mark}"
-        spared = ("ip saddr 127.0.0.1 accept", "ip6 saddr ::1 accept")
-        begins = f"tcp dport {API_PORT} tcp flags & (syn | ack) == syn ct mark set {new}"
+        # A connection that begins under these rules gets a mark, which differs for each injection.
+        ct_mark = f"0x{mark}"
+        spare_loopback = ("ip saddr 127.0.0.1 accept", "ip6 saddr ::1 accept")
+        mark_new = f"tcp dport {API_PORT} tcp flags & (syn | ack) == syn ct mark set {ct_mark}"
+        drop_requests = f"tcp dport {API_PORT} ct mark != {ct_mark} drop"
+        drop_responses = f"tcp sport {API_PORT} ct mark != {ct_mark} drop"
         chains = [
-            _chain(
-                "arriving",
-                "input priority filter",
-                *spared,
-                begins,
-                f"tcp dport {API_PORT} ct mark != {new} drop",
+            _format_chain(
+                "arriving", "input priority filter", *spare_loopback, mark_new, drop_requests
             ),
-            _chain(
-                "leaving",
-                "output priority filter",
-                *spared,
-                f"tcp sport {API_PORT} ct mark != {new} drop",
-            ),
+            _format_chain("leaving", "output priority filter", *spare_loopback, drop_responses),
         ]
-        plans = [
-            _table(node_name(cluster, node), mark, chains, needs=["nft_ct"]) for node in self.nodes
-        ]
+        nodes = [node_name(cluster, node) for node in self.nodes]
+        plans = [_plan_table(node, mark, chains, needs=["nft_ct"]) for node in nodes]
         return (join_plans(plans),)
 
 
@@ -252,23 +239,24 @@ def join_plans(plans: Sequence[Plan]) -> Plan:
 
 def drop_arriving(node: str, mark: str, matches: Sequence[str]) -> Plan:
     """Return the plan that drops the arriving packets which meet one of nftables' conditions."""
-    chain = _chain("arriving", "prerouting priority raw", *(f"{match} drop" for match in matches))
-    return _table(node, mark, [chain], needs=["nftables"])
+    rules = [f"{match} drop" for match in matches]
+    chain = _format_chain("arriving", "prerouting priority raw", *rules)
+    return _plan_table(node, mark, [chain], needs=["nftables"])
 
 
 def isolation(node: str, mark: str) -> Plan:
     """Return the plan that drops all packets which a node gets or sends."""
-    arriving = _chain("arriving", "prerouting priority raw", f"iifname {_CARDS} drop")
-    leaving = _chain("leaving", "postrouting priority raw", f"oifname {_CARDS} drop")
-    return _table(node, mark, [arriving, leaving], needs=["nftables"])
+    arriving = _format_chain("arriving", "prerouting priority raw", f"iifname {_CARDS} drop")
+    leaving = _format_chain("leaving", "postrouting priority raw", f"oifname {_CARDS} drop")
+    return _plan_table(node, mark, [arriving, leaving], needs=["nftables"])
 
 
-def _chain(name: str, hook: str, *rules: str) -> str:
+def _format_chain(name: str, hook: str, *rules: str) -> str:
     lines = [f"type filter hook {hook}; policy accept;", *rules]
     return f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
 
 
-def _table(
+def _plan_table(
     node: str, mark: str, chains: Sequence[str], *, needs: Sequence[str], means: str = ""
 ) -> Plan:
     """Return a plan that adds an nftables table in one transaction.
@@ -277,12 +265,12 @@ def _table(
     """
     table = f"inet kubedrill_{mark}"
     rules = f"table {table} {{\n{''.join(chains)}}}\n"
-    gone = f'tables=$(nft list tables) && ! echo "$tables" | grep -qx "table {table}"'
+    is_removed = f'tables=$(nft list tables) && ! echo "$tables" | grep -qx "table {table}"'
     return Plan(
         before=(StateIs(node, "running"),),
         inject=(Command(node, ("nft", "-f", "-"), stdin=rules),),
         undo=(Command(node, ("nft", f"add table {table}; delete table {table}"), until_boot=True),),
-        healed=(Command.shell(node, gone, until_boot=True),),
+        healed=(Command.shell(node, is_removed, until_boot=True),),
         needs=tuple((node, need) for need in needs),
         means=means,
     )

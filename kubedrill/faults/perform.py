@@ -37,10 +37,10 @@ from kubedrill.system.wait import CheckResult, until
 _WITHIN = 240
 # Seconds between two tries of an undo, or between two checks of its result. Each check takes CPU
 # time from the components that must recover.
-_AGAIN = 1.0
+_RETRY_INTERVAL = 1.0
 # Seconds within which the checks of an undo must hold before their fault.
-_BEFORE = 30
-_DONE = {
+_PRECHECK_SECONDS = 30
+_STATE_AFTER = {
     "kill": "stopped",
     "stop": "stopped",
     "start": "running",
@@ -53,7 +53,7 @@ def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str
     """Run an action once. A node that is in the wanted state already is left alone.
 
     Returns:
-        What the user must be told, such as where a file was kept. That is mostly nothing.
+        A note for the user, such as where a file was kept; mostly ''.
 
     Raises:
         CommandFailed: the exit status was not 0, or the time ran out.
@@ -70,10 +70,11 @@ def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str
         evict(cluster, action)
     elif isinstance(action, Together):
         with ThreadPoolExecutor(max_workers=16) as pool:
-            for done in [pool.submit(perform, cluster, item) for item in action.actions]:
-                done.result()
+            futures = [pool.submit(perform, cluster, part) for part in action.actions]
+            for future in futures:
+                future.result()
     else:
-        _switch(cluster, action)
+        _change_power(cluster, action)
     return ""
 
 
@@ -87,23 +88,23 @@ def _perform_step(cluster: ClusterNodes, step: FaultStep) -> str:
     return step.perform(last)
 
 
-def _switch(cluster: ClusterNodes, action: Power) -> None:
+def _change_power(cluster: ClusterNodes, action: Power) -> None:
     node = cluster.node(action.node)
     state = node.state()
-    if state == _DONE[action.do]:
+    if state == _STATE_AFTER[action.do]:
         return
-    # By `invoke stop`, or when this host was switched off.
+    # A paused node may have been stopped since: by `invoke stop`, or with this host.
     if action.do == "resume" and state == "stopped":
         node.start()
         return
-    do = {
+    methods = {
         "kill": node.kill,
         "stop": node.stop,
         "start": node.start,
         "pause": node.pause,
         "resume": node.resume,
     }
-    do[action.do]()
+    methods[action.do]()
 
 
 def mend(cluster: ClusterNodes, action: Action) -> str:
@@ -112,13 +113,13 @@ def mend(cluster: ClusterNodes, action: Action) -> str:
     Nothing happens if the node is missing, or if the node is stopped and the damage ended with
     that.
     """
-    if _needless(cluster, action):
+    if _is_needless(cluster, action):
         return ""
     return until(
         lambda: perform(cluster, action),
         lambda _: (True, "done"),
         within=speed.limit(_WITHIN, cluster.slow),
-        every=_AGAIN,
+        every=_RETRY_INTERVAL,
         what=f"undo ({action})",
         transient=(CommandFailed, NoControlPlane, NotYet),
     )
@@ -130,7 +131,7 @@ def verify(cluster: ClusterNodes, check: Check) -> None:
     Nothing is checked if the node is missing, or if the node is stopped and the damage ended with
     that.
     """
-    if not _needless(cluster, check):
+    if not _is_needless(cluster, check):
         _await_check(cluster, check, _WITHIN, f"after the undo ({check})")
 
 
@@ -140,18 +141,20 @@ def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
     A component may just be starting, so it gets some seconds.
     """
     try:
-        return _await_check(cluster, check, _BEFORE, str(check))
+        return _await_check(cluster, check, _PRECHECK_SECONDS, str(check))
     except TimedOut as error:
         return False, "; ".join(error.evidence).removeprefix("last seen: ")
 
 
-def _await_check(cluster: ClusterNodes, check: Check, seconds: float, what: str) -> CheckResult:
+def _await_check(
+    cluster: ClusterNodes, check: Check, seconds: float, description: str
+) -> CheckResult:
     return until(
         lambda: holds(cluster, check),
         lambda verdict: verdict,
         within=speed.limit(seconds, cluster.slow),
-        every=_AGAIN,
-        what=what,
+        every=_RETRY_INTERVAL,
+        what=description,
         transient=(CommandFailed, NoControlPlane),
     )
 
@@ -168,10 +171,8 @@ def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
             return False, f"{check.component} on {check.node}: {error.what}"
         return True, "ok"
     result = _run(cluster, check, check=False)
-    return (
-        result.status == 0,
-        f"{check}: exit status {result.status} {' '.join(result.output.split())[-200:]}".strip(),
-    )
+    end_of_output = " ".join(result.output.split())[-200:]
+    return result.status == 0, f"{check}: exit status {result.status} {end_of_output}".strip()
 
 
 def running_members(cluster: ClusterNodes) -> list[Node]:
@@ -180,10 +181,10 @@ def running_members(cluster: ClusterNodes) -> list[Node]:
     Raises:
         NoControlPlane: no such node is running.
     """
-    found = [node for node in etcd.etcd_nodes(cluster.nodes) if is_running(node)]
-    if not found:
+    members = [node for node in etcd.etcd_nodes(cluster.nodes) if is_running(node)]
+    if not members:
         raise NoControlPlane("no node with a member of etcd is running")
-    return found
+    return members
 
 
 def on_a_control_plane(cluster: ClusterNodes, command: Command, *, check: bool = True) -> Result:
@@ -196,10 +197,10 @@ def on_a_control_plane(cluster: ClusterNodes, command: Command, *, check: bool =
             it did not end.
         NoControlPlane: no control plane is running.
     """
-    return _on_any(running_control_planes(cluster), command, check)
+    return _run_on_first_working(running_control_planes(cluster), command, check)
 
 
-def _on_any(nodes: Sequence[Node], command: Command, check: bool) -> Result:
+def _run_on_first_working(nodes: Sequence[Node], command: Command, check: bool) -> Result:
     return run_on_any(
         nodes, command.argv, stdin=command.stdin, timeout=command.timeout, check=check
     )
@@ -208,23 +209,23 @@ def _on_any(nodes: Sequence[Node], command: Command, check: bool) -> Result:
 def _run(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
     command = replace(command, timeout=speed.limit(command.timeout, cluster.slow))
     if command.node == CONTROL_PLANES:
-        return [_on(node, command, check) for node in running_control_planes(cluster)][-1]
-    if command.node not in (ANY_CONTROL_PLANE, ANY_MEMBER):
-        return _on(cluster.node(command.node), command, check)
-    running = running_members if command.node == ANY_MEMBER else running_control_planes
-    return _on_any(running(cluster), command, check)
+        results = [_run_on_node(node, command, check) for node in running_control_planes(cluster)]
+        return results[-1]
+    if command.node == ANY_CONTROL_PLANE:
+        return _run_on_first_working(running_control_planes(cluster), command, check)
+    if command.node == ANY_MEMBER:
+        return _run_on_first_working(running_members(cluster), command, check)
+    return _run_on_node(cluster.node(command.node), command, check)
 
 
-def _on(node: Node, command: Command, check: bool) -> Result:
+def _run_on_node(node: Node, command: Command, check: bool) -> Result:
     return node.run(
         list(command.argv), stdin=command.stdin or None, check=check, timeout=command.timeout
     )
 
 
-def _needless(cluster: ClusterNodes, action: Action | Check) -> bool:
-    """Return whether a node needs no undo: it is missing,
-    or it is stopped and the damage ended with that.
-    """
+def _is_needless(cluster: ClusterNodes, action: Action | Check) -> bool:
+    """Return whether a step's node is missing, or is stopped and the damage ended with that."""
     if action.node in (ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES):
         return False
     try:

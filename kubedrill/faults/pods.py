@@ -17,10 +17,11 @@ from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
 
+# On a node, for the files that faults move out of the way or save for their undo.
 REMOVED = "/etc/kubernetes/kubedrill-removed"
 # kubeadm creates the directory of manifests only on control planes. This file marks a directory
 # that a fault created.
-_MADE = f"{REMOVED}/made-manifests"
+_CREATED_MARKER = f"{REMOVED}/made-manifests"
 
 
 @dataclass(frozen=True)
@@ -43,20 +44,25 @@ class RemoveStaticPod(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         (plan,) = super().plans(cluster, mark)
         node = cluster.node(self.subject)
-        # With a copy beside the manifest, the pod would go on.
+        # This raises if a copy lies beside the manifest, because the pod would keep running.
         static_manifest.find(node, self.component)
-        away, here = f"{REMOVED}/{self.component}.yaml", static_manifest.path_of(self.component)
-        return (replace(plan, undo=(KeepEdits(node.name, here, away, "", mark), *plan.undo)),)
+        manifest = static_manifest.path_of(self.component)
+        moved_manifest = f"{REMOVED}/{self.component}.yaml"
+        keep_edits = KeepEdits(node.name, manifest, moved_manifest, written="", mark=mark)
+        return (replace(plan, undo=(keep_edits, *plan.undo)),)
 
     def plan(self, node: str) -> Plan:
-        away, here = f"{REMOVED}/{self.component}.yaml", f"{MANIFESTS}/{self.component}.yaml"
-        there = Command(node, ("test", "-e", here))
+        manifest = f"{MANIFESTS}/{self.component}.yaml"
+        moved_manifest = f"{REMOVED}/{self.component}.yaml"
+        # Both directories are on one file system, so the kubelet sees a whole manifest or none.
+        move_away = f"mkdir -p {REMOVED} && mv {manifest} {moved_manifest}"
+        move_back = f"if test -e {moved_manifest}; then mv {moved_manifest} {manifest}; fi"
+        manifest_exists = Command(node, ("test", "-e", manifest))
         return Plan(
-            before=(StateIs(node, "running"), there),
-            # Both directories are on one file system, so the kubelet sees a whole manifest or none.
-            inject=(Command.shell(node, f"mkdir -p {REMOVED} && mv {here} {away}"),),
-            undo=(Command.shell(node, f"if test -e {away}; then mv {away} {here}; fi"),),
-            healed=(there,),
+            before=(StateIs(node, "running"), manifest_exists),
+            inject=(Command.shell(node, move_away),),
+            undo=(Command.shell(node, move_back),),
+            healed=(manifest_exists,),
         )
 
 
@@ -79,46 +85,47 @@ class StaticPod(OnNode):
     namespace: str
 
     def plan(self, node: str) -> Plan:
-        mirrored, file = f"{self.pod}-{node}", f"{MANIFESTS}/{self.pod}.yaml"
+        mirror_pod = f"{self.pod}-{node}"
+        file = f"{MANIFESTS}/{self.pod}.yaml"
+        create_directory = (
+            f"test -d {MANIFESTS} || "
+            f"{{ mkdir -p {REMOVED} {MANIFESTS} && touch {_CREATED_MARKER}; }}"
+        )
         undo = (
             f"rm -f {file} {MANIFESTS}/.{self.pod}.new; "
-            f"if test -e {_MADE} && rmdir {MANIFESTS} 2>/dev/null; then rm {_MADE}; fi; "
+            f"if test -e {_CREATED_MARKER} && rmdir {MANIFESTS} 2>/dev/null; "
+            f"then rm {_CREATED_MARKER}; fi; "
             f"rmdir {REMOVED} 2>/dev/null || true"
         )
-        mirror = (
-            f"kubectl --request-timeout=10s get pod --namespace {self.namespace} {mirrored} "
+        list_containers = f"crictl ps --quiet --label io.kubernetes.pod.name={mirror_pod}"
+        get_mirror_pod = (
+            f"kubectl --request-timeout=10s get pod --namespace {self.namespace} {mirror_pod} "
             "--ignore-not-found -o name"
         )
-        label = f"io.kubernetes.pod.name={mirrored}"
+        file_is_absent = Command(node, ("test", "!", "-e", file))
         return Plan(
-            before=(StateIs(node, "running"), Command(node, ("test", "!", "-e", file))),
+            before=(StateIs(node, "running"), file_is_absent),
             inject=(
-                Command.shell(
-                    node,
-                    f"test -d {MANIFESTS} || {{ mkdir -p {REMOVED} {MANIFESTS} && touch {_MADE}; }}",  # noqa: E501
-                ),
+                Command.shell(node, create_directory),
                 write_manifest(node, self.pod, self.manifest),
             ),
             undo=(Command.shell(node, undo),),
             healed=(
-                Command(node, ("test", "!", "-e", file)),
-                Command.shell(
-                    node, f'left=$(crictl ps --quiet --label {label}) && test -z "$left"'
-                ),
-                Command.shell(ANY_CONTROL_PLANE, f'left=$({mirror}) && test -z "$left"'),
+                file_is_absent,
+                Command.shell(node, f'left=$({list_containers}) && test -z "$left"'),
+                Command.shell(ANY_CONTROL_PLANE, f'left=$({get_mirror_pod}) && test -z "$left"'),
             ),
         )
 
 
 def write_manifest(node: str, name: str, manifest: str) -> Command:
-    """Return the command that writes a manifest in one step,
-    so that the kubelet never reads half of it.
+    """Return the command that writes a manifest in one step: the kubelet never reads half of it.
 
     Args:
         name: name of the file, without .yaml.
     """
-    new = f"{MANIFESTS}/.{name}.new"  # the kubelet ignores hidden files
-    script = f"cat > {new} && mv {new} {MANIFESTS}/{name}.yaml"
+    hidden_file = f"{MANIFESTS}/.{name}.new"  # the kubelet ignores hidden files
+    script = f"cat > {hidden_file} && mv {hidden_file} {MANIFESTS}/{name}.yaml"
     return Command.shell(node, script, stdin=manifest)
 
 
@@ -141,19 +148,21 @@ class KillPod(OnNode):
 
     def plan(self, node: str) -> Plan:
         labels = (
-            f"--label io.kubernetes.pod.name={self.pod} --label "
-            f"io.kubernetes.pod.namespace={self.namespace} "
+            f"--label io.kubernetes.pod.name={self.pod} "
+            f"--label io.kubernetes.pod.namespace={self.namespace} "
             f"--label io.kubernetes.container.name={self.container}"
         )
-        found = f'id=$(crictl ps --quiet {labels}) && test -n "$id"'
-        pid = "crictl inspect --output go-template --template '{{.info.pid}}' \"$id\""
-        named = f'--name "^{self.pod}$" --namespace "^{self.namespace}$"'
-        gone = f'pods=$(crictl pods --quiet --state Ready {named}) && test -z "$pods"'
+        find_container = f'id=$(crictl ps --quiet {labels}) && test -n "$id"'
+        print_pid = "crictl inspect --output go-template --template '{{.info.pid}}' \"$id\""
+        kill = f'{find_container} && pid=$({print_pid}) && kill -KILL "$pid"'
+        pod_filter = f'--name "^{self.pod}$" --namespace "^{self.namespace}$"'
+        pod_is_gone = f'pods=$(crictl pods --quiet --state Ready {pod_filter}) && test -z "$pods"'
+        runs_or_is_gone = f"{{ {find_container}; }} || {{ {pod_is_gone}; }}"
         return Plan(
-            before=(StateIs(node, "running"), Command.shell(node, found)),
-            inject=(Command.shell(node, f'{found} && pid=$({pid}) && kill -KILL "$pid"'),),
+            before=(StateIs(node, "running"), Command.shell(node, find_container)),
+            inject=(Command.shell(node, kill),),
             undo=(),
-            healed=(Command.shell(node, f"{{ {found}; }} || {{ {gone}; }}", until_boot=True),),
+            healed=(Command.shell(node, runs_or_is_gone, until_boot=True),),
         )
 
 
@@ -178,18 +187,17 @@ class FreezePod(OnNode):
 
     def plan(self, node: str) -> Plan:
         labels = (
-            f"--label io.kubernetes.pod.name={self.pod} --label "
-            f"io.kubernetes.pod.namespace={self.namespace}"
+            f"--label io.kubernetes.pod.name={self.pod} "
+            f"--label io.kubernetes.pod.namespace={self.namespace}"
         )
-        found = f"ids=$(crictl ps --quiet {labels})"
-        signal = "for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {} $id; done"
+        find_containers = f"ids=$(crictl ps --quiet {labels})"
+        send = "for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {} $id; done"
+        freeze = f"set -e; {find_containers}; {send.format('SIGSTOP')}"
+        resume = f"set -e; {find_containers}; {send.format('SIGCONT')}"
+        has_containers = Command.shell(node, f'{find_containers} && test -n "$ids"')
         return Plan(
-            before=(StateIs(node, "running"), Command.shell(node, f'{found} && test -n "$ids"')),
-            inject=(Command.shell(node, f"set -e; {found}; {signal.format('SIGSTOP')}"),),
-            undo=(
-                Command.shell(
-                    node, f"set -e; {found}; {signal.format('SIGCONT')}", until_boot=True
-                ),
-            ),
-            healed=(Command.shell(node, f"{found}; {_NONE_IS_STOPPED}"),),
+            before=(StateIs(node, "running"), has_containers),
+            inject=(Command.shell(node, freeze),),
+            undo=(Command.shell(node, resume, until_boot=True),),
+            healed=(Command.shell(node, f"{find_containers}; {_NONE_IS_STOPPED}"),),
         )

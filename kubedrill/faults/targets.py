@@ -1,6 +1,4 @@
-"""Find the node that has a role right now: the etcd leader, the holder of a lease,
-the nodes of a zone.
-"""
+"""Find the targets of faults: the etcd leader, a lease's holder, a zone's nodes, a Service."""
 
 from __future__ import annotations
 
@@ -19,7 +17,7 @@ from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.providers.base import ClusterNodes
 
-_CSV = "http://127.0.0.1:8404/;csv"
+_HAPROXY_STATISTICS = "http://127.0.0.1:8404/;csv"
 
 
 class NoTarget(KubedrillError):
@@ -35,24 +33,25 @@ def etcd_leader(cluster: ClusterNodes) -> Target:
         NoTarget: etcd has no leader, or no running member answers.
         NoControlPlane: no node with a member of etcd is running.
     """
-    said: list[str] = []
+    failures: list[str] = []
     for node in running_members(cluster):
         # Each dead member takes the full time limit, which is 5 s by default.
-        limit = "--dial-timeout=1s --command-timeout=2s"
-        command = ["sh", "-c", f"{ETCDCTL} endpoint status --cluster {limit} -w json"]
+        timeouts = "--dial-timeout=1s --command-timeout=2s"
+        command = ["sh", "-c", f"{ETCDCTL} endpoint status --cluster {timeouts} -w json"]
         try:
             # The exit status is 1 if any member does not answer. etcdctl prints the answers of the
             # others all the same.
             result = node.run(command, check=False, timeout=30, show=False)
         except (CommandFailed, NotFound) as error:
-            said.append(f"{node.name}: {error.what}")
+            failures.append(f"{node.name}: {error.what}")
             continue
         address = leader_address(result.stdout)
-        found = [other for other in cluster.nodes if address and other.address == address]
-        if found:
-            return Target(found[0].name, "etcd leader", f"etcdctl endpoint status on {node.name}")
-        said.append(f"{node.name}: {' '.join(result.output.split())[-200:]}")
-    raise NoTarget("etcd names no leader", evidence=said)
+        leaders = [other for other in cluster.nodes if address and other.address == address]
+        if leaders:
+            return Target(leaders[0].name, "etcd leader", f"etcdctl endpoint status on {node.name}")
+        end_of_output = " ".join(result.output.split())[-200:]
+        failures.append(f"{node.name}: {end_of_output}")
+    raise NoTarget("etcd names no leader", evidence=failures)
 
 
 def leader_address(status: str) -> str:
@@ -67,7 +66,10 @@ def leader_address(status: str) -> str:
     }
     # A member that lost contact may name an old leader. The answer with the newest term is right.
     newest = max(members, key=lambda member: int(member["Status"].get("raftTerm", 0)), default=None)
-    return (addresses.get(newest["Status"].get("leader")) or "") if newest else ""
+    if not newest:
+        return ""
+    leader_id = newest["Status"].get("leader")
+    return addresses.get(leader_id) or ""
 
 
 def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
@@ -76,14 +78,12 @@ def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
     Raises:
         NoTarget: no node of the cluster holds the lease, or the API does not answer.
     """
-    path = "jsonpath={.spec.holderIdentity}"
-    holder = _kubectl(
-        cluster, "get", "lease", "--namespace", "kube-system", lease, "-o", path
-    ).strip()
+    jsonpath = "jsonpath={.spec.holderIdentity}"
+    output = _kubectl(cluster, "get", "lease", "--namespace", "kube-system", lease, "-o", jsonpath)
+    holder = output.strip()
     node = holder.rpartition("_")[0]  # NODE_uuid (client-go's leader election)
-    return _known(
-        cluster, node, f"holder of the lease {lease}", f"the lease says {holder or 'nothing'}"
-    )
+    source = f"the lease says {holder or 'nothing'}"
+    return _make_target(cluster, node, f"holder of the lease {lease}", source)
 
 
 def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
@@ -92,15 +92,9 @@ def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
     Raises:
         NoTarget: no node has them, or the API does not answer.
     """
-    found = _kubectl(
-        cluster,
-        "get",
-        "nodes",
-        f"--selector={selector}",
-        "-o",
-        "jsonpath={.items[*].metadata.name}",
-    )
-    nodes = [node.name for node in cluster.nodes if node.name in found.split()]
+    jsonpath = "jsonpath={.items[*].metadata.name}"
+    names = _kubectl(cluster, "get", "nodes", f"--selector={selector}", "-o", jsonpath).split()
+    nodes = [node.name for node in cluster.nodes if node.name in names]
     if not nodes:
         raise NoTarget(
             f"no node has the label {selector}",
@@ -135,52 +129,54 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
     Raises:
         NoTarget: there is no such Service, it has no address, or the API does not answer.
     """
-    namespace, _, short = name.rpartition("/")
+    namespace, _, short_name = name.rpartition("/")
     get = ("get", f"--namespace={namespace or 'default'}", "--output=json")
-    found = json.loads(
-        _kubectl(cluster, *get, f"--field-selector=metadata.name={short}", "services")
-    )["items"]
-    if not found:
+    output = _kubectl(cluster, *get, f"--field-selector=metadata.name={short_name}", "services")
+    services = json.loads(output)["items"]
+    if not services:
         raise NoTarget(
             f"there is no Service {name}",
             todo=["see which there are: kubectl get services --all-namespaces"],
         )
-    spec, given = found[0]["spec"], found[0]["status"].get("loadBalancer", {}).get("ingress", ())
-    addresses = [address for address in spec.get("clusterIPs", ()) if address != "None"] + [
-        address["ip"] for address in given if "ip" in address
-    ]
-    slices = _kubectl(
-        cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices"
-    )
-    endpoints = list(_endpoints(json.loads(slices)["items"]))
-    pods = [] if addresses else list(dict.fromkeys(address for address, _ in endpoints))
-    if not addresses and not pods:
-        raise NoTarget(f"the Service {name} has neither an address nor pods")
-    ports = [
-        (port["nodePort"], port["protocol"].lower())
-        for port in spec.get("ports", ())
-        if "nodePort" in port
-    ]
-    listeners = [(address, port) for address, listening in endpoints for port in listening]
-    return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods), tuple(listeners))
+    spec = services[0]["spec"]
+    ingresses = services[0]["status"].get("loadBalancer", {}).get("ingress", ())
+    addresses = [address for address in spec.get("clusterIPs", ()) if address != "None"]
+    addresses += [ingress["ip"] for ingress in ingresses if "ip" in ingress]
+
+    selector = f"--selector=kubernetes.io/service-name={short_name}"
+    output = _kubectl(cluster, *get, selector, "endpointslices")
+    endpoints = list(_list_endpoints(json.loads(output)["items"]))
+    pods = []
+    if not addresses:
+        pods = list(dict.fromkeys(address for address, _ in endpoints))
+        if not pods:
+            raise NoTarget(f"the Service {name} has neither an address nor pods")
+
+    node_ports = []
+    for port in spec.get("ports", ()):
+        if "nodePort" in port:
+            node_ports.append((port["nodePort"], port["protocol"].lower()))
+    listeners = []
+    for address, tcp_ports in endpoints:
+        listeners += [(address, port) for port in tcp_ports]
+    return ServiceAddresses(tuple(addresses), tuple(node_ports), tuple(pods), tuple(listeners))
 
 
-def _endpoints(slices: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[int]]]:
+def _list_endpoints(slices: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[int]]]:
     """Yield the address of each endpoint of EndpointSlices, with its TCP ports."""
-    for found in slices:
+    for endpoint_slice in slices:
         ports = [
             port["port"]
-            for port in found.get("ports") or ()
+            for port in endpoint_slice.get("ports") or ()
             if port["protocol"] == "TCP" and "port" in port
         ]
-        if found["addressType"] != "FQDN":
-            for endpoint in found.get("endpoints") or ():
+        if endpoint_slice["addressType"] != "FQDN":
+            for endpoint in endpoint_slice.get("endpoints") or ():
                 yield endpoint["addresses"][0], ports
 
 
 def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
-    """Return the control planes to which the load balancer sends connections,
-    in the order of its configuration.
+    """Return the control planes that get the load balancer's connections, in its own order.
 
     Raises:
         NoTarget: the load balancer is missing or not running, or sends connections to no control
@@ -189,45 +185,47 @@ def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
     balancer = next((node for node in cluster.nodes if node.role == "load-balancer"), None)
     if balancer is None:
         raise NoTarget("this cluster has no load balancer: it has one control plane")
+    request = ["curl", "--silent", "--max-time", "5", _HAPROXY_STATISTICS]
     try:
-        csv = balancer.run(
-            ["curl", "--silent", "--max-time", "5", _CSV], timeout=10, show=False
-        ).stdout
+        csv = balancer.run(request, timeout=10, show=False).stdout
     except (CommandFailed, NotFound) as error:
         raise NoTarget(
             "the load balancer does not report its servers", evidence=[str(error)]
         ) from error
-    found = backends(csv)
-    # If all control planes that are up have the weight 0, the load balancer sends connections to
-    # all of them.
-    up = [name for name, status in found.items() if status == "UP"] or [
-        name for name, status in found.items() if status == "SPARED"
-    ]
-    if not up:
-        raise NoTarget("the load balancer has no healthy control plane", evidence=[str(found)])
+    statuses = backends(csv)
+    in_use = [name for name, status in statuses.items() if status == "UP"]
+    if not in_use:
+        # If all control planes that are up have the weight 0, the load balancer sends connections
+        # to all of them.
+        in_use = [name for name, status in statuses.items() if status == "SPARED"]
+    if not in_use:
+        raise NoTarget("the load balancer has no healthy control plane", evidence=[str(statuses)])
     return tuple(
-        _known(cluster, name, "behind the load balancer", "HAProxy says UP") for name in up
+        _make_target(cluster, name, "behind the load balancer", "HAProxy says UP")
+        for name in in_use
     )
 
 
 def backends(csv: str) -> dict[str, str]:
-    """Return the status of each control plane in HAProxy's statistics: {name:
-    first word of the status}.
+    """Return the first word of each control plane's status in HAProxy's statistics, by name.
 
     The status is SPARED if a control plane is up, but gets no new connections because its weight is
     0. In the CSV, column 18 is the status and column 19 the weight:
     https://docs.haproxy.org/2.6/management.html#9.1
     """
-    rows = [line.split(",") for line in csv.splitlines()]
-    servers = [
-        row for row in rows if len(row) > 18 and row[0] == "control-planes" and row[1] != "BACKEND"
-    ]
-    first = [row for row in servers if not row[1].endswith(loadbalancer.ANYWAY)]
-    words = {row[1]: ((row[17].split() or [""])[0], row[18]) for row in first}
-    return {
-        name: "SPARED" if (word, weight) == ("UP", "0") else word
-        for name, (word, weight) in words.items()
-    }
+    statuses = {}
+    for line in csv.splitlines():
+        row = line.split(",")
+        if len(row) <= 18 or row[0] != "control-planes":
+            continue
+        name = row[1]
+        if name == "BACKEND" or name.endswith(loadbalancer.ANYWAY):
+            continue
+        status_words = row[17].split()
+        status = status_words[0] if status_words else ""
+        weight = row[18]
+        statuses[name] = "SPARED" if status == "UP" and weight == "0" else status
+    return statuses
 
 
 def _kubectl(cluster: ClusterNodes, *arguments: str) -> str:
@@ -240,7 +238,7 @@ def _kubectl(cluster: ClusterNodes, *arguments: str) -> str:
         raise NoTarget("the API could not be read", evidence=[str(error)]) from error
 
 
-def _known(cluster: ClusterNodes, node: str, role: str, why: str) -> Target:
+def _make_target(cluster: ClusterNodes, node: str, role: str, why: str) -> Target:
     try:
         return Target(cluster.node(node).name, role, why)
     except NotFound as error:

@@ -51,18 +51,15 @@ class PutFolder(OnNode):
         return f"put {', '.join(name for name, _ in self.files)} into {self.folder} of {self.node}"
 
     def plan(self, node: str) -> Plan:
-        gone = Command(node, ("test", "!", "-e", self.folder))
+        directory_is_absent = Command(node, ("test", "!", "-e", self.folder))
+        inject = [Command(node, ("mkdir", "-m", "700", self.folder))]
+        for name, text in self.files:
+            inject.append(Command.shell(node, f"umask 077; cat >{self.folder}/{name}", stdin=text))
         return Plan(
-            before=(StateIs(node, "running"), gone),
-            inject=(
-                Command(node, ("mkdir", "-m", "700", self.folder)),
-                *(
-                    Command.shell(node, f"umask 077; cat >{self.folder}/{name}", stdin=text)
-                    for name, text in self.files
-                ),
-            ),
+            before=(StateIs(node, "running"), directory_is_absent),
+            inject=tuple(inject),
             undo=(Command(node, ("rm", "-rf", self.folder)),),
-            healed=(gone,),
+            healed=(directory_is_absent,),
         )
 
 
@@ -90,25 +87,26 @@ class VisitingImage(OnNodes):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
-        there = f"found=$({listed(self.image)})"
-        lacks = tuple(Command.shell(node, f'{there} && test -z "$found"') for node in nodes)
-        remove = f'{there} && if test -n "$found"; then crictl rmi {self.image}; fi'
+        find_image = f"found=$({listed(self.image)})"
+        lack_image = tuple(
+            Command.shell(node, f'{find_image} && test -z "$found"') for node in nodes
+        )
+        remove = f'{find_image} && if test -n "$found"; then crictl rmi {self.image}; fi'
         return (
             Plan(
-                before=(*(StateIs(node, "running") for node in nodes), *lacks),
+                before=(*(StateIs(node, "running") for node in nodes), *lack_image),
                 inject=(),
                 undo=tuple(Command.shell(node, remove) for node in nodes),
-                healed=lacks,
+                healed=lack_image,
             ),
         )
 
 
 def listed(image: str) -> str:
-    """Return the command that prints the name of an image if the node has it,
-    and fails if the node cannot tell.
+    """Return the command that prints an image's name if the node has the image.
 
-    The command asks containerd itself, because `crictl images NAME` lists all images (seen with
-    2.4; CRI allows containerd to ignore the filter).
+    The command fails if the node cannot tell. It queries containerd itself, because `crictl images
+    NAME` lists all images (seen with 2.4; CRI allows containerd to ignore the filter).
     """
     return f"ctr --namespace k8s.io images list --quiet name=={image}"
 
@@ -141,39 +139,35 @@ class VisitingRegistry(OnNode):
         return f"let {self.subject} run the registries {', '.join(self.registries)} for a while"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        node = node_name(cluster, self.node)
-        nodes = [node_name(cluster, node) for node in self.asking]
+        server = node_name(cluster, self.node)
+        clients = [node_name(cluster, node) for node in self.asking]
         units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)
-        files = " ".join(
-            f"{directory}/{name}{end}"
-            for directory, end in ((registries.FOLDER, ".yml"), (registries.DATA, ""))
-            for name in self.registries
+        config_files = [f"{registries.FOLDER}/{name}.yml" for name in self.registries]
+        data_directories = [f"{registries.DATA}/{name}" for name in self.registries]
+        server_paths = " ".join(config_files + data_directories)
+        client_directory = f"{registries.CERTS}/{self.source}"
+
+        # All registries share a binary and a unit file, which are removed with the last registry.
+        remove_shared_files = (
+            f"ls {registries.FOLDER}/*.yml >/dev/null 2>&1 || "
+            f"rm -rf {registries.UNIT} {services.PROGRAMS}/registry-*"
         )
-        # All registries share a program and a unit file, which are removed with the last registry.
-        last = (
-            f"ls {registries.FOLDER}/*.yml >/dev/null 2>&1 || rm -rf {registries.UNIT} "
-            f"{services.PROGRAMS}/registry-*"
-        )
-        remove = (
+        remove_registries = (
             f"systemctl disable --now {units} 2>/dev/null; "
-            f"rm -rf {files} && {{ {last}; }} && systemctl daemon-reload"
+            f"rm -rf {server_paths} && {{ {remove_shared_files}; }} && systemctl daemon-reload"
         )
-        directory = f"{registries.CERTS}/{self.source}"
-        gone = (
-            Command.shell(node, f"for f in {files}; do test ! -e $f || exit 1; done"),
-            *(Command(each, ("test", "!", "-e", directory)) for each in nodes),
+        are_running = [StateIs(node, "running") for node in dict.fromkeys([server, *clients])]
+        nothing_exists = (
+            Command.shell(server, f"for f in {server_paths}; do test ! -e $f || exit 1; done"),
+            *(Command(client, ("test", "!", "-e", client_directory)) for client in clients),
         )
-        return (
-            Plan(
-                before=(
-                    *(StateIs(each, "running") for each in dict.fromkeys((node, *nodes))),
-                    *gone,
-                ),
-                inject=(),
-                undo=(
-                    *(Command(each, ("rm", "-rf", directory)) for each in nodes),
-                    Command.shell(node, remove),
-                ),
-                healed=gone,
+        plan = Plan(
+            before=(*are_running, *nothing_exists),
+            inject=(),
+            undo=(
+                *(Command(client, ("rm", "-rf", client_directory)) for client in clients),
+                Command.shell(server, remove_registries),
             ),
+            healed=nothing_exists,
         )
+        return (plan,)

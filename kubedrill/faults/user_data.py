@@ -16,8 +16,8 @@ from kubedrill.providers.base import ClusterNodes
 
 # The namespaces of drills and of their probes.
 OWN = (namespaces.DRILLS, namespaces.PROBES)
-_FRESH = "run the drill on a new cluster: invoke scenario NAME --fresh"
-_LONE_PODS = "give each pod a controller, such as a Deployment"
+_FRESH_ADVICE = "run the drill on a new cluster: invoke scenario NAME --fresh"
+_LONE_POD_ADVICE = "give each pod a controller, such as a Deployment"
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,7 @@ class DataPolicy:
 
     allows_empty_dirs: bool = False
     empty_dir_advice: str = ""
-    fresh_advice: str = _FRESH
+    fresh_advice: str = _FRESH_ADVICE
 
 
 @dataclass(frozen=True)
@@ -55,8 +55,9 @@ def applying(policy: DataPolicy) -> Iterator[None]:
 
 
 def evicted(cluster: ClusterNodes, node: str, pods: Collection[str] | None = None) -> list[str]:
-    """Return what users lose if all pods of a node are evicted: files in emptyDir volumes,
-    pods without a controller.
+    """Return what users lose if the pods of a node are evicted.
+
+    They lose the files in emptyDir volumes, and the pods that have no controller.
 
     Args:
         pods: NAMESPACE/NAME of each pod that is evicted, if not all are.
@@ -81,7 +82,7 @@ def find_refusal(
     if empty_dirs and policy.empty_dir_advice:
         todo.append(policy.empty_dir_advice)
     if lone_pods:
-        todo.append(_LONE_PODS)
+        todo.append(_LONE_POD_ADVICE)
     if policy.fresh_advice:
         todo.append(f"or {policy.fresh_advice}" if todo else policy.fresh_advice)
     return Refusal([*empty_dirs, *lone_pods], todo)
@@ -94,8 +95,8 @@ def _find_losses(
 ) -> tuple[list[str], list[str]]:
     """Return the emptyDir volumes with files, and the pods without a controller."""
 
-    def describe(found: Sequence[node_data.Data]) -> list[str]:
-        return [data.description for data in found if pods is None or data.pod in pods]
+    def describe(losses: Sequence[node_data.Data]) -> list[str]:
+        return [loss.description for loss in losses if pods is None or loss.pod in pods]
 
     survey = Survey.of(cluster.nodes, cluster.slow)
     empty_dirs = node_data.select_existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
@@ -111,12 +112,13 @@ def stored(cluster: Cluster) -> list[str]:
         survey = Survey.of(cluster.nodes, cluster.slow)
     except NoSurvey:
         survey = None
-    return [
-        f"{node.name}: {data}"
-        for node in cluster.nodes
-        for data in node_data.on_disk(cluster.spec, node, survey, OWN)
-        if data.stops and not (data.volume and data.volume.claim.partition("/")[0] in OWN)
-    ]
+    descriptions = []
+    for node in cluster.nodes:
+        for data in node_data.on_disk(cluster.spec, node, survey, OWN):
+            claim_namespace = data.volume.claim.partition("/")[0] if data.volume else None
+            if data.stops and claim_namespace not in OWN:
+                descriptions.append(f"{node.name}: {data}")
+    return descriptions
 
 
 def summary(found: Sequence[str]) -> str:
