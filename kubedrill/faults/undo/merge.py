@@ -92,10 +92,10 @@ def _merge(before: Any, written: Any, current: Any) -> Any:
     if current is _MISSING:
         return current
     if kinds == {dict}:
-        mappings = [{} if version is _MISSING else version for version in versions]
+        mappings: list[Any] = [{} if version is _MISSING else version for version in versions]
         return _merge_mappings(*mappings)
     if kinds == {list}:
-        lists = [[] if version is _MISSING else version for version in versions]
+        lists: list[Any] = [[] if version is _MISSING else version for version in versions]
         return _merge_lists(*lists)
     if all(isinstance(version, str) for version in versions) and "\n" in before:
         return take_back(before, written, current)
