@@ -37,7 +37,7 @@ class ApiRequest:
         revision: the resourceVersion from which a watch goes on; 0 if it begins with all objects.
         end: None while a watch is open, or if its API server died.
         timeout: its timeoutSeconds, or 0.
-        is_cut: whether an earlier fault or restart has ended it, unknown to the log.
+        is_cut: whether an earlier fault or restart ended the request, which the log does not show.
     """
 
     client: str
@@ -61,13 +61,15 @@ class ApiRequest:
 
     @property
     def is_granted(self) -> bool:
-        """A watch may be granted, and then bring nothing but an error."""
+        """Whether the server accepted the request. A granted watch may still end in an error."""
         return self.status < 300
 
     @property
     def has_timed_out(self) -> bool:
         """Whether the server has ended the watch after its timeoutSeconds."""
-        return self.end is not None and 0 < 0.9 * self.timeout <= self.end - self.start
+        if self.end is None or self.timeout <= 0:
+            return False
+        return self.end - self.start >= 0.9 * self.timeout
 
     def is_open_at(self, moment: float) -> bool:
         """Return whether the request had begun, and not ended."""
@@ -75,7 +77,8 @@ class ApiRequest:
 
     def measure(self, now: float) -> float:
         """Return for how many seconds the request was open until now."""
-        return (now if self.end is None else min(now, self.end)) - self.start
+        end = now if self.end is None else min(now, self.end)
+        return end - self.start
 
 
 def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]:
@@ -98,17 +101,17 @@ def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]
 
 
 def _name_client(entry: Mapping[str, Any], node: str) -> str:
-    """Return '' for a person, and for kubedrill's probes."""
+    """Return the pod or kubelet that sent a request; '' for a person, and for the probes."""
     user = entry["user"].get("username", "")
-    program = entry.get("userAgent", "").partition("/")[0]
-    pod = entry["user"].get("extra", {}).get(_POD_NAME)
+    binary = entry.get("userAgent", "").partition("/")[0]
+    pod_names = entry["user"].get("extra", {}).get(_POD_NAME)
     if user.startswith("system:node:"):
         return f"{KUBELET} of {user.removeprefix('system:node:')}"
-    if not pod and program in STATIC_PODS:  # each calls the API server of its own node
-        return f"{namespaces.SYSTEM}/{program}-{node}"
-    if pod and user.startswith("system:serviceaccount:"):
+    if not pod_names and binary in STATIC_PODS:  # each calls the API server of its own node
+        return f"{namespaces.SYSTEM}/{binary}-{node}"
+    if pod_names and user.startswith("system:serviceaccount:"):
         namespace = user.split(":")[2]
-        return "" if namespace == namespaces.PROBES else f"{namespace}/{pod[0]}"
+        return "" if namespace == namespaces.PROBES else f"{namespace}/{pod_names[0]}"
     return ""
 
 
@@ -122,15 +125,17 @@ def _read_request(
         return int(query[key]) if query.get(key, "").isdecimal() else 0
 
     target = entry["objectRef"]
-    terms = f"{query.get('labelSelector', '')},{query.get('fieldSelector', '')}".split(",")
+    resource_parts = [target.get("resource"), target.get("apiGroup")]
+    terms = query.get("labelSelector", "").split(",") + query.get("fieldSelector", "").split(",")
+    begins_with_all_objects = query.get("sendInitialEvents") == "true"
     return ApiRequest(
         client=client,
         agent=entry.get("userAgent", ""),
         verb=entry["verb"],
-        resource=".".join(filter(None, [target.get("resource"), target.get("apiGroup")])),
+        resource=".".join(filter(None, resource_parts)),
         namespace=target.get("namespace", ""),
         name=target.get("name", ""),
-        revision=0 if query.get("sendInitialEvents") == "true" else read_number("resourceVersion"),
+        revision=0 if begins_with_all_objects else read_number("resourceVersion"),
         start=read_time("requestReceivedTimestamp"),
         end=None if entry["stage"] == "ResponseStarted" else read_time("stageTimestamp"),
         selectors=",".join(sorted(filter(None, terms))),

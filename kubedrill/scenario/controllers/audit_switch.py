@@ -1,4 +1,4 @@
-"""Give a running cluster the audit log, and find out who did not survive the restart for it."""
+"""Switch on the audit log of a running cluster, and find the watches that this restart ends."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Watchers(NamedTuple):
 
     Args:
         counts: the open watches of each resource.
-        pods: the user's that have a connection to the API.
+        pods: the user's pods that have a connection to the API.
     """
 
     counts: Counter[str]
@@ -45,7 +45,8 @@ def switch_on(lab: Lab) -> Iterator[None]:
     if lab.controllers.is_audited:
         yield
         return
-    with contextlib.nullcontext() if audit_log.is_built_in(lab) else _restart_with_log(lab):
+    logging = contextlib.nullcontext() if audit_log.is_built_in(lab) else _restart_with_log(lab)
+    with logging:
         lab.controllers.is_audited = True
         try:
             yield
@@ -60,13 +61,14 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
     lab.rollbacks.require_consent(change)
     require_no_clash(lab.cluster, change)
     first = lab.read(partial(_find_watchers, lab))
-    lab.hold(1)  # what only one look sees may be a short wait
+    lab.hold(1)  # a watch that is open at only one of the two times may be a short wait
     second = lab.read(partial(_find_watchers, lab))
     before = Watchers(first.counts & second.counts, first.pods & second.pods)
     lab.say("restarting the API server with an audit log, which tells who watches what")
-    with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
+    # The outer stack keeps the line of progress on the screen while the inner one runs the undo.
+    with contextlib.ExitStack() as progress_stack, contextlib.ExitStack() as fault_stack:
         journal = Journal.of(lab.cluster.spec.name)
-        stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
+        fault_stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
         try:
             with live_line.running("the API server to restart"):
                 for node in nodes:
@@ -79,7 +81,9 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
             yield
         finally:
             lab.say("restarting the API server without its audit log")
-            undoing.enter_context(live_line.running("the API server to restart without its log"))
+            progress_stack.enter_context(
+                live_line.running("the API server to restart without its log")
+            )
 
 
 def _find_watchers(lab: Lab) -> Watchers:
@@ -89,33 +93,39 @@ def _find_watchers(lab: Lab) -> Watchers:
         output = node.run(["sh", "-c", f"{script} | grep _longrunning_"], show=False).stdout
         for resource, count in _WATCH_GAUGE.findall(output):
             counts[resource] += int(count)
-    sources = set()
+    client_addresses = set()
     for node in (*lab.control_planes(), *lab.workers()):
         script = f"{_CONNECTIONS} --family ipv6; {_CONNECTIONS} --family ipv4"
         output = node.run(["sh", "-c", script], show=False).stdout
-        sources.update(re.findall(r"ESTABLISHED src=(\S+)", output))
-    connected = workloads.name_workloads(pod for pod in lab.api.pods() if pod.ip in sources)
-    return Watchers(counts, frozenset(filter(workloads.is_users, connected)))
+        client_addresses.update(re.findall(r"ESTABLISHED src=(\S+)", output))
+    connected_pods = workloads.name_workloads(
+        pod for pod in lab.api.pods() if pod.ip in client_addresses
+    )
+    return Watchers(counts, frozenset(filter(workloads.is_users, connected_pods)))
 
 
 def _await_watchers(lab: Lab, before: Watchers) -> None:
-    """The log has only those watches that are opened again, so keep what is known of the others."""
-    resources, pods = set(before.counts), set(before.pods)
+    """Wait until clients watch again, and record the pods and resources whose watches stay lost.
+
+    The audit log has only the watches that are opened again, so it would not show this loss.
+    """
+    lost_resources = set(before.counts)
+    lost_pods = set(before.pods)
 
     def list_missing() -> list[str]:
-        now = _find_watchers(lab)
-        resources.intersection_update(before.counts - now.counts)
-        pods.difference_update(now.pods)
-        pods.intersection_update(workloads.name_workloads(lab.api.pods()))
-        return [*sorted(pods), *sorted(resources)]
+        watchers = _find_watchers(lab)
+        lost_resources.intersection_update(before.counts - watchers.counts)
+        lost_pods.difference_update(watchers.pods)
+        lost_pods.intersection_update(workloads.name_workloads(lab.api.pods()))
+        return [*sorted(lost_pods), *sorted(lost_resources)]
 
     with contextlib.suppress(TimedOut):
         lab.expect_quietly(list_missing, lambda missing: (not missing, ""), within=WITHIN, every=2)
-    lab.controllers.lost_pods = pods
+    lab.controllers.lost_pods = lost_pods
     if before.pods:
-        lab.controllers.lost_resources = resources
-    elif resources:
+        lab.controllers.lost_resources = lost_resources
+    elif lost_resources:
         lab.note(
             "no pod of yours had a connection to the API, but since its restart for the audit log "
-            f"there are fewer watches of {join_some(sorted(resources))}"
+            f"there are fewer watches of {join_some(sorted(lost_resources))}"
         )

@@ -32,9 +32,9 @@ from kubedrill.system import check_results, live_line
 from kubedrill.system.wait import CheckResult
 
 _BASELINE_SECONDS = 5
-# Seconds between two looks at reactions and watches. Each look starts several programs.
+# Seconds between two polls of reactions and watches. Each poll starts several processes.
 _POLL = 1.0
-# Seconds that looks may take on top of a limit.
+# Seconds that polls may take on top of a limit.
 _SLACK = OVERTIME + 120
 # While nothing on the path of a request is broken, none should fail. These allow for a slow host.
 _LONGEST_OUTAGE = 5
@@ -67,19 +67,19 @@ class ControllerCheck:
         lab.from_now()
         self.built_in = BuiltInReactions(lab, workload.run_hello(lab, 2))
         self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
-        self._usual = self._try_reactions()
+        self._healthy_times = self._try_reactions()
         lab.baseline(_BASELINE_SECONDS)
         resources = lab.kubectl("api-resources", "--no-headers", check=False).stdout
         self.workloads = lab.read(self._read_workloads)
         self._before = PodsAtFault(lab.now(), self.workloads, watches.read_kinds(resources))
         containers = workloads.list_containers(lab)
-        self._starts = workloads.count_restarts(containers)
+        self._restarts_before = workloads.count_restarts(containers)
         self._log = AuditLog(lab, containers)
         lab.read(self.read_log)  # a power cut may take the end of the log
         self._rows: list[ControllerRow | Unmeasured] = []
-        self._frozen: tuple[str, ...] = ()
-        self._times: list[ReactionTime] = []
-        self._waited = (0.0, 0.0)
+        self._frozen_pods: tuple[str, ...] = ()
+        self._reaction_times: list[ReactionTime] = []
+        self._recovery_window = (0.0, 0.0)
 
     def read_log(self) -> list[ApiRequest]:
         """Return what controllers have requested so far."""
@@ -93,18 +93,23 @@ class ControllerCheck:
         return workloads.count_restarts(workloads.list_containers(self._lab))
 
     def _try_reactions(self) -> dict[str, float | None]:
+        """Return the seconds that each reaction takes on the healthy cluster."""
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in self._reactions]
-        for timer in timers[: len(lab.controllers.reactions)]:
+        user_timers = timers[: len(lab.controllers.reactions)]
+        for timer in user_timers:
             with contextlib.suppress(KubedrillError):
-                if check_results.read(timer.reaction.check(timer.word))[0]:
+                has_effect, _ = check_results.read(timer.reaction.check(timer.word))
+                if has_effect:
                     raise Inconclusive(
                         f'the effect of "{timer.reaction.name}" is there before its change; let '
                         "both commands use $KUBEDRILL_WORD, which is new for each try"
                     )
         with live_line.running("each reaction on the healthy cluster"):
             within = max((timer.patience for timer in timers), default=0) + _SLACK
-            lab.expect_quietly(lambda: _poll(timers), _is_over, within=within, every=_POLL / 2)
+            lab.expect_quietly(
+                lambda: _poll_timers(timers), _is_over, within=within, every=_POLL / 2
+            )
         times = [timer.read() for timer in timers]
         for time in times:
             if not time.is_ok:
@@ -119,45 +124,54 @@ class ControllerCheck:
                 all get it, since they may depend on that one, unless the user has set a limit.
         """
         lab = self._lab
-        within = max([lab.controllers.within, *(reaction.within or 0 for reaction in more)])
+        longest_extra_limit = max((reaction.within or 0 for reaction in more), default=0)
+        within = max(lab.controllers.within, longest_extra_limit)
         limit = lab.cluster.limit(lab.controllers.choose_limit(within))
-        reactions = [*more, *(replace(reaction, within=within) for reaction in self._reactions)]
+        reactions = list(more)
+        reactions += [replace(reaction, within=within) for reaction in self._reactions]
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         self._log.rewind()
-        self._frozen = fault.frozen
-        is_watching = False
+        self._frozen_pods = fault.frozen
+        have_watches_settled = False
 
-        def look() -> list[str]:
-            nonlocal is_watching
-            waiting = _poll(timers)
-            if not is_watching:
-                waited = lab.now() - fault.zero
+        def list_awaited() -> list[str]:
+            nonlocal have_watches_settled
+            awaited = _poll_timers(timers)
+            if not have_watches_settled:
+                elapsed = lab.now() - fault.zero
                 self._rows = self._list_rows(fault, limit)
-                awaited = [row.name for row in self._rows if waited < _find_patience(row, limit)]
-                is_watching = not awaited
-                waiting += awaited
-            live_line.now(", ".join(waiting))
-            return waiting
+                unsettled = [row.name for row in self._rows if elapsed < _find_patience(row, limit)]
+                have_watches_settled = not unsettled
+                awaited += unsettled
+            live_line.now(", ".join(awaited))
+            return awaited
 
         lab.say(f"waiting up to {limit:g} s for controllers to watch and react again")
-        known = [lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline]
+        allowances = [
+            lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline
+        ]
+        timeout = max([within, *allowances]) + _SLACK
         with live_line.running("controllers to watch and react again"):
-            lab.expect_quietly(look, _is_over, within=max([within, *known]) + _SLACK, every=_POLL)
-        self._times = [timer.read(self._usual.get(timer.reaction.name)) for timer in timers]
-        self._waited = (fault.zero, lab.now())
+            lab.expect_quietly(list_awaited, _is_over, within=timeout, every=_POLL)
+        self._reaction_times = []
+        for timer in timers:
+            healthy_time = self._healthy_times.get(timer.reaction.name)
+            self._reaction_times.append(timer.read(healthy_time))
+        self._recovery_window = (fault.zero, lab.now())
         if not fault.frozen:
             self._log.mark_cut(fault.since)
 
     def _list_rows(self, fault: Interruption, limit: float) -> list[ControllerRow | Unmeasured]:
-        lab, now = self._lab, self._lab.now()
+        lab = self._lab
+        now = lab.now()
         # An API server that shuts down ends watches before `since`.
-        starts = [span.injected for span in lab.spans if span.injected >= self._before.moment]
-        before = replace(self._before, moment=min([fault.since, *starts]))
+        fault_starts = [span.injected for span in lab.spans if span.injected >= self._before.moment]
+        before = replace(self._before, moment=min([fault.since, *fault_starts]))
         comparison = WatchComparison(self.read_log(), before, self._read_workloads(), fault, now)
         rows = comparison.list_rows(limit)
-        for number, row in enumerate(rows):
+        for index, row in enumerate(rows):
             if isinstance(row, ControllerRow):
-                rows[number] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
+                rows[index] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
         return rows
 
     def add_reactions(self, reactions: Sequence[Reaction]) -> None:
@@ -166,8 +180,8 @@ class ControllerCheck:
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         within = max(timer.patience for timer in timers) + _SLACK
         with live_line.running("further reactions"):
-            lab.expect_quietly(lambda: _poll(timers), _is_over, within=within, every=_POLL)
-        self._times += [timer.read() for timer in timers]
+            lab.expect_quietly(lambda: _poll_timers(timers), _is_over, within=within, every=_POLL)
+        self._reaction_times += [timer.read() for timer in timers]
 
     def require_recovery(self, *, counts_restarts: bool = True) -> None:
         """End sampling, and require the watches, the reactions, and that traffic went on.
@@ -177,26 +191,7 @@ class ControllerCheck:
         """
         lab = self._lab
         lab.verify()
-        restarts = self._count_restarts()
-        judged = [row for row in self._rows if isinstance(row, ControllerRow)]
-        rows = [replace(row, restarts=restarts[row.name]) for row in judged]
-        frozen = [name for pod, name in self.workloads.items() if pod in self._frozen]
-        lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
-        others = [row for row in self._rows if isinstance(row, Unmeasured)]
-        demands = lab.controllers
-        if demands.has_requests is None:
-            demands = replace(demands, has_requests=bool(lab.monitor.own))
-        found = coverage.add_doubts([*rows, *others], self.workloads, frozen, demands)
-        observations: list[Observation] = [*found]
-        own = [row for row in rows if is_users(row.name)]
-        if demands.restarts is not None and counts_restarts:
-            lab.assume_true("a pod of yours watches the API", bool(own), f"{len(own)} workloads")
-            observations += [RestartCount(row.name, row.restarts, demands.restarts) for row in own]
-        added = {reaction.name for reaction in demands.reactions}
-        of_user = [time for time in self._times if time.name in added]
-        if doubt := controllers.describe_unproven(own, of_user):
-            lab.note(doubt)
-        for observation in (*observations, *self._times):
+        for observation in self._list_observations(counts_restarts):
             self._require(observation)
         # On a named cluster, minutes of cleaning up come before the result.
         lab.say(controllers.sum_up(lab.requirements))
@@ -204,21 +199,59 @@ class ControllerCheck:
             lab.require_downtime(probe, _LONGEST_OUTAGE)
             lab.require_failures(probe, _FAILED_PERCENT)
 
+    def _list_observations(self, counts_restarts: bool) -> list[Observation]:
+        """Return all that is required of controllers: watches, restarts and reactions.
+
+        Raises:
+            Inconclusive: the audit log shows too little for a verdict.
+        """
+        lab = self._lab
+        restarts = self._count_restarts()
+        measured_rows = [row for row in self._rows if isinstance(row, ControllerRow)]
+        rows = [replace(row, restarts=restarts[row.name]) for row in measured_rows]
+        unmeasured_rows = [row for row in self._rows if isinstance(row, Unmeasured)]
+        frozen = [name for pod, name in self.workloads.items() if pod in self._frozen_pods]
+        lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
+
+        demands = lab.controllers
+        if demands.has_requests is None:
+            demands = replace(demands, has_requests=bool(lab.monitor.own))
+        all_rows = coverage.add_doubts([*rows, *unmeasured_rows], self.workloads, frozen, demands)
+        observations: list[Observation] = list(all_rows)
+
+        user_rows = [row for row in rows if is_users(row.name)]
+        if demands.restarts is not None and counts_restarts:
+            count = f"{len(user_rows)} workloads"
+            lab.assume_true("a pod of yours watches the API", bool(user_rows), count)
+            for row in user_rows:
+                observations.append(RestartCount(row.name, row.restarts, demands.restarts))
+
+        user_reactions = {reaction.name for reaction in demands.reactions}
+        user_times = [time for time in self._reaction_times if time.name in user_reactions]
+        if doubt := controllers.describe_unproven(user_rows, user_times):
+            lab.note(doubt)
+        return [*observations, *self._reaction_times]
+
     def _count_restarts(self) -> Mapping[str, int]:
         owners = self.workloads | self._lab.read(self._read_workloads)
         restarts: Counter[str] = Counter()
-        for pod, count in (self.count_starts() - self._starts).items():
+        new_restarts = self.count_starts() - self._restarts_before
+        for pod, count in new_restarts.items():
             restarts[owners.get(pod, pod)] += count
         return restarts
 
     def _require(self, observation: Observation) -> None:
-        """A busy host may make a controller late, or cost it a Lease. It makes none deaf."""
+        """Add the requirement for an observation, with an excuse if the host was too busy.
+
+        A busy host may make a controller late, or cost it a Lease. But it never keeps a
+        controller from watching again.
+        """
         lab = self._lab
         requirement = controllers.as_requirement(observation)
         is_timed = isinstance(observation, ControllerRow | ReactionTime) and observation.after
         may_be_late = is_timed or isinstance(observation, RestartCount)
         if requirement.state == "not met":
-            excuse = lab.excuse([self._waited]) if may_be_late else lab.too_slow()
+            excuse = lab.excuse([self._recovery_window]) if may_be_late else lab.too_slow()
             requirement = rules.with_excuse(requirement, excuse)
         lab.add_requirement(requirement)
 
@@ -227,10 +260,13 @@ def _find_patience(row: ControllerRow | Unmeasured, limit: float) -> float:
     """Return for how many seconds after the fault a row may still change."""
     if isinstance(row, Unmeasured):
         return limit if row.reason in (NoEvidence.RARE, NoEvidence.WAITING) else 0
-    return max(limit, row.known) + OVERTIME if row.after is None else 0
+    if row.after is not None:
+        return 0
+    return max(limit, row.known) + OVERTIME
 
 
-def _poll(timers: Sequence[ReactionTimer]) -> list[str]:
+def _poll_timers(timers: Sequence[ReactionTimer]) -> list[str]:
+    """Poll each timer once, and return the names of the reactions that are not over yet."""
     for timer in timers:
         timer.poll()
     return [timer.reaction.name for timer in timers if not timer.is_over]

@@ -16,26 +16,30 @@ def add_doubts(
     frozen: Collection[str],
     demands: ControllerDemands,
 ) -> list[ControllerRow | Unmeasured]:
-    """Return the rows, the user's and the worst first. Those that forbid a pass are doubts.
+    """Return the rows, with those marked as doubts that forbid a pass.
+
+    The rows of the user's workloads come first, and among them the worst.
 
     Args:
         frozen: the workloads whose leaders were frozen. Their takeover is a measurement.
     """
-    lost = {workloads.get(pod) for pod in demands.lost_pods}
-    judged = [*frozen, *(row.name for row in rows if isinstance(row, ControllerRow))]
-    is_measured = any(is_users(name) and name not in demands.bystanders for name in judged)
+    lost_workloads = {workloads.get(pod) for pod in demands.lost_pods}
+    measured_workloads = [*frozen, *(row.name for row in rows if isinstance(row, ControllerRow))]
+    is_measured = any(
+        is_users(name) and name not in demands.bystanders for name in measured_workloads
+    )
     is_measured = is_measured or bool(demands.reactions or demands.has_requests)
-    found: list[ControllerRow | Unmeasured] = []
+    marked_rows: list[ControllerRow | Unmeasured] = []
     for row in rows:
-        if row.name in lost and row.is_ok:
-            found.append(Unmeasured(row.name, NoEvidence.LOST, is_doubt=True))
+        if row.name in lost_workloads and row.is_ok:
+            marked_rows.append(Unmeasured(row.name, NoEvidence.LOST, is_doubt=True))
         elif isinstance(row, Unmeasured) and row.name not in demands.bystanders:
-            found.append(replace(row, is_doubt=not is_measured))
+            marked_rows.append(replace(row, is_doubt=not is_measured))
         else:
-            found.append(row)
+            marked_rows.append(row)
     for resource in sorted(demands.lost_resources):
-        found.append(Unmeasured(f"a watcher of {resource}", NoEvidence.LOST, is_doubt=True))
-    return sorted(found, key=_rank)
+        marked_rows.append(Unmeasured(f"a watcher of {resource}", NoEvidence.LOST, is_doubt=True))
+    return sorted(marked_rows, key=_rank)
 
 
 def _rank(row: ControllerRow | Unmeasured) -> tuple[bool, ...]:

@@ -40,13 +40,13 @@ class ControllerDemands:
     Args:
         within: seconds in which each watch must be open again, and each reaction must come.
         is_firm: whether the user has set that limit, so that nothing may raise it.
-        restarts: of the containers of each of the user's controllers; None for any number.
+        restarts: how often each of the user's controllers may restart; None for any number.
         baseline: the seconds that each controller and reaction took in an earlier rehearsal.
         bystanders: the workloads that were there before a rehearsal's own.
         has_requests: whether the user has named requests to measure. None outside a rehearsal.
         is_audited: whether the API servers log watches already.
-        lost_pods: those that did not connect again after the restart for the audit log.
-        lost_resources: those that have fewer watches since then.
+        lost_pods: the pods that did not connect again after the restart for the audit log.
+        lost_resources: the resources that have fewer watches since then.
     """
 
     within: float = WITHIN
@@ -60,12 +60,15 @@ class ControllerDemands:
     lost_pods: Collection[str] = ()
     lost_resources: Collection[str] = ()
 
-    def choose_limit(self, own: float | None) -> float:
-        """Return the limit of something that may have one of its own."""
-        limit = own or self.within
+    def choose_limit(self, own_limit: float | None) -> float:
+        """Return the limit of a reaction or a watch, which may have a limit of its own."""
+        limit = own_limit or self.within
         return min(limit, self.within) if self.is_firm else limit
 
     def find_allowance(self, name: str, limit: float) -> float:
-        """Return the seconds that the baseline accepts of what was late there; else 0."""
-        before = self.baseline.get(name, 0)
-        return round(1.5 * before) if before > limit else 0
+        """Return the seconds allowed to a controller or reaction that was late in the baseline.
+
+        If it was on time there, return 0.
+        """
+        baseline_seconds = self.baseline.get(name, 0)
+        return round(1.5 * baseline_seconds) if baseline_seconds > limit else 0

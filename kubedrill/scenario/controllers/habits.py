@@ -1,4 +1,7 @@
-"""Derive from all that a pod did before a fault what it must do again after it. Pure."""
+"""Find the habits of a pod: the requests that it kept making before a fault. Pure.
+
+After the fault, the pod must make these requests again.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,14 @@ from kubedrill.scenario.controllers.workloads import is_users
 # Seconds that a watch must stay open to count. The API server grants a watch from a revision that
 # is too old or too new, and ends it with an error within 3 s.
 LASTING = 4.0
-# Seconds for which two watches must be open together. The log has an end a moment late.
-_TOGETHER = 0.5
+# Seconds for which two watches must be open together. The log records an end a moment late.
+_MIN_OVERLAP = 0.5
 # Seconds. Informers set a timeoutSeconds of five minutes or more.
 _SHORT_TIMEOUT = 120
 # Seconds within which a client renews a watch that has timed out: client-go's longest backoff.
 _RENEWAL = 60
 # A watch of one such object ends with the object.
-_MORTAL = ("pods", "jobs.batch")
+_SHORT_LIVED_RESOURCES = ("pods", "jobs.batch")
 
 
 class HabitKind(Enum):
@@ -31,7 +34,7 @@ class HabitKind(Enum):
     POLLS = auto()
     # The fault has hit a wait for one object.
     WAITS = auto()
-    # It has listed, or waited for one object. It may do that again, but need not.
+    # The pod has listed, or waited for one object. It may do that again, but need not.
     UNKNOWN = auto()
 
 
@@ -54,28 +57,27 @@ class Habit:
 def list_habits(requests: Sequence[ApiRequest], moment: float) -> list[Habit]:
     """Return the habits of one client at a moment, from its requests in their order."""
     earlier = [request for request in requests if request.start <= moment and request.is_granted]
-    watches = _group(earlier, "watch")
-    # A watch that comes again after the fault was only pausing.
-    single = [group[0] for group in _group(requests, "watch").values() if len(group) == 1]
-    finished = [item for item in single if item.end and item.end <= moment and not item.is_cut]
-    habits = list(_list_watch_habits(watches, finished, moment))
-    watched = {(key.resource, key.selectors) for key in watches}
+    watches = _group_by_key(earlier, "watch")
+    habits = list(_list_watch_habits(watches, _list_finished_watches(requests, moment), moment))
     has_watches = any(habit.kind is HabitKind.WATCHES for habit in habits)
-    for key, lists in _group(earlier, "list").items():
-        if is_users(lists[0].client) and (key.resource, key.selectors) not in watched:
-            # Beside a watch, lists may be a reaction to its events, and end with them.
-            polls = _goes_on(lists, moment) and (not has_watches or _is_regular(lists))
-            habits.append(Habit(HabitKind.POLLS if polls else HabitKind.UNKNOWN, lists[-1]))
+    watched_objects = {(key.resource, key.selectors) for key in watches}
+    for key, lists in _group_by_key(earlier, "list").items():
+        if not is_users(lists[0].client) or (key.resource, key.selectors) in watched_objects:
+            continue
+        # Beside a watch, lists may be a reaction to its events, and end with them.
+        is_polling = _is_ongoing(lists, moment) and (not has_watches or _is_regular(lists))
+        kind = HabitKind.POLLS if is_polling else HabitKind.UNKNOWN
+        habits.append(Habit(kind, lists[-1]))
     return habits
 
 
 def count_together(watches: Iterable[ApiRequest], moment: float) -> int:
     """Return how many of the watches were open at a moment, and stayed open a little longer."""
-    later = moment + _TOGETHER
+    later = moment + _MIN_OVERLAP
     return sum(watch.is_open_at(moment) and watch.is_open_at(later) for watch in watches)
 
 
-def _group(requests: Iterable[ApiRequest], verb: str) -> dict[WatchKey, list[ApiRequest]]:
+def _group_by_key(requests: Iterable[ApiRequest], verb: str) -> dict[WatchKey, list[ApiRequest]]:
     groups: dict[WatchKey, list[ApiRequest]] = {}
     for request in requests:
         # A kubelet watches the volumes of its pods, which come and go.
@@ -85,9 +87,21 @@ def _group(requests: Iterable[ApiRequest], verb: str) -> dict[WatchKey, list[Api
     return groups
 
 
+def _list_finished_watches(requests: Sequence[ApiRequest], moment: float) -> list[ApiRequest]:
+    """Return the watches that had ended by themselves at a moment, and never came again."""
+    finished = []
+    for watches in _group_by_key(requests, "watch").values():
+        watch = watches[0]
+        # A watch that comes again after the fault was only pausing.
+        if len(watches) == 1 and watch.end and watch.end <= moment and not watch.is_cut:
+            finished.append(watch)
+    return finished
+
+
 def _list_watch_habits(
     groups: dict[WatchKey, list[ApiRequest]], finished: Sequence[ApiRequest], moment: float
 ) -> Iterator[Habit]:
+    """Yield the habit that each group of a watch and its renewals shows."""
     for watches in groups.values():
         last = watches[-1]
         is_open = any(watch.is_open_at(moment) for watch in watches)
@@ -97,23 +111,30 @@ def _list_watch_habits(
                 yield Habit(HabitKind.WATCHES, last)
         elif len(watches) == 1 and _is_wait(last, finished, moment):
             yield Habit(HabitKind.WAITS if is_open else HabitKind.UNKNOWN, last)
-        elif is_open or last.is_cut or is_renewing or _goes_on(watches, moment):
-            # A pair of watches may be in the middle of a renewal.
-            moments = [moment - seconds for seconds in range(1, 6)]
-            count = max(1, *(count_together(watches, then) for then in moments))
-            ended = [watch.measure(moment) for watch in watches if not watch.is_open_at(moment)]
-            lasting = min(LASTING, max(ended) / 2) if ended[1:] else LASTING
-            yield Habit(HabitKind.WATCHES, last, count, lasting)
+        elif is_open or last.is_cut or is_renewing or _is_ongoing(watches, moment):
+            yield _measure_watch_habit(watches, moment)
         else:
             yield Habit(HabitKind.UNKNOWN, last)
 
 
+def _measure_watch_habit(watches: Sequence[ApiRequest], moment: float) -> Habit:
+    # A pair of watches may be in the middle of a renewal, so the last five seconds count.
+    counts = [count_together(watches, moment - seconds) for seconds in range(1, 6)]
+    durations = [watch.measure(moment) for watch in watches if not watch.is_open_at(moment)]
+    lasting = LASTING
+    # If the pod's watches were always short, a new one may be short, too.
+    if len(durations) > 1:
+        lasting = min(LASTING, max(durations) / 2)
+    return Habit(HabitKind.WATCHES, watches[-1], max(1, *counts), lasting)
+
+
 def _is_wait(watch: ApiRequest, finished: Iterable[ApiRequest], moment: float) -> bool:
     """Return whether a watch that was never renewed looks like a wait that ends by itself."""
-    if watch.name and (watch.resource in _MORTAL or 0 < watch.timeout <= _SHORT_TIMEOUT):
+    has_short_timeout = 0 < watch.timeout <= _SHORT_TIMEOUT
+    if watch.name and (watch.resource in _SHORT_LIVED_RESOURCES or has_short_timeout):
         return True
     for other in finished:
-        is_alike = (other.resource, bool(other.name)) == (watch.resource, bool(watch.name))
+        is_alike = other.resource == watch.resource and bool(other.name) == bool(watch.name)
         is_young = watch.measure(moment) < 2 * other.measure(moment) + LASTING
         if other is not watch and is_alike and is_young and watch.selectors and other.selectors:
             return True
@@ -124,13 +145,14 @@ def _list_periods(requests: Sequence[ApiRequest]) -> list[float]:
     return [later.start - earlier.start for earlier, later in pairwise(requests)]
 
 
-def _goes_on(requests: Sequence[ApiRequest], moment: float) -> bool:
+def _is_ongoing(requests: Sequence[ApiRequest], moment: float) -> bool:
     """Return whether requests were repeated, and the next one is not overdue."""
     periods = _list_periods(requests)
     return bool(periods) and moment - requests[-1].start < 1.5 * max(periods) + 2
 
 
 def _is_regular(requests: Sequence[ApiRequest]) -> bool:
+    """Return whether at least three of the last five periods were about the same."""
     periods = _list_periods(requests)[-5:]
-    usual = statistics.median(periods)
-    return sum(0.8 * usual < period < 1.2 * usual for period in periods) >= 3
+    median = statistics.median(periods)
+    return sum(0.8 * median < period < 1.2 * median for period in periods) >= 3

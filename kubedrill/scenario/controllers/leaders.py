@@ -18,9 +18,9 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
 # Seconds in which a leader renews its Lease. OpenShift asks for 26.
-_RENEWAL = 30
+_RENEWAL_SECONDS = 30
 # Seconds for which an old leader must be quiet, once it can know that its Lease is lost.
-_QUIET = 15
+_QUIET_SECONDS = 15
 _NO_WORK = "neither leader had anything to write; add an entry to `reactions` in rehearse.yaml"
 
 
@@ -44,10 +44,14 @@ class Leader:
     def takeover_limit(self) -> float:
         """Seconds in which a standby must lead.
 
-        It sees both the last renewal and its end up to two retry periods late. Nothing tells the
-        retry period, which is at most a fifth of the duration in the usual settings.
+        A standby sees both the last renewal and its end up to two retry periods late. The Lease
+        does not tell the retry period, which is at most a fifth of the duration in usual settings.
         """
         return 2 * self.duration + 5
+
+
+def _name_lease(lease: Object) -> str:
+    return f"{lease['metadata']['namespace']}/{lease['metadata']['name']}"
 
 
 def _is_renewal(request: ApiRequest) -> bool:
@@ -63,8 +67,9 @@ def match_leaders(
         writers[f"{request.namespace}/{request.name}"] = request.client
     leaders = []
     for lease in leases:
-        name = f"{lease['metadata']['namespace']}/{lease['metadata']['name']}"
-        pod, spec = writers.get(name, ""), lease.get("spec", {})
+        name = _name_lease(lease)
+        pod = writers.get(name, "")
+        spec = lease.get("spec", {})
         if pod in workloads and spec.get("holderIdentity") and spec.get("leaseDurationSeconds"):
             standbys = [other for other in workloads if workloads[other] == workloads[pod]]
             standbys.remove(pod)
@@ -80,29 +85,36 @@ class Leaders:
         self._lab = lab
         self._check = check
         self._running = self._list_running()
-        self._frozen = lab.now()
+        self._frozen_at = lab.now()
         # For each leader that got a successor: whether that is a new process of its own pod.
         self._has_restarted: dict[Leader, bool] = {}
 
     def _list_running(self) -> set[tuple[str, str, int]]:
+        """Return the pod, name and attempt of each running container."""
         runs = list_containers(self._lab)
         return {(run.pod, run.name, run.attempt) for run in runs if run.is_running}
 
     def list_all(self) -> list[Leader]:
         """Return the leaders, once each has renewed its Lease under the audit log."""
 
-        def read() -> tuple[list[Leader], list[str]]:
+        def read_leaders() -> tuple[list[Leader], list[str]]:
             leases = self._list_leases()
             leaders = match_leaders(leases, self._check.read_log(), self._check.workloads)
-            known = {leader.lease for leader in leaders}
-            return leaders, [name for name in self._list_held(leases) if name not in known]
+            matched = {leader.lease for leader in leaders}
+            unmatched = [name for name in self._list_held(leases) if name not in matched]
+            return leaders, unmatched
 
-        began = self._lab.now()
+        began_at = self._lab.now()
 
-        def are_known(found: tuple[list[Leader], list[str]]) -> CheckResult:
-            return not found[1] or self._lab.now() - began > _RENEWAL, ", ".join(found[1])
+        def are_all_matched(result: tuple[list[Leader], list[str]]) -> CheckResult:
+            _, unmatched = result
+            is_over = not unmatched or self._lab.now() - began_at > _RENEWAL_SECONDS
+            return is_over, ", ".join(unmatched)
 
-        return self._lab.expect_quietly(read, are_known, within=2 * _RENEWAL, every=2)[0]
+        leaders, _ = self._lab.expect_quietly(
+            read_leaders, are_all_matched, within=2 * _RENEWAL_SECONDS, every=2
+        )
+        return leaders
 
     def _list_leases(self) -> list[Object]:
         leases = self._lab.api.items(
@@ -113,33 +125,41 @@ class Leaders:
         return list(leases)
 
     def _list_held(self, leases: list[Object]) -> list[str]:
-        """Return the Leases that have not run out. The newest renewal of any tells the time."""
+        """Return the Leases that have not expired by the time of the newest renewal of any."""
         renewals = [objects.moment(lease["spec"].get("renewTime")) for lease in leases]
         held = []
         for lease, renewed in zip(leases, renewals, strict=True):
             spec = lease["spec"]
             is_current = renewed + spec.get("leaseDurationSeconds", 0) > max(renewals)
             if spec.get("holderIdentity") and is_current:
-                held.append(f"{lease['metadata']['namespace']}/{lease['metadata']['name']}")
+                held.append(_name_lease(lease))
         return held
 
     def _read_holder(self, leader: Leader) -> str:
         namespace, _, name = leader.lease.partition("/")
         path = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
         leases = self._lab.api.items(path, fieldSelector=f"metadata.name={name}")
-        return str(leases[0]["spec"].get("holderIdentity") or "") if leases else ""
+        if not leases:
+            return ""
+        return str(leases[0]["spec"].get("holderIdentity") or "")
 
     def _has_retaken(self, leader: Leader) -> bool:
-        """A frozen process renews nothing, so such a renewal is that of its restarted container."""
+        """Return whether a frozen leader's pod has renewed its Lease since the freeze.
+
+        A frozen process renews nothing, so such a renewal comes from a restarted container.
+        """
         for request in filter(_is_renewal, self._check.read_log()):
-            is_own = request.client == leader.pod and self._frozen + 1 < request.start
-            if is_own and f"{request.namespace}/{request.name}" == leader.lease:
+            is_after_freeze = request.client == leader.pod and self._frozen_at + 1 < request.start
+            if is_after_freeze and f"{request.namespace}/{request.name}" == leader.lease:
                 return True
         return False
 
     def expect_takeover(self, leader: Leader) -> Reaction:
-        """Return the reaction to a leader that was just frozen. Alone, it needs a restart."""
-        self._frozen = self._lab.now()
+        """Return the reaction to a leader that was just frozen: another process takes its Lease.
+
+        A leader without standbys must be restarted for that.
+        """
+        self._frozen_at = self._lab.now()
 
         def has_successor(_: str) -> CheckResult:
             holder = self._read_holder(leader)
@@ -151,49 +171,56 @@ class Leaders:
             self._has_restarted[leader] = self._has_retaken(leader)
             return True, ""
 
-        within = leader.takeover_limit + (0 if leader.standbys else self._lab.controllers.within)
+        within = leader.takeover_limit
+        if not leader.standbys:
+            within += self._lab.controllers.within
         name = f"another takes the Lease {leader.lease}"
         return Reaction(name, lambda _: None, has_successor, within)
 
     def expect_standing_down(self, leader: Leader) -> Reaction:
         """Return the reaction of an old leader that wakes: it exits, or leaves work to the new."""
-        lab, woke = self._lab, self._lab.now()
-        deadline = woke + lab.cluster.limit(leader.duration)
-        old = OldLeader(leader.pod, leader.standbys, self._frozen, woke, deadline)
-        changes = [reaction.change for reaction in lab.controllers.reactions]
-        found, quiet_since = StandingDown(None), deadline
+        lab = self._lab
+        woke_at = lab.now()
+        deadline = woke_at + lab.cluster.limit(leader.duration)
+        old_leader = OldLeader(leader.pod, leader.standbys, self._frozen_at, woke_at, deadline)
+        pending_changes = [reaction.change for reaction in lab.controllers.reactions]
+        outcome = StandingDown(None)
+        quiet_since = deadline
 
         def is_decided(_: str) -> CheckResult:
-            nonlocal found, quiet_since
-            survivors = {pod for pod, *_ in self._running & self._list_running()}
+            nonlocal outcome, quiet_since
+            still_running = self._running & self._list_running()
+            survivors = {pod for pod, *_ in still_running}
             if leader.pod not in survivors or self._has_restarted.get(leader):
-                found = StandingDown(round(lab.now() - woke, 1))
+                outcome = StandingDown(round(lab.now() - woke_at, 1))
                 return True, ""
             if lab.now() < deadline:
                 return False, "it still runs"
             if self._read_holder(leader) == leader.identity:
-                has_lost_it = leader in self._has_restarted
-                found = StandingDown(None, "it has taken the Lease back" if has_lost_it else "")
+                had_lost_lease = leader in self._has_restarted
+                outcome = StandingDown(
+                    None, "it has taken the Lease back" if had_lost_lease else ""
+                )
                 return True, ""
-            while changes:  # give both leaders work
-                changes[-1](f"k{secrets.token_hex(4)}")
-                changes.pop()
+            while pending_changes:  # give both leaders work
+                pending_changes[-1](f"k{secrets.token_hex(4)}")
+                pending_changes.pop()
                 quiet_since = lab.now()
-            seen = old.judge(self._check.read_log())
-            if not seen.work and lab.now() < quiet_since + lab.cluster.limit(_QUIET):
+            judgement = old_leader.judge(self._check.read_log())
+            if not judgement.work and lab.now() < quiet_since + lab.cluster.limit(_QUIET_SECONDS):
                 return False, "it still runs"
-            found = seen
+            outcome = judgement
             return True, ""
 
         def conclude(time: ReactionTime) -> ReactionTime:
-            if found.work:
-                problem = f"two leaders are active, since {leader.pod} goes on ({found.work})"
+            if outcome.work:
+                problem = f"two leaders are active, since {leader.pod} goes on ({outcome.work})"
                 fix = "fix: exit as soon as the Lease cannot be renewed"
                 return replace(time, after=None, problem=f"{problem}; {fix}")
-            if found.after is not None:
-                return replace(time, after=found.after)
-            why = _NO_WORK if leader in self._has_restarted else "nobody took its Lease"
-            return replace(time, after=None, problem=time.problem or why, is_measured=False)
+            if outcome.after is not None:
+                return replace(time, after=outcome.after)
+            reason = _NO_WORK if leader in self._has_restarted else "nobody took its Lease"
+            return replace(time, after=None, problem=time.problem or reason, is_measured=False)
 
         name = f"the old leader of {leader.lease} stands down"
         return Reaction(name, lambda _: None, is_decided, leader.takeover_limit, conclude)

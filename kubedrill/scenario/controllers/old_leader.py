@@ -14,7 +14,12 @@ _NO_WORK = ("events", "events.k8s.io", LEASES, ".authentication.k8s.io", ".autho
 
 
 class StandingDown(NamedTuple):
-    """The seconds until an old leader's last work; else what it went on with, or '' if unknown."""
+    """What an old leader did after it woke.
+
+    Args:
+        after: seconds until its last work; None if it did not stop, or if that is unknown.
+        work: what it went on doing; '' if it stopped, or if that is unknown.
+    """
 
     after: float | None
     work: str = ""
@@ -25,7 +30,9 @@ class OldLeader:
     """A pod that was frozen. Times are seconds of the run.
 
     Args:
-        deadline: from then on, it must know that it has lost its Lease.
+        frozen: when the pod was frozen.
+        woke: when it went on running.
+        deadline: from then on, the pod must know that it has lost its Lease.
     """
 
     pod: str
@@ -35,43 +42,59 @@ class OldLeader:
     deadline: float
 
     def judge(self, requests: Sequence[ApiRequest]) -> StandingDown:
-        """Quiet proves something only if the new leader had work, or the old one hears of none."""
+        """Return whether the pod stopped its work as a leader, and when.
+
+        A quiet pod proves something only if the new leader had work, or if the pod has closed the
+        watches that bring a leader its work.
+        """
         writes = list(filter(_is_work, requests))
-        of_others = [write for write in writes if write.client in self.standbys]
-        of_every_pod = {write.resource for write in of_others if write.start < self.frozen}
-        of_successor = [write for write in of_others if write.start > self.deadline]
-        shared = set(map(_name_object, of_successor))
-        last = self.woke
+        standby_writes = [write for write in writes if write.client in self.standbys]
+        # Standbys wrote these resources even before the fault, so that is no work of a leader.
+        common_resources = {write.resource for write in standby_writes if write.start < self.frozen}
+        successor_writes = [write for write in standby_writes if write.start > self.deadline]
+        successor_objects = {_name_object(write) for write in successor_writes}
+
+        last_work_at = self.woke
         for write in writes:
-            is_leaders = write.resource not in of_every_pod or _name_object(write) in shared
-            if write.client == self.pod and is_leaders:
-                if write.start > self.deadline:
-                    return StandingDown(None, f"{write.verb} {_name_object(write)}")
-                last = max(last, write.start)
-        had_work = any(write.resource not in of_every_pod for write in of_successor)
-        if had_work or self._has_stopped_watching(requests):
-            return StandingDown(round(last - self.woke, 1))
+            is_leader_work = (
+                write.resource not in common_resources or _name_object(write) in successor_objects
+            )
+            if write.client != self.pod or not is_leader_work:
+                continue
+            if write.start > self.deadline:
+                return StandingDown(None, f"{write.verb} {_name_object(write)}")
+            last_work_at = max(last_work_at, write.start)
+
+        successor_had_work = any(
+            write.resource not in common_resources for write in successor_writes
+        )
+        if successor_had_work or self._has_stopped_watching(requests):
+            return StandingDown(round(last_work_at - self.woke, 1))
         return StandingDown(None)
 
     def _has_stopped_watching(self, requests: Sequence[ApiRequest]) -> bool:
         """Return whether the pod had watches that standbys lack, and has closed them all."""
-        before, of_standbys, still = set(), set(), set()
-        for watch in (request for request in requests if request.verb == "watch"):
+        watched_before = set()
+        watched_by_standbys = set()
+        still_watched = set()
+        watches = [request for request in requests if request.verb == "watch"]
+        for watch in watches:
             if watch.client in self.standbys and watch.start < self.frozen:
-                of_standbys.add(watch.resource)
+                watched_by_standbys.add(watch.resource)
             elif watch.client == self.pod:
                 if watch.is_open_at(self.frozen) and not watch.name:
-                    before.add(watch.resource)
+                    watched_before.add(watch.resource)
                 if watch.end is None or watch.end > self.deadline:
-                    still.add(watch.resource)
-        of_leader = before - of_standbys
-        return bool(of_leader) and of_leader.isdisjoint(still)
+                    still_watched.add(watch.resource)
+        watched_as_leader = watched_before - watched_by_standbys
+        return bool(watched_as_leader) and watched_as_leader.isdisjoint(still_watched)
 
 
 def _is_work(request: ApiRequest) -> bool:
-    """A write that the API refuses, as for a conflict, shows work too."""
+    """Return whether a request shows work. So does a write that the API refuses."""
     return request.verb in WRITES and not request.resource.endswith(_NO_WORK)
 
 
 def _name_object(request: ApiRequest) -> str:
-    return f"{request.resource} {'/'.join(filter(None, [request.namespace, request.name]))}".strip()
+    path = "/".join(filter(None, [request.namespace, request.name]))
+    return f"{request.resource} {path}".strip()

@@ -1,4 +1,4 @@
-"""Time reactions, and the three that every drill of controllers has."""
+"""Measure how long reactions take, and define the three that every drill of controllers has."""
 
 from __future__ import annotations
 
@@ -29,23 +29,26 @@ class ReactionTimer:
         self.reaction = reaction
         self.word = f"k{secrets.token_hex(4)}"
         self._limit = lab.cluster.limit(lab.controllers.choose_limit(reaction.within))
-        self._known = lab.controllers.find_allowance(reaction.name, self._limit)
+        self._allowance = lab.controllers.find_allowance(reaction.name, self._limit)
         # A conclusion needs its whole time of observation, whatever the limit.
-        needed = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0
-        self.patience = max(self._limit, self._known, needed) + OVERTIME
-        self._since: float | None = None
+        observation_time = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0
+        self.patience = max(self._limit, self._allowance, observation_time) + OVERTIME
+        self._started_at: float | None = None
         self._is_changed = False
         self._took: float | None = None
         self._problem = ""
         self.is_over = False
 
     def poll(self) -> None:
-        """Make the change, or look for its effect. Only a look after all time gives up."""
+        """Make the change, or check for its effect.
+
+        The timer gives up only after a poll that began when its patience was over.
+        """
         if self.is_over:
             return
-        if self._since is None:
-            self._since = self._lab.now()
-        is_late = self._lab.now() - self._since > self.patience
+        if self._started_at is None:
+            self._started_at = self._lab.now()
+        is_late = self._lab.now() - self._started_at > self.patience
         try:
             if not self._is_changed:
                 self.reaction.change(self.word)
@@ -53,16 +56,17 @@ class ReactionTimer:
                 return
             has_effect, self._problem = self.reaction.check(self.word)
             if has_effect:
-                self._took = round(self._lab.now() - self._since, 1)
+                self._took = round(self._lab.now() - self._started_at, 1)
         except KubedrillError as error:
             self._problem = error.what if self._is_changed else f"the change failed: {error.what}"
         self.is_over = is_late or self._took is not None
 
     def read(self, before: float | None = None) -> ReactionTime:
         """Return the time from the first try of the change until the end of its check."""
-        name, conclude = self.reaction.name, self.reaction.conclude
+        name = self.reaction.name
+        conclude = self.reaction.conclude
         problem = self._problem if self._took is None else ""
-        time = ReactionTime(name, before, self._took, self._limit, problem, self._known)
+        time = ReactionTime(name, before, self._took, self._limit, problem, self._allowance)
         return conclude(time) if conclude else time
 
 
@@ -83,7 +87,7 @@ class BuiltInReactions:
         switched = workload.service(_SWITCHED)
         del switched["spec"]["selector"]
         lab.apply(switched)
-        self._switched = lab.read(lambda: self._find_address(_SWITCHED))
+        self._switched_address = lab.read(lambda: self._find_address(_SWITCHED))
 
     def list_all(self) -> list[Reaction]:
         """Return the three reactions."""
@@ -94,14 +98,14 @@ class BuiltInReactions:
         ]
 
     def _apply(self, item: dict[str, Any]) -> None:
-        """Unlike `Lab.apply`, try only once: other reactions are waiting."""
+        """Apply an object. Unlike `Lab.apply`, try only once: other reactions are waiting."""
         flags = ("--server-side", "--validate=false", "--request-timeout=5s", "--filename=-")
         self._lab.kubectl("apply", *flags, stdin=workload.manifest(item))
 
     def _find_address(self, service: str) -> str:
         path = f"/api/v1/namespaces/{self._lab.namespace}/services"
-        found = self._lab.api.items(path, fieldSelector=f"metadata.name={service}")
-        return str(found[0]["spec"]["clusterIP"]) if found else ""
+        services = self._lab.api.items(path, fieldSelector=f"metadata.name={service}")
+        return str(services[0]["spec"]["clusterIP"]) if services else ""
 
     def add_service(self, name: str) -> None:
         """Create a Service without pods."""
@@ -124,12 +128,13 @@ class BuiltInReactions:
     def _resolves(self, service: str) -> CheckResult:
         address = self._find_address(service)
         answers = self.resolve(service)
-        unaware = [pod for pod, answer in answers.items() if not address or answer != address]
+        unaware_pods = [pod for pod, answer in answers.items() if not address or answer != address]
         if not answers:
             return False, "no pod of CoreDNS is ready"
-        return not unaware, f"{', '.join(unaware)} does not know it"
+        return not unaware_pods, f"{', '.join(unaware_pods)} does not know it"
 
     def _pick_endpoint(self, word: str) -> PodSnapshot:
+        """Return the pod for a try of the reaction. Tries alternate between the two pods."""
         return self._endpoints.setdefault(word, self._hello[len(self._endpoints) % 2])
 
     def _switch(self, word: str) -> None:
@@ -147,7 +152,8 @@ class BuiltInReactions:
         )
 
     def _is_switched(self, word: str) -> CheckResult:
-        host = f"[{self._switched}]" if ":" in self._switched else self._switched
+        address = self._switched_address
+        host = f"[{address}]" if ":" in address else address
         command = ["curl", "--silent", "--noproxy", "*", "--max-time", "1", f"http://{host}/"]
         for node in self._lab.workers():
             response = node.run(command, check=False, show=False).stdout
@@ -156,6 +162,7 @@ class BuiltInReactions:
         return True, ""
 
     def _pick_replicas(self, word: str) -> int:
+        """Return the number of pods for a try of the reaction: one more than for the last try."""
         return self._replicas.setdefault(word, len(self._replicas) + 1)
 
     def _scale(self, word: str) -> None:

@@ -1,4 +1,4 @@
-"""Judge each workload: has it taken up its habits again after a fault? Pure."""
+"""Judge each workload: has it resumed its watches and polls after a fault? Pure."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from kubedrill.scenario.controllers.habits import Habit, HabitKind, count_togeth
 from kubedrill.scenario.controllers.workloads import is_drills, is_users
 
 # Seconds. A watch from a revision that is too old ends at once.
-_AT_ONCE = 0.5
-_GONE, _FORBIDDEN = 410, 403
+_INSTANT = 0.5
+_GONE = 410
+_FORBIDDEN = 403
 _READS = ("watch", "list")
-_STEADY = (HabitKind.WATCHES, HabitKind.POLLS)
+_STEADY_HABITS = (HabitKind.WATCHES, HabitKind.POLLS)
 
 
 @dataclass(frozen=True)
@@ -44,7 +45,7 @@ class PodsAtFault:
     """The pods at the last moment at which nothing was broken.
 
     Args:
-        workloads: of `name_workloads`.
+        workloads: the workload of each pod.
         kinds: the plural of the kind of each resource.
     """
 
@@ -58,7 +59,7 @@ class WatchComparison:
 
     Args:
         requests: in the order of their starts.
-        workloads: of `name_workloads`, now.
+        workloads: the workload of each pod that exists now.
     """
 
     def __init__(
@@ -69,14 +70,16 @@ class WatchComparison:
         fault: Interruption,
         now: float,
     ) -> None:
-        self._before, self._fault, self._now = before, fault, now
-        self._living = dict(workloads)
+        self._before = before
+        self._fault = fault
+        self._now = now
+        self._present_workloads = dict(workloads)
         self._requests: dict[str, list[ApiRequest]] = defaultdict(list)
         for request in requests:
             self._requests[request.client].append(request)
             if request.client.startswith(f"{KUBELET} "):
-                self._living[request.client] = KUBELET
-        self._workloads = {**before.workloads, **self._living}
+                self._present_workloads[request.client] = KUBELET
+        self._workloads = {**before.workloads, **self._present_workloads}
         self._habits = {
             pod: list_habits(self._requests[pod], before.moment) for pod in self._workloads
         }
@@ -91,51 +94,64 @@ class WatchComparison:
         return rows
 
     def _judge(self, name: str, limit: float) -> ControllerRow | Unmeasured:
+        """Return the row of one workload."""
+        fault = self._fault
         pods = [pod for pod, workload in self._workloads.items() if workload == name]
-        hit = [pod for pod in pods if not self._fault.frozen or pod in self._fault.frozen]
-        if not hit:
+        hit_pods = [pod for pod in pods if not fault.frozen or pod in fault.frozen]
+        if not hit_pods:
             return Unmeasured(name, NoEvidence.NOT_FROZEN)
-        if name not in self._living.values():
+        if name not in self._present_workloads.values():
             return Unmeasured(name, NoEvidence.ENDED)
-        habits = [habit for pod in hit for habit in self._habits[pod]]
-        certain = [habit for habit in habits if habit.kind is not HabitKind.UNKNOWN]
-        returns = {habit: self._find_return(habit, pods) for habit in certain or habits}
-        times = [time for time in returns.values() if time is not None]
-        after = round(max([self._fault.zero, *times]) - self._fault.zero, 1)
+
+        habits = []
+        for pod in hit_pods:
+            habits += self._habits[pod]
+        certain_habits = [habit for habit in habits if habit.kind is not HabitKind.UNKNOWN]
+        judged_habits = certain_habits or habits
+        resumed_at = {habit: self._find_resumption(habit, pods) for habit in judged_habits}
+        times = [time for time in resumed_at.values() if time is not None]
+        recovery_seconds = round(max([fault.zero, *times]) - fault.zero, 1)
         # Without a known period, a late request may be on time.
-        if not certain and (not times or after > limit):
-            return Unmeasured(name, NoEvidence.RARE if habits else self._explain_absence(hit))
-        lost: dict[str, list[Habit]] = defaultdict(list)
-        for habit in certain:
-            if returns[habit] is None and habit.kind is not HabitKind.WAITS:
-                lost[habit.last.client].append(habit)
-        if certain and not lost and None in returns.values() and after <= limit:
+        if not certain_habits and (not times or recovery_seconds > limit):
+            reason = NoEvidence.RARE if habits else self._explain_absence(hit_pods)
+            return Unmeasured(name, reason)
+
+        lost_by_pod: dict[str, list[Habit]] = defaultdict(list)
+        for habit in certain_habits:
+            if resumed_at[habit] is None and habit.kind is not HabitKind.WAITS:
+                lost_by_pod[habit.last.client].append(habit)
+        lacks_only_waits = not lost_by_pod and None in resumed_at.values()
+        if certain_habits and lacks_only_waits and recovery_seconds <= limit:
             return Unmeasured(name, NoEvidence.WAITING)
-        slowest = max(returns, key=lambda habit: returns[habit] or 0)
+
+        slowest_habit = max(judged_habits, key=lambda habit: resumed_at[habit] or 0)
         return ControllerRow(
             name,
-            self._list_kinds(returns),
-            None if lost else after,
+            self._list_kinds(judged_habits),
+            None if lost_by_pod else recovery_seconds,
             limit,
-            deaf=tuple(map(self._describe_deaf, lost.values())),
-            polls=all(habit.last.verb == "list" for habit in returns),
-            slow_agent=slowest.last.agent if self._fault.is_silent else None,
+            deaf=tuple(self._describe_deaf(lost) for lost in lost_by_pod.values()),
+            polls=all(habit.last.verb == "list" for habit in judged_habits),
+            slow_agent=slowest_habit.last.agent if fault.is_silent else None,
         )
 
     def _explain_absence(self, pods: Sequence[str]) -> NoEvidence:
-        reads = [request for pod in pods for request in self._requests[pod]]
-        reads = [request for request in reads if request.verb in _READS]
+        """Return why pods show no habits at all."""
+        reads = []
+        for pod in pods:
+            reads += [request for request in self._requests[pod] if request.verb in _READS]
         if any(request.is_granted for request in reads):
             return NoEvidence.LATE
         is_refused = any(request.status == _FORBIDDEN for request in reads)
         return NoEvidence.FORBIDDEN if is_refused else NoEvidence.NO_REQUEST
 
-    def _find_return(self, habit: Habit, pods: Sequence[str]) -> float | None:
+    def _find_resumption(self, habit: Habit, pods: Sequence[str]) -> float | None:
         """Return when the pod, or one that has taken its place, had the habit again."""
         times = []
         for pod in pods:
-            working = [item for item in self._list_tries(habit, pod) if self._works(item, habit)]
-            fresh = [item for item in working if self._is_fresh(item)]
+            tries = self._list_tries(habit, pod)
+            working = [request for request in tries if self._works(request, habit)]
+            fresh = [request for request in working if self._is_fresh(request)]
             for request in fresh:
                 if habit.count == 1 or count_together(fresh, request.start) >= habit.count:
                     times.append(request.start)
@@ -143,51 +159,69 @@ class WatchComparison:
         return min(times, default=None)
 
     def _list_tries(self, habit: Habit, pod: str) -> list[ApiRequest]:
-        """Another pod counts if it has become the leader, but not if it has always watched."""
-        old, fault = habit.last, self._fault
+        """Return the requests with which a pod tried to resume a habit after the fault."""
+        fault = self._fault
+        old_request = habit.last
         is_standby = bool(fault.frozen) and pod not in fault.frozen
-        watching = [other.last for other in self._habits[pod] if other.kind in _STEADY]
-        held = {request.key for request in watching if not request.is_cut}
-        is_peer = pod != old.client and old.client in self._living and not is_standby
-        if is_peer and ((old.key in held and not old.is_cut) or self._workloads[pod] == KUBELET):
+        if not is_standby and self._is_independent_peer(pod, old_request):
             return []
         # Some user agents and selectors have the name of their pod.
-        old_name, name = old.client.partition("/")[2], pod.partition("/")[2]
-        key = tuple(part.replace(old_name, name) for part in old.key)
-        others = {other.last.key for other in self._habits[pod]} - {old.key}
+        old_pod_name = old_request.client.partition("/")[2]
+        pod_name = pod.partition("/")[2]
+        renamed_key = tuple(part.replace(old_pod_name, pod_name) for part in old_request.key)
+        other_keys = {other.last.key for other in self._habits[pod]} - {old_request.key}
         tries = []
         for request in self._requests[pod]:
-            is_new = request.start >= fault.since or (
-                is_standby and request.is_open_at(fault.since)
-            )
-            if not is_new or request.resource != old.resource:
+            has_outlived_fault = is_standby and request.is_open_at(fault.since)
+            is_after_fault = request.start >= fault.since or has_outlived_fault
+            if not is_after_fault or request.resource != old_request.resource:
                 continue
-            if habit.kind in _STEADY:
-                is_same = request.verb == old.verb and request.key in (key, old.key)
-            else:  # the next wait, or a last look at the object, shows that the pod has gone on
-                is_same = request.verb in _READS and request.key not in others
+            if habit.kind in _STEADY_HABITS:
+                has_same_key = request.key in (renamed_key, old_request.key)
+                is_same = request.verb == old_request.verb and has_same_key
+            else:  # the next wait, or a last read of the object, shows that the pod has gone on
+                is_same = request.verb in _READS and request.key not in other_keys
             if is_same:
                 tries.append(request)
         return tries
 
+    def _is_independent_peer(self, pod: str, old_request: ApiRequest) -> bool:
+        """Return whether a pod's watches say nothing about another, living pod's request.
+
+        Another pod counts if it has become the leader, but not if it has always watched the same.
+        """
+        if pod == old_request.client or old_request.client not in self._present_workloads:
+            return False
+        if self._workloads[pod] == KUBELET:
+            return True
+        steady_requests = [
+            habit.last for habit in self._habits[pod] if habit.kind in _STEADY_HABITS
+        ]
+        held_keys = {request.key for request in steady_requests if not request.is_cut}
+        return old_request.key in held_keys and not old_request.is_cut
+
     def _works(self, request: ApiRequest, habit: Habit) -> bool:
+        """Return whether a request was granted, and stayed open for long enough."""
         if not request.is_granted or _is_rejected(request):
             return False
-        is_finished_wait = habit.kind not in _STEADY and request.end is not None
+        is_finished_wait = habit.kind not in _STEADY_HABITS and request.end is not None
         if request.verb == "list" or request.has_timed_out or is_finished_wait:
             return True
-        return request.measure(self._now) >= max(habit.lasting, 0 if request.end else _AT_ONCE)
+        minimum_seconds = 0 if request.end else _INSTANT
+        return request.measure(self._now) >= max(habit.lasting, minimum_seconds)
 
     def _is_fresh(self, watch: ApiRequest) -> bool:
-        """After a restore, a watch is worth nothing if it goes on from the lost history."""
+        """Return False if a watch goes on from a revision that a restore of etcd has lost."""
         fault = self._fault
         if fault.restored is None or watch.revision <= fault.restored:
             return True
         for request in self._requests[watch.client]:
             # Some libraries list under another user agent.
             is_same = request.key._replace(agent=watch.agent) == watch.key and request.is_granted
-            has_all = request.verb == "list" or (request.verb == "watch" and not request.revision)
-            if is_same and has_all and fault.since <= request.start <= watch.start:
+            reads_all_objects = request.verb == "list" or (
+                request.verb == "watch" and not request.revision
+            )
+            if is_same and reads_all_objects and fault.since <= request.start <= watch.start:
                 return True
         return False
 
@@ -219,12 +253,13 @@ class WatchComparison:
             return kind in ("CustomResourceDefinitions", "Namespaces"), kind
 
         resources = {habit.last.resource for habit in habits}
-        return tuple(sorted({self._before.kinds.get(name, name) for name in resources}, key=rank))
+        kinds = {self._before.kinds.get(resource, resource) for resource in resources}
+        return tuple(sorted(kinds, key=rank))
 
 
 def _is_rejected(watch: ApiRequest) -> bool:
     """Return whether a watch's revision was too old. The log has no error inside a response."""
-    is_brief = watch.end is not None and watch.end - watch.start < _AT_ONCE
+    is_brief = watch.end is not None and watch.end - watch.start < _INSTANT
     has_revision = watch.verb == "watch" and watch.is_granted and watch.revision > 0
     return watch.status == _GONE or (has_revision and is_brief)
 
@@ -234,7 +269,12 @@ def read_kinds(api_resources: str) -> dict[str, str]:
     kinds = {}
     for line in api_resources.splitlines():
         plural, *_, version, _, kind = line.split()
-        resource = ".".join(filter(None, [plural, version.rpartition("/")[0]]))
-        stem = kind[:-1]  # 'NetworkPolic' and 'ies'
-        kinds[resource] = stem + plural[len(stem) :] if plural.startswith(stem.lower()) else plural
+        group = version.rpartition("/")[0]
+        resource = f"{plural}.{group}" if group else plural
+        # The kind has the capitals, and the resource has the ending: 'NetworkPolic' and 'ies'.
+        stem = kind[:-1]
+        if plural.startswith(stem.lower()):
+            kinds[resource] = stem + plural[len(stem) :]
+        else:
+            kinds[resource] = plural
     return kinds

@@ -48,20 +48,30 @@ def name_workloads(pods: Iterable[PodSnapshot]) -> dict[str, str]:
 
 
 def list_containers(lab: Lab) -> list[ContainerRun]:
-    """Read all containers from the nodes: a kubelet that has lost the API tells it only later."""
+    """Return the newest start of each container.
+
+    The data comes from the nodes, because a kubelet that has lost the API reports only later.
+    """
     runs = []
     for node in (*lab.control_planes(), *lab.workers()):
-        asked = lab.now()
+        asked_at = lab.now()
         script = "date +%s.%N; crictl ps --all --output=json"
-        clock, _, listed = node.run(["sh", "-c", script], show=False).stdout.partition("\n")
-        for container in json.loads(listed)["containers"]:
-            labels, about = container["labels"], container["metadata"]
-            pod = f"{labels['io.kubernetes.pod.namespace']}/{labels['io.kubernetes.pod.name']}"
-            start = int(container["createdAt"]) / 1e9 - float(clock) + asked
-            runs_now = container["state"] == "CONTAINER_RUNNING"
-            runs.append(ContainerRun(pod, about["name"], about.get("attempt", 0), start, runs_now))
+        output = node.run(["sh", "-c", script], show=False).stdout
+        node_time, _, listing = output.partition("\n")
+        for container in json.loads(listing)["containers"]:
+            labels = container["labels"]
+            metadata = container["metadata"]
+            run = ContainerRun(
+                pod=f"{labels['io.kubernetes.pod.namespace']}/{labels['io.kubernetes.pod.name']}",
+                name=metadata["name"],
+                attempt=metadata.get("attempt", 0),
+                start=int(container["createdAt"]) / 1e9 - float(node_time) + asked_at,
+                is_running=container["state"] == "CONTAINER_RUNNING",
+            )
+            runs.append(run)
     runs.sort(key=lambda run: run.start)
-    return list({(run.pod, run.name): run for run in runs}.values())
+    newest_runs = {(run.pod, run.name): run for run in runs}
+    return list(newest_runs.values())
 
 
 def count_restarts(containers: Iterable[ContainerRun]) -> Counter[str]:
