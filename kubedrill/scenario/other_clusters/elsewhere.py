@@ -53,11 +53,12 @@ class Elsewhere:
 
     def options(self) -> list[str]:
         """Return the options of pytest that mean this cluster."""
-        return [
-            f"--drill-{key.replace('_', '-')}={value}"
-            for key, value in asdict(self).items()
-            if value
-        ]
+        options = []
+        for field, value in asdict(self).items():
+            if value:
+                name = field.replace("_", "-")
+                options.append(f"--drill-{name}={value}")
+        return options
 
     def run(
         self,
@@ -67,47 +68,45 @@ class Elsewhere:
         slow: bool = False,
         watching: Watching | None = None,
     ) -> tuple[Run, Path]:
-        """Run a drill there. See `runner.run`."""
+        """Run a drill on this cluster. See `runner.run`."""
         require_shared([drill], self.allow)
         services = watching.services if watching else ()
         limit = Limit.of(self.stop_when, services) if self.stop_when else None
         login = Login.of(self.context, self.kubeconfig)
-        there = foreign.attach(login, self.image or HELLO, self.pull_secret)
+        cluster = foreign.attach(login, self.image or HELLO, self.pull_secret)
         if drill.name in rights.drills(self.allow):
             rights.require(login.kubectl, drill.name)
             obstacles.require_none(login.kubectl, drill.name)
         if not dry_run.is_on():
-            foreign.remember(login, there.image, there.pull_secret)
-        there = replace(there, on_nodes=self.allow == rights.BREAK_NODES)
+            foreign.remember(login, cluster.image, cluster.pull_secret)
+        cluster = replace(cluster, on_nodes=self.allow == rights.BREAK_NODES)
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
-        where = result_screen.cluster_flags("", self.context, self.kubeconfig)
+        flags = result_screen.cluster_flags("", self.context, self.kubeconfig)
         return runner.run(
-            drill, there, console, slow=slow, parts=parts, watching=watching, cluster_flags=where
+            drill, cluster, console, slow=slow, parts=parts, watching=watching, cluster_flags=flags
         )
 
 
 def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
     """Raise if a drill cannot run on a cluster that others use, too."""
-    if breaking := [
-        drill.name
-        for drill in drills
-        if drill.name in rights.ON_NODES and allow != rights.BREAK_NODES
-    ]:
+    node_drills = [drill.name for drill in drills if drill.name in rights.ON_NODES]
+    if node_drills and allow != rights.BREAK_NODES:
         raise InvalidSpec(
-            f"{', '.join(breaking)} breaks a node, which others use, too",
+            f"{', '.join(node_drills)} breaks a node, which others use, too",
             todo=[
                 "see what that takes: invoke doctor --allow nodes --context NAME",
                 "then allow it: --allow nodes",
             ],
         )
-    if refused := [drill.name for drill in drills if not drill.shared]:
+    refused_drills = [drill.name for drill in drills if not drill.shared]
+    if refused_drills:
         raise InvalidSpec(
-            f"{', '.join(refused)} cannot run on a cluster that kubedrill did not create",
+            f"{', '.join(refused_drills)} cannot run on a cluster that kubedrill did not create",
             evidence=[
                 "it breaks nodes, the control plane or what all pods need, and others use them, too"
             ],
             todo=[
-                f"run it on a cluster of kubedrill's own: invoke scenario {refused[0]}",
+                f"run it on a cluster of kubedrill's own: invoke scenario {refused_drills[0]}",
                 "or change your cluster yourself, and measure that: invoke measure --context NAME",
             ],
         )

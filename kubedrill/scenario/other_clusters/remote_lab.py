@@ -1,6 +1,4 @@
-"""Run drills and measurements on a cluster that kubedrill did not create, and that others use,
-too.
-"""
+"""Run drills and measurements on a shared cluster that kubedrill did not create."""
 
 from __future__ import annotations
 
@@ -38,7 +36,7 @@ from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.system.shell import Result
 
 # Nodes that pods of a drill prefer: a few are enough.
-_PREFERRED = 10
+_MAX_PREFERRED_NODES = 10
 
 
 class RemoteLab(Lab):
@@ -53,24 +51,27 @@ class RemoteLab(Lab):
             those of `Lab`.
     """
 
-    namespace, shared = NAMESPACE, True
+    namespace = NAMESPACE
+    shared = True
 
     def __init__(
-        self, cluster: ForeignCluster, *parts: Any, limit: Limit | None = None, **named: Any
+        self, cluster: ForeignCluster, *args: Any, limit: Limit | None = None, **kwargs: Any
     ) -> None:
-        super().__init__(cluster, *parts, **named)
-        self._foreign, self._limit, self._told = cluster, limit, False
-        spared = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
-        self.cluster_nodes = RemoteNodes.of(cluster, spared)
+        super().__init__(cluster, *args, **kwargs)
+        self._foreign = cluster
+        self._limit = limit
+        self._has_explained_pull = False
+        spared_nodes = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
+        self.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
         self._journal = SelfHealing(self._journal, self.cluster_nodes)
         # The API may be far away.
         self.api = Kube(cluster.admin_conf(), timeout=10)
 
     def workers(self) -> list[Node]:
         """Return the workers on which faults are possible; if there are none, all."""
-        return self._breakable() or super().workers()
+        return self._list_breakable_workers() or super().workers()
 
-    def _breakable(self) -> list[Node]:
+    def _list_breakable_workers(self) -> list[Node]:
         workers = [node.name for node in super().workers()]
         return [
             node
@@ -84,86 +85,83 @@ class RemoteLab(Lab):
         """Run the user's kubectl on this host."""
         return self._foreign.login.kubectl(*arguments, stdin=stdin, check=check, timeout=timeout)
 
-    def apply(self, *made: dict[str, Any]) -> None:
+    def apply(self, *items: dict[str, Any]) -> None:
         """Apply objects in kubedrill's namespace. They are removed at the end of the run."""
-        self._need_namespace()
+        self._ensure_namespace()
         # Pods prefer nodes that can bear a fault, so that a drill finds one under them.
-        able = [node.name for node in self._breakable()]
-        prefer = able[:_PREFERRED] if len(able) < len(self.cluster.nodes) else ()
-        self.kubectl_retrying(
-            "apply",
-            "-f",
-            "-",
-            stdin=to_yaml([adapted(item, self._foreign, prefer) for item in made]),
-        )
+        breakable_nodes = [node.name for node in self._list_breakable_workers()]
+        preferred_nodes = []
+        if len(breakable_nodes) < len(self.cluster.nodes):
+            preferred_nodes = breakable_nodes[:_MAX_PREFERRED_NODES]
+        manifest = to_yaml([adapted(item, self._foreign, preferred_nodes) for item in items])
+        self.kubectl_retrying("apply", "-f", "-", stdin=manifest)
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads.
 
         If their image is missing, tell once how to bring it.
         """
-        found = super().pods(name)
-        if not self._told and any("ImagePull" in pod.why for pod in found):
-            self._told = True
+        pods = super().pods(name)
+        if not self._has_explained_pull and any("ImagePull" in pod.why for pod in pods):
+            self._has_explained_pull = True
             self.say(
                 f"nodes cannot pull {self._foreign.image}; "
                 "push it to a registry of theirs, then name it with --image: "
                 "invoke build --image REGISTRY/PATH:TAG"
             )
-        return found
+        return pods
 
     def baseline(
         self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False
     ) -> None:
         """Sample the healthy cluster for a while. `inside` chooses no node: the scheduler does."""
-        super().baseline(
-            seconds, inside=None if inside is None else "any", every=every, dense=dense
-        )
+        node = None if inside is None else "any"
+        super().baseline(seconds, inside=node, every=every, dense=dense)
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults as `Lab.fault` does, if the cluster can bear them,
-        and in the form in which it can.
+        """Inject faults as `Lab.fault` does, each in a form that a shared cluster can bear.
 
         Raises:
             FaultRefused: a node is not Ready, or no other node would take pods.
-            Unmet: users felt the fault for longer than they may. It was undone.
+            Unmet: the downtime exceeded the limit. The fault was undone.
         """
-        gentle = [for_shared_cluster(fault, self._foreign) for fault in faults]
-        for fault in gentle:
-            if isinstance(fault, OnNode) and (
-                why := needed(self.read(self.api.nodes), fault.subject)
-            ):
-                raise FaultRefused(
-                    f"no fault on {fault.subject} now: {why}", todo=["see: kubectl get nodes"]
-                )
-        for fault in gentle:
+        gentle_faults = [for_shared_cluster(fault, self._foreign) for fault in faults]
+        for fault in gentle_faults:
+            if isinstance(fault, OnNode):
+                self._require_dispensable(fault.subject)
+        for fault in gentle_faults:
             if isinstance(fault, SilenceNode) and self.services.watched.on(fault.subject):
                 self.note(
                     f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
                 )
-        kept = (
+        outage_limit = (
             self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
         )
-        with kept, super().fault(*gentle, role=role):
+        with outage_limit, super().fault(*gentle_faults, role=role):
             yield
 
-    def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
-        """Return why pods are missing.
+    def _require_dispensable(self, node: str) -> None:
+        """Raise FaultRefused if the cluster cannot do without a node right now."""
+        reason = needed(self.read(self.api.nodes), node)
+        if reason:
+            raise FaultRefused(f"no fault on {node} now: {reason}", todo=["see: kubectl get nodes"])
 
-        What keeps them away is there for others, so nothing says how to remove it.
+    def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
+        """Return why pods are missing, without advice to change the cluster.
+
+        Other users may need the setting that keeps the pods away.
         """
         cause = super()._explain_missing_pods(is_before_faults)
-        if cause is None or (
-            cause.todo and all(isinstance(hint, ReadOnlyHint) for hint in cause.todo)
-        ):
+        if cause is None:
+            return None
+        if cause.todo and all(isinstance(hint, ReadOnlyHint) for hint in cause.todo):
             return cause
-        return type(cause)(
-            cause.what, todo=["others may need it this way: ask the administrator of the cluster"]
-        )
+        todo = ["others may need it this way: ask the administrator of the cluster"]
+        return type(cause)(cause.what, todo=todo)
 
     def _await_probes(self) -> None:
-        def probes() -> tuple[PodSnapshot, ...]:
+        def list_probe_pods() -> tuple[PodSnapshot, ...]:
             self._awaited_workloads.add(POD)
             return self.api.pods(NAMESPACE, f"app={LABEL}")
 
@@ -177,7 +175,7 @@ class RemoteLab(Lab):
             return any(pod.started for pod in pods), "none has started"
 
         with self.folded(""):
-            self.expect("a probe pod runs", probes, has_started, within=300)
+            self.expect("a probe pod runs", list_probe_pods, has_started, within=300)
 
     def context(self) -> str:
         """Return the name of the cluster's context in the user's kubeconfig."""
@@ -185,28 +183,28 @@ class RemoteLab(Lab):
 
     def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled here. If not, the report says so."""
-        there = name in [probe.name for probe in self.monitor.list_probes()]
-        if not there:
+        is_sampled = name in [probe.name for probe in self.monitor.list_probes()]
+        if not is_sampled:
             self.fact(f"not measured on this cluster: {name}", "it needs the addresses of nodes")
-        return there
+        return is_sampled
 
-    def _need_namespace(self) -> None:
+    def _ensure_namespace(self) -> None:
         """Create the namespace if it is missing.
 
-        An administrator may have created it for a user with few rights.
+        An administrator may have created it for a user with few permissions.
         """
-        said = self.kubectl(
+        result = self.kubectl(
             "get", "namespace", NAMESPACE, "--ignore-not-found", "--output=name", check=False
         )
-        if said.status or said.stdout:
+        if result.status or result.stdout:
             return
-        space = {
+        namespace = {
             "apiVersion": "v1",
             "kind": "Namespace",
             "metadata": {"name": NAMESPACE, "labels": OWNER},
         }
         try:
-            self.kubectl("create", "-f", "-", stdin=to_yaml([space]))
+            self.kubectl("create", "-f", "-", stdin=to_yaml([namespace]))
         except CommandFailed as error:
             raise KubedrillError(
                 f"the namespace {NAMESPACE} cannot be created",
@@ -224,9 +222,15 @@ class RemoteCaretaker(Caretaker):
 
     def settings(self) -> Mapping[str, Any]:
         """Return what the report says about the cluster."""
-        planes, workers = self.cluster.spec.control_planes, self.cluster.spec.workers
-        counts = {"controlPlanes": planes, "workers": workers} if self.cluster.nodes else {}
-        return {"context": self._foreign.login.context, "server": self.cluster.server, **counts}
+        cluster = self.cluster
+        settings: dict[str, Any] = {
+            "context": self._foreign.login.context,
+            "server": cluster.server,
+        }
+        if cluster.nodes:
+            settings["controlPlanes"] = cluster.spec.control_planes
+            settings["workers"] = cluster.spec.workers
+        return settings
 
     def prepare(self, lab: Lab) -> None:
         """Remove what a killed run left. Raise NamespaceStuck if a namespace stays Terminating."""
@@ -245,25 +249,24 @@ class RemoteCaretaker(Caretaker):
 
     def _remove_objects(self, lab: Lab) -> None:
         """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
-        # The privileged pod undoes whatever is still armed on its node.
-        removals = {
-            NAMESPACE: objects.remove,
-            **({rights.NODES: hand.remove} if self._foreign.on_nodes else {}),
-        }
-        stuck = None
+        removals = {NAMESPACE: objects.remove}
+        if self._foreign.on_nodes:
+            # The privileged pod undoes whatever is still armed on its node.
+            removals[rights.NODES] = hand.remove
+        stuck_error = None
         for namespace, remove in removals.items():
             try:
                 remove(lab.kubectl, self.console.say)
             except NamespaceStuck as error:
-                stuck = error
+                stuck_error = error
             except KubedrillError as error:
                 self.console.say(
                     f"kubedrill's objects could not be removed: {error.what}; "
                     "the next run removes them, or: "
                     f"kubectl --context {self._foreign.login.context} delete namespace {namespace}"
                 )
-        if stuck:
-            raise stuck
+        if stuck_error:
+            raise stuck_error
 
 
 PARTS = Parts(RemoteLab, RemoteMonitor, RemoteCaretaker)

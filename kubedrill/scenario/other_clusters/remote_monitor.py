@@ -1,5 +1,6 @@
-"""Sample a cluster that kubedrill did not create: the API from here,
-a Service and DNS from pods.
+"""Sample a cluster that kubedrill did not create.
+
+This process samples the API, and pods sample a Service and DNS.
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ from kubedrill.scenario.sampling.monitor import INTERVAL, POD, Monitor
 
 LABEL = PROBE_LABEL
 # Pods that sample, on different nodes if possible. While one is evicted, the other goes on.
-_PODS = 2
+_REPLICAS = 2
 # Seconds of a core that a request takes at most, if the cluster is on this host, too.
-_WORK = 0.02
+_MAX_CPU_SECONDS = 0.02
 
 
 class RemoteMonitor(Monitor):
@@ -42,29 +43,31 @@ class RemoteMonitor(Monitor):
     # Secret.
     without_secret = False
 
-    def __init__(self, cluster: ForeignCluster, *parts: Any, **named_parts: Any) -> None:
-        super().__init__(cluster, *parts, **named_parts)
+    def __init__(self, cluster: ForeignCluster, *args: Any, **kwargs: Any) -> None:
+        super().__init__(cluster, *args, **kwargs)
         # The cluster itself may run on this host, outside of containers.
         self.cores = CpuLog(self._now)
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)
-        self._logs = PodLogs(self._probe_pods, self._log_of, lambda: self._started + self._now())
+        self._logs = PodLogs(
+            self._list_probe_pods, self._read_log, lambda: self._started + self._now()
+        )
 
     def start(self, inside: str, every: float = INTERVAL) -> str:
         """Start sampling. `inside` chooses no node: the scheduler does."""
-        why = super().start(inside, every)
+        pace = super().start(inside, every)
         if inside:
             self._logs.start()
-        return why
+        return pace
 
     def silent_for(self, name: str) -> float:
-        """Return the seconds since the last good answer on a probe.
+        """Return the seconds since the last good response on a probe.
 
         Pods tell that a few seconds late.
         """
-        return (
-            self._logs.silent_for(name) if name in self.inside_names() else super().silent_for(name)
-        )
+        if name in self.inside_names():
+            return self._logs.silent_for(name)
+        return super().silent_for(name)
 
     def heard(self) -> list[in_pod.PodSamples]:
         """Return what pods have sampled so far."""
@@ -85,18 +88,18 @@ class RemoteMonitor(Monitor):
             }
         ]
         if pod:
-            objects.append(_deployment(self._with_secret(self._list_pod_probes()), self._timeout))
+            probes = self._create_secret(self._list_pod_probes())
+            objects.append(_build_deployment(probes, self._timeout))
         self._apply(objects)
 
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
-        self._kubectl(
-            "apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign) for item in objects])
-        )
+        manifests = [adapted(item, self._foreign) for item in objects]
+        self._kubectl("apply", "-f", "-", stdin=to_yaml(manifests))
 
-    def _with_secret(self, probes: list[in_pod.PodProbe]) -> list[in_pod.PodProbe]:
-        """Create the Secret that probes need.
+    def _create_secret(self, probes: list[in_pod.PodProbe]) -> list[in_pod.PodProbe]:
+        """Create the Secret that probes need, and return the probes to use.
 
-        If the user may not, return probes that do without it.
+        If the user may not create it, return probes that do without it.
         """
         try:
             if secret := in_pod.secret(probes):
@@ -112,7 +115,7 @@ class RemoteMonitor(Monitor):
         return probes
 
     def _estimate_cpu_seconds(self, took: float) -> float:
-        return min(took, _WORK)  # the rest is the way to a cluster elsewhere
+        return min(took, _MAX_CPU_SECONDS)  # the rest is the way to a cluster elsewhere
 
     def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
         """Return no probe: the addresses of nodes may not be reachable from here."""
@@ -123,45 +126,39 @@ class RemoteMonitor(Monitor):
             return []
         self._logs.stop()
         try:
-            found = self.heard()
+            pod_samples = self.heard()
         except KubedrillError as error:
             return [f"the samples of the pods could not be read: {error.what}"]
-        self._keep_pod_samples(found, "a probe in a pod")
+        self._keep_pod_samples(pod_samples, "a probe in a pod")
         return []
 
     def _explain_no_pod(self) -> str:
         try:
-            found = MissingPods(
+            search = MissingPods(
                 self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf
-            ).why([POD])
-            if found:
-                return f": {found.what}"
-            _, why = checks.pods_running(self._api.pods(manifest.NAMESPACE, f"app={LABEL}"), _PODS)
+            )
+            cause = search.why([POD])
+            if cause:
+                return f": {cause.what}"
+            pods = self._api.pods(manifest.NAMESPACE, f"app={LABEL}")
+            _, reason = checks.pods_running(pods, _REPLICAS)
         except KubedrillError as error:
-            why = error.what
-        return f": {why}"
+            reason = error.what
+        return f": {reason}"
 
-    def _probe_pods(self) -> list[str]:
-        return [
-            pod.name for pod in self._api.pods(manifest.NAMESPACE, f"app={LABEL}") if pod.started
-        ]
+    def _list_probe_pods(self) -> list[str]:
+        pods = self._api.pods(manifest.NAMESPACE, f"app={LABEL}")
+        return [pod.name for pod in pods if pod.started]
 
-    def _log_of(self, pod: str, since: str) -> str:
-        newer = [f"--since-time={since}"] if since else []
-        said = self._foreign.login.kubectl(
-            "logs",
-            pod,
-            "--namespace",
-            manifest.NAMESPACE,
-            "--timestamps",
-            *newer,
-            check=False,
-            timeout=30,
-        )
-        return "" if said.status else said.stdout
+    def _read_log(self, pod: str, since: str) -> str:
+        arguments = ["logs", pod, "--namespace", manifest.NAMESPACE, "--timestamps"]
+        if since:
+            arguments.append(f"--since-time={since}")
+        result = self._foreign.login.kubectl(*arguments, check=False, timeout=30)
+        return "" if result.status else result.stdout
 
 
-def _deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict[str, Any]:
+def _build_deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict[str, Any]:
     """Return the pods that sample. A drain moves them, because a controller replaces them."""
     labels = {"app": LABEL}
     spread = {
@@ -183,7 +180,7 @@ def _deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict[str, 
         "kind": "Deployment",
         "metadata": {"name": POD},
         "spec": {
-            "replicas": _PODS,
+            "replicas": _REPLICAS,
             "selector": {"matchLabels": labels},
             "template": {"metadata": {"labels": labels}, "spec": pod},
         },
