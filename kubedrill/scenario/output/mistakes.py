@@ -12,15 +12,13 @@ from kubedrill._renamed import old_parameters
 def locate(error: BaseException) -> str:
     """Return the file and the line at which a drill called the part of kubedrill that raised."""
     package = Path(__file__).parents[2]
+
+    def is_kubedrills(frame: traceback.FrameSummary) -> bool:
+        return package in Path(frame.filename).parents
+
     stack = traceback.extract_tb(error.__traceback__)
-    from_drill_on = itertools.dropwhile(
-        lambda frame: package in Path(frame.filename).parents, stack
-    )
-    drill_frames = list(
-        itertools.takewhile(
-            lambda frame: package not in Path(frame.filename).parents, from_drill_on
-        )
-    )
+    from_drill_on = itertools.dropwhile(is_kubedrills, stack)
+    drill_frames = list(itertools.takewhile(lambda frame: not is_kubedrills(frame), from_drill_on))
     call = (drill_frames or stack)[-1]
     return f"{call.filename}, line {call.lineno}"
 

@@ -25,18 +25,14 @@ def describe(requirement: Requirement) -> tuple[str, Literal["say", "fail"]]:
 
 
 def labelled(requirement: Requirement) -> Detail:
-    """Return the line of `--verbose` for a requirement: its state, what was expected,
-    and what was seen.
-    """
+    """Return a requirement's line for `--verbose`: its state, expectation and observation."""
     observation = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
     expectation = requirement.text if requirement.ok else f"expected: {requirement.text}"
     return Detail(f"{_STATES[requirement.state]}: {expectation}; saw: {observation}")
 
 
 def describe_target(node: str, role: str) -> str:
-    """Return a sentence about a node, whose role is a noun ('etcd leader') or
-    begins with a verb.
-    """
+    """Return a sentence about a node. Its role is a noun ('etcd leader'), or begins with a verb."""
     if re.match(r"(is|has|runs|leads|holds|serves|announces|gets) ", role):
         return f"{node} {role}"
     return f"{node} is the {role.removeprefix('the ')}"
@@ -57,9 +53,12 @@ class Narrator:
         tell: Callable[[str], None],
         changed: Callable[[], None] = lambda: None,
     ) -> None:
-        self._now, self._tell, self._changed = now, tell, changed
+        self._now = now
+        self._tell = tell
+        self._on_change = changed
         self._lock = threading.Lock()
-        self.phase, self._phase_start = PHASES[0], 0.0
+        self.phase = PHASES[0]
+        self._phase_start = 0.0
         self._is_folded = False
         self.awaited = ""
         self.steps: list[Step] = []
@@ -71,10 +70,11 @@ class Narrator:
         if phase == self.phase:
             return
         self.end()
-        self.phase, self._phase_start = phase, self._now()
+        self.phase = phase
+        self._phase_start = self._now()
         self.awaited = ""
         self._tell(Detail(f"-- {stored_words.current(phase)}"))
-        self._changed()
+        self._on_change()
 
     def end(self) -> None:
         """End the current phase."""
@@ -87,7 +87,8 @@ class Narrator:
         """Print one line, or none, in place of the lines of this context. All are kept."""
         if summary:
             self._print(summary)
-        was_folded, self._is_folded = self._is_folded, True
+        was_folded = self._is_folded
+        self._is_folded = True
         try:
             yield
         finally:
@@ -102,14 +103,15 @@ class Narrator:
     ) -> None:
         """Add a line to the event log."""
         with self._lock:
-            self.steps.append(Step(self._now(), self.phase, text, kind, expected, measured))  # type: ignore[arg-type]
+            step = Step(self._now(), self.phase, text, kind, expected, measured)  # type: ignore[arg-type]
+            self.steps.append(step)
         self.awaited = ""
         line = f"fault: {text}" if kind == "fault" else text
         if measured is not None:
             predicted = "" if expected is None else f"; predicted: {expected:.0f} s"
             line += f" (after {measured:.1f} s{predicted})"
         self._print(line)
-        self._changed()
+        self._on_change()
 
     def detail(self, text: str, kind: str = "say", *, summary: str = "") -> None:
         """Add a line to the event log, and print its summary, or nothing, in its place."""
@@ -123,7 +125,7 @@ class Narrator:
             self.steps.append(Step(self._now(), self.phase, text, kind))
         self.awaited = ""
         self._tell(labelled(requirement))
-        self._changed()
+        self._on_change()
 
     @old_parameters(what="state")
     def waiting(self, state: str, seen: str, *, is_news: bool = False) -> None:
@@ -134,7 +136,7 @@ class Narrator:
         """
         self.awaited = wait_words.with_present(wait_words.for_state(state), seen)
         self._tell(Waiting(self.awaited) if is_news else Passing(self.awaited))
-        self._changed()
+        self._on_change()
 
     def _print(self, line: str) -> None:
         self._tell(Detail(line) if self._is_folded else line)
@@ -144,21 +146,21 @@ class WaitProgress:
     """Tells how a long wait goes, without a line in the event log for each change."""
 
     def __init__(self, what: str, narrator: Narrator, now: Callable[[], float]) -> None:
-        self._what, self._narrator, self._now = what, narrator, now
+        self._awaited_state = what
+        self._narrator = narrator
+        self._now = now
         self._logged_at = now()
         self._causes: set[str] = set()
 
     def tell_state(self, state: str) -> None:
-        """Show the present state on the screen,
-        and log it if the last entry is more than 5 s old.
-        """
+        """Show the present state on the screen, and log it at most once in 5 s."""
         live_line.now(state)
         if self._now() - self._logged_at > 5:
             self._logged_at = self._now()
-            self._narrator.waiting(self._what, state)
+            self._narrator.waiting(self._awaited_state, state)
 
     def tell_cause(self, cause: str) -> None:
         """Print why the wait goes on, once for each cause."""
         if cause not in self._causes:
             self._causes.add(cause)
-            self._narrator.waiting(self._what, cause, is_news=True)
+            self._narrator.waiting(self._awaited_state, cause, is_news=True)

@@ -18,11 +18,44 @@ _TASKS = ("scenario", "measure", "rehearse")
 LEFT_OUT = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", "out")
 # Flags whose values are names, numbers or paths.
 PUBLIC = (
-    *("name", "context", "kubeconfig", "from_checkpoint", "provider", "config", "like", "setting"),
-    *("image", "pull_secret", "allow", "target", "good", "host", "for_"),
-    *("endpoint", "fault", "repeat", "compare", "runbook", "group", "upgrade_to"),
-    *("filename", "chart", "values", "needs", "from_", "release_name", "baseline", "namespace"),
-    *("event", "workers", "timeout", "interval", "accept"),
+    # The cluster.
+    "name",
+    "context",
+    "kubeconfig",
+    "from_checkpoint",
+    "provider",
+    "config",
+    "like",
+    "setting",
+    "image",
+    "pull_secret",
+    "allow",
+    # Faults and measurements.
+    "target",
+    "good",
+    "host",
+    "for_",
+    "endpoint",
+    "fault",
+    "repeat",
+    "compare",
+    "runbook",
+    "group",
+    "upgrade_to",
+    # Rehearsals.
+    "filename",
+    "chart",
+    "values",
+    "needs",
+    "from_",
+    "release_name",
+    "baseline",
+    "namespace",
+    "event",
+    "workers",
+    "timeout",
+    "interval",
+    "accept",
 )
 
 
@@ -39,7 +72,9 @@ def describe(line: CommandLine, drill: str) -> str:
     """Return a command line for one of its drills; '' if it is no command that runs drills."""
     if line.task not in _TASKS:
         return ""
-    words = ["invoke", line.task, *([drill] if line.task == "scenario" else [])]
+    words = ["invoke", line.task]
+    if line.task == "scenario":
+        words.append(drill)
     for name, value in line.flags.items():
         if name not in LEFT_OUT:
             words += _list_words(name, value)
@@ -47,15 +82,17 @@ def describe(line: CommandLine, drill: str) -> str:
 
 
 def _list_words(name: str, value: object) -> Iterator[str]:
+    """Yield the words of one flag, with its values masked."""
     flag = f"--{name.rstrip('_').replace('_', '-')}"
     if value is True:
         yield flag
         return
-    is_repeated = isinstance(value, Sequence) and not isinstance(value, str)
-    for text in map(str, value if isinstance(value, Sequence) and is_repeated else [value]):
-        # A flag that nobody has declared harmless is masked.
-        mask = _mask_urls if name in PUBLIC else MASKS.get(name, _mask_all)
-        yield from (flag, mask(text))
+    # A flag that nobody has declared harmless is masked.
+    mask = _mask_urls if name in PUBLIC else MASKS.get(name, _mask_all)
+    values = value if isinstance(value, Sequence) and not isinstance(value, str) else [value]
+    for single_value in values:
+        yield flag
+        yield mask(str(single_value))
 
 
 def _mask_all(_text: str) -> str:
@@ -64,8 +101,11 @@ def _mask_all(_text: str) -> str:
 
 def _mask_urls(text: str) -> str:
     prefix, scheme_end, rest = text.partition("://")
+    if not scheme_end:
+        return text
     name, equals, scheme = prefix.rpartition("=")
-    return f"{name}{equals}{shorten_url(f'{scheme}://{rest}')}" if scheme_end else text
+    url = shorten_url(f"{scheme}://{rest}")
+    return f"{name}{equals}{url}"
 
 
 def _mask_header(text: str) -> str:
@@ -82,12 +122,13 @@ def _mask_request(text: str) -> str:
     """Mask '[METHOD] TARGET [BODY]'."""
     words = text.split()
     method = [words.pop(0)] if len(words) > 1 and words[0].isalpha() else []
+    target = [shorten_url(words[0])] if words else []
     body = [OMITTED] if len(words) > 1 else []
-    return " ".join([*method, *map(shorten_url, words[:1]), *body])
+    return " ".join(method + target + body)
 
 
 def _mask_limit(text: str) -> str:
-    """A limit may name a Service by its whole URL."""
+    """Mask a limit, which may name a Service by its whole URL."""
     return " ".join(map(shorten_url, text.split()))
 
 

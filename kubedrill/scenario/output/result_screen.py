@@ -14,8 +14,16 @@ from kubedrill.terminal.terminal_text import printable
 # The file in a run's directory with every line that `--verbose` prints.
 LOG = "log.txt"
 _COLUMNS = (
-    *("probe", "samples", "failed", "without response"),
-    *("down", "longest", "at most", "recovery", "p50 before", "cost"),
+    "probe",
+    "samples",
+    "failed",
+    "without response",
+    "down",
+    "longest",
+    "at most",
+    "recovery",
+    "p50 before",
+    "cost",
 )
 _LEGEND = (
     "down: all outages together; at most: the longest one that the samples allow; "
@@ -26,17 +34,19 @@ _LEGEND = (
 def show(run: Run, directory: Path, console: Console) -> None:
     """Print the result of a drill."""
     summary = compose.summarize(run, stored.read(run, directory))
-    all_figures = [_build_verbose_row(run, figures) for figures in run.figures]
+    rows = [_build_verbose_row(run, figures) for figures in run.figures]
     with console.keeping_log(directory / LOG):
-        for row in [_COLUMNS, *all_figures] if all_figures else []:
-            console.log("\t".join(row))
+        if rows:
+            for row in [_COLUMNS, *rows]:
+                console.log("\t".join(row))
         console.log(summary.headline)
-    if console.verbose and all_figures:
+    if console.verbose and rows:
         console.line()
-        console.table(_COLUMNS, all_figures)
+        console.table(_COLUMNS, rows)
         console.line(_LEGEND)
-    for note in run.background if console.verbose else ():
-        console.line(printable(f"note: {note}"))
+    if console.verbose:
+        for note in run.background:
+            console.line(printable(f"note: {note}"))
     console.line()
     summary_screen.show_tables(summary, console)
     summary_screen.show_verdict(summary, directory / "index.html", console)
@@ -52,6 +62,7 @@ def cluster_flags(name: str, context: str, kubeconfig: str) -> list[str]:
 
 
 def _build_verbose_row(run: Run, figures: ProbeFigures) -> tuple[str, ...]:
+    median_latency = figures.latency.get("before", {}).get("p50", 0)
     return (
         printable(words.subject(run, figures.lane)),
         str(figures.samples),
@@ -61,6 +72,6 @@ def _build_verbose_row(run: Run, figures: ProbeFigures) -> tuple[str, ...]:
         f"{figures.longest:.2f} s",
         f"{figures.at_most:.2f} s",
         words.describe_recovery(figures),
-        f"{figures.latency.get('before', {}).get('p50', 0) * 1000:.0f} ms",
+        f"{median_latency * 1000:.0f} ms",
         f"{figures.overhead:.1%}",
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.report.summary.model import Grid, LimitRow, NextStep, RunSummary
+from kubedrill.report.summary.model import Grid, NextStep, RunSummary
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable, width_of
 
@@ -26,7 +26,8 @@ def show_grid(grid: Grid, console: Console) -> None:
     """Print one table of its own shape, and a blank line."""
     if grid.title:
         console.line(f"{grid.title}:")
-    console.table(grid.columns, [[printable(cell) for cell in row] for row in grid.rows])
+    rows = [list(map(printable, row)) for row in grid.rows]
+    console.table(grid.columns, rows)
     for line in grid.legend:
         console.line(line)
     console.line()
@@ -50,39 +51,38 @@ def show_verdict(summary: RunSummary, page: Path, console: Console) -> None:
 
 def lay_out_limits(summary: RunSummary) -> list[str]:
     """Return the lines of the table of limits."""
-    others = f"{several(summary.others_met, 'more requirement')} met" if summary.others_met else ""
+    others_met = (
+        f"{several(summary.others_met, 'more requirement')} met" if summary.others_met else ""
+    )
     if not summary.groups:
-        return [others.replace("more ", "")] if others else []
+        return [others_met.replace("more ", "")] if others_met else []
     headings = ["measured", "allowed"]
     if summary.earlier and summary.has_earlier_figures:
         headings.append(f"before ({summary.earlier.verdict})")
     mark_width = max(len(row.mark) for row in summary.rows)
 
-    def name(row: LimitRow) -> str:
-        return f"{_GAP}{row.mark:{mark_width}}{_GAP}{row.name}"
-
     first_title = summary.groups[0].title
-    shares_line = width_of(first_title) <= _LAST_FIGURE_COLUMN
-    table: list[Sequence[str]] = [[first_title if shares_line else "", *headings]]
-    for number, group in enumerate(summary.groups):
-        is_last = number == len(summary.groups) - 1
-        if number or not shares_line:
+    title_fits_beside_headings = width_of(first_title) <= _LAST_FIGURE_COLUMN
+    table: list[Sequence[str]] = [[first_title if title_fits_beside_headings else "", *headings]]
+    for index, group in enumerate(summary.groups):
+        if index > 0 or not title_fits_beside_headings:
             table.append([group.title])
         for row in group.rows:
+            name = f"{_GAP}{row.mark:{mark_width}}{_GAP}{row.name}"
             figures = [row.measured, row.allowed, row.before][: len(headings)]
-            table.append([name(row), *figures] if any(figures) else [name(row)])
-        if is_last and others:
-            _add_count(table, len(group.rows), others)
+            table.append([name, *figures] if any(figures) else [name])
+    if others_met:
+        _add_count(table, len(summary.groups[-1].rows), others_met)
     return _align(table)
 
 
-def _add_count(table: list[Sequence[str]], row_count: int, others: str) -> None:
+def _add_count(table: list[Sequence[str]], row_count: int, others_met: str) -> None:
     """Put the number of other requirements behind the last title, or else on a line of its own."""
     title_line = table[-row_count - 1]
     if len(title_line) == 1 and width_of(title_line[0]) <= _LAST_FIGURE_COLUMN:
-        table[-row_count - 1] = [f"{title_line[0]} (and {others})"]
+        table[-row_count - 1] = [f"{title_line[0]} (and {others_met})"]
     else:
-        table.append([f"and {others}"])
+        table.append([f"and {others_met}"])
 
 
 def _align(table: Sequence[Sequence[str]]) -> list[str]:
@@ -91,9 +91,9 @@ def _align(table: Sequence[Sequence[str]]) -> list[str]:
     widths = [max(map(width_of, column)) for column in zip(*full_lines, strict=True)]
     lines = []
     for line in table:
-        cells = [
-            cell + " " * (width - width_of(cell)) for cell, width in zip(line, widths, strict=False)
-        ]
+        cells = []
+        for cell, width in zip(line, widths, strict=False):
+            cells.append(cell + " " * (width - width_of(cell)))
         lines.append(_GAP.join(cells).rstrip())
     return lines
 
@@ -103,4 +103,9 @@ def _describe_step(step: NextStep) -> str:
 
 
 def _label(label: str, texts: Sequence[str]) -> list[str]:
-    return [f"{'' if number else label:8}{text}" for number, text in enumerate(texts)]
+    """Return indented lines, with a label in front of the first."""
+    lines = []
+    for index, text in enumerate(texts):
+        prefix = label if index == 0 else ""
+        lines.append(f"{prefix:8}{text}")
+    return lines
