@@ -34,7 +34,14 @@ class Termination:
 
 @dataclass
 class SeenPod:
-    """A pod as it was last, with its changes until then. `ends` is by the container's ID."""
+    """A pod as it was seen last, with its changes until then. Times are seconds of the run.
+
+    Args:
+        ready: the periods in which the pod was ready. An open one ends at infinity.
+        deleted: when its deletion began.
+        gone: when it ended after that.
+        ends: the terminations of its containers, by container ID.
+    """
 
     pod: Object
     ready: list[Window] = field(default_factory=list)
@@ -82,7 +89,7 @@ class PodWatch:
             self.version = ""
             return
         if change["type"] != "BOOKMARK":
-            self._note(change["object"], now, is_gone=change["type"] == "DELETED")
+            self._record_pod(change["object"], now, is_gone=change["type"] == "DELETED")
         elif not self.version:  # the end of a list
             self._unwatched.append((self._known_until, now))
         if self.version or change["type"] == "BOOKMARK":
@@ -101,7 +108,10 @@ class PodWatch:
 
     def list_unwatched(self, now: float) -> list[Window]:
         """Return the times whose changes are lost."""
-        return [*self._unwatched, *([] if self.version else [(self._known_until, now)])]
+        periods = list(self._unwatched)
+        if not self.version:
+            periods.append((self._known_until, now))
+        return periods
 
     def list_unknown(self, now: float) -> list[Window]:
         """Return the times whose changes are lost, or came late because the API did not respond."""
@@ -113,7 +123,10 @@ class PodWatch:
         now: Callable[[], float],
         stop: threading.Event,
     ) -> None:
-        """After an error, the watch goes on where it was. So only expired changes are lost."""
+        """Take changes until `stop` is set.
+
+        After an error, the watch goes on where it was. So only expired changes are lost.
+        """
         last_contact = now()
         try:
             while not stop.is_set():
@@ -131,7 +144,7 @@ class PodWatch:
             if not stop.is_set():  # this thread has crashed
                 self.take({"type": "ERROR"}, now())
 
-    def _note(self, pod: Object, now: float, *, is_gone: bool) -> None:
+    def _record_pod(self, pod: Object, now: float, *, is_gone: bool) -> None:
         with self._lock:
             seen = self._seen.setdefault(pod["metadata"]["uid"], SeenPod(pod))
             seen.pod = pod
@@ -140,19 +153,24 @@ class PodWatch:
             has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
             if is_gone or (has_ended and seen.deleted is not None):
                 seen.gone = min(seen.gone, now)
-            serves = objects.is_ready(pod) and seen.deleted is None
-            has_served = bool(seen.ready) and seen.ready[-1][1] == math.inf
-            if serves and not has_served:
+            is_serving = objects.is_ready(pod) and seen.deleted is None
+            was_serving = bool(seen.ready) and seen.ready[-1][1] == math.inf
+            if is_serving and not was_serving:
                 seen.ready.append((now, math.inf))
-            elif has_served and not serves:
+            elif was_serving and not is_serving:
                 seen.ready[-1] = (seen.ready[-1][0], now)
             for end in _list_terminations(pod, now):
                 seen.ends.setdefault(end.status.get("containerID") or end.container, end)
 
 
 def _list_terminations(pod: Object, now: float) -> Iterator[Termination]:
-    """Init containers often fail until a database is up, and sidecars are killed by design."""
+    """Yield the terminations of a pod's main containers.
+
+    Init containers often fail until a database is up, and sidecars are killed by design.
+    """
     for container in objects.containers(pod):
         for state in ("lastState", "state"):
-            if status := (container.get(state) or {}).get("terminated"):
+            details = container.get(state) or {}
+            status = details.get("terminated")
+            if status:
                 yield Termination(now, container["name"], status, pod)

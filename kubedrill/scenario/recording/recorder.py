@@ -1,6 +1,6 @@
 """Record the history of a cluster while a run samples.
 
-All that is said to be down comes from here.
+This history is the only source for statements that a node, a member of etcd or a pod was down.
 """
 
 from __future__ import annotations
@@ -21,11 +21,13 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd
 from kubedrill.kube.objects import Object
 from kubedrill.remote.cluster import ForeignCluster
-from kubedrill.results.observed import ClusterHistory, ObservedPod
+from kubedrill.results.observed import ClusterHistory, ObservedPod, StateSpan
 from kubedrill.results.run import Window
 from kubedrill.scenario.recording import pod_watch
 from kubedrill.scenario.recording.node_watch import NodeWatch
 from kubedrill.scenario.recording.pod_watch import PodWatch
+
+_States = tuple[StateSpan, ...]
 
 
 @dataclass(frozen=True)
@@ -91,7 +93,7 @@ class HistoryRecorder:
 
     @contextlib.contextmanager
     def changing(self, nodes: Collection[str]) -> Iterator[None]:
-        """Look at some nodes more often while a block breaks or repairs them."""
+        """Poll some nodes more often while a block breaks or repairs them."""
         watches = [watch for name, watch in self._node_watches.items() if name in nodes]
         if self._stop.is_set():
             watches = []
@@ -104,7 +106,7 @@ class HistoryRecorder:
                 watch.end_change()
 
     def add_witness(self, node: str, down: Sequence[Window], etcd_down: Sequence[Window]) -> None:
-        """Replace the looks at a node by the record of a process in it, which misses nothing."""
+        """Replace the polls of a node by the record of a process in it, which misses nothing."""
         self._witnessed[node] = (down, etcd_down)
 
     def shorten(self, node: str) -> str:
@@ -113,28 +115,43 @@ class HistoryRecorder:
 
     def read(self) -> ClusterHistory:
         """Return the history so far."""
-        until = min(self._now(), self._stopped_at)
-        member_nodes = [node.name for node in etcd.etcd_nodes(self._cluster.nodes)]
-        whole_run = [(0.0, math.inf)]
+        until = self._find_end()
+        etcd_nodes = [node.name for node in etcd.etcd_nodes(self._cluster.nodes)]
+        nodes = {}
+        members = {}
+        for node in self._cluster.nodes:
+            node_states, etcd_states = self._read_states(node.name, until)
+            nodes[self.shorten(node.name)] = node_states
+            if node.name in etcd_nodes:
+                members[self.shorten(node.name)] = etcd_states
+        unknown_periods = []
+        for watch in self._pod_watches:
+            unknown_periods += watch.list_unknown(until)
+        unknown_periods = windows.overlap(windows.unite(unknown_periods), [(0.0, until)])
+        return ClusterHistory(nodes, members, self._list_pods(until), tuple(unknown_periods))
+
+    def _find_end(self) -> float:
+        """Return the last moment that the history covers."""
+        end = min(self._now(), self._stopped_at)
         # A witness has its own clock, which may be a little ahead.
-        witnessed = [time for times in self._witnessed.values() for time in chain(*times)]
-        until = max([until, *(moment for moment in chain(*witnessed) if moment < math.inf)])
-        nodes, members = {}, {}
-        for node in (node.name for node in self._cluster.nodes):
-            if node in self._witnessed:
-                down, etcd_down = self._witnessed[node]
-                of_node = timelines.from_windows(up=whole_run, down=down, until=until)
-                of_etcd = timelines.from_windows(up=whole_run, down=etcd_down, until=until)
-            elif watch := self._node_watches.get(node):
-                of_node, of_etcd = watch.read_node(until), watch.read_etcd(until)
-            else:
-                of_node = of_etcd = timelines.from_windows(up=(), down=(), until=until)
-            nodes[self.shorten(node)] = of_node
-            if node in member_nodes:
-                members[self.shorten(node)] = of_etcd
-        unknown = [time for watch in self._pod_watches for time in watch.list_unknown(until)]
-        unknown = windows.overlap(windows.unite(unknown), [(0.0, until)])
-        return ClusterHistory(nodes, members, self._list_pods(until), tuple(unknown))
+        for node_down, etcd_down in self._witnessed.values():
+            for moment in chain(*node_down, *etcd_down):
+                if moment < math.inf:
+                    end = max(end, moment)
+        return end
+
+    def _read_states(self, node: str, until: float) -> tuple[_States, _States]:
+        """Return the states of a node, and those of its member of etcd."""
+        if node in self._witnessed:
+            node_down, etcd_down = self._witnessed[node]
+            whole_run = [(0.0, math.inf)]
+            node_states = timelines.from_windows(up=whole_run, down=node_down, until=until)
+            etcd_states = timelines.from_windows(up=whole_run, down=etcd_down, until=until)
+            return node_states, etcd_states
+        if watch := self._node_watches.get(node):
+            return watch.read_node(until), watch.read_etcd(until)
+        unknown_states = timelines.from_windows(up=(), down=(), until=until)
+        return unknown_states, unknown_states
 
     def _watch_services(self) -> None:
         services = self.services
@@ -156,7 +173,7 @@ class HistoryRecorder:
 
     def _list_pods(self, until: float) -> tuple[ObservedPod, ...]:
         pods = {}
-        for seen in (seen for watch in self._pod_watches for seen in watch.list_seen()):
+        for seen in chain.from_iterable(watch.list_seen() for watch in self._pod_watches):
             probes = tuple(service.probe for service in self.services if service.selects(seen.pod))
             if probes:
                 pods[seen.pod["metadata"]["uid"]] = ObservedPod(
