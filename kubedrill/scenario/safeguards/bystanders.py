@@ -1,5 +1,6 @@
-"""The user's pods on a node that a drill is about to drain, taint or kill: which would go,
-and what would be lost.
+"""Protect the user's pods on a node that a drill is about to drain, taint or kill.
+
+The functions say which pods would be evicted, and which data would be lost.
 """
 
 from __future__ import annotations
@@ -23,18 +24,18 @@ def tainted_off(lab: Lab, node: str, key: str, within: float = math.inf) -> list
         within: seconds for which the node has the taint.
     """
     pods = lab.read(lambda: lab.api.items("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))
-    return [
-        f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
-        for pod in pods
-        if pod["metadata"]["namespace"] not in namespaces.EXPENDABLE_IN_DRILLS
-        and _tolerated(pod, key) < within
-    ]
+    evicted_pods = []
+    for pod in pods:
+        namespace = pod["metadata"]["namespace"]
+        if namespace in namespaces.EXPENDABLE_IN_DRILLS:
+            continue
+        if _find_toleration_seconds(pod, key) < within:
+            evicted_pods.append(f"{namespace}/{pod['metadata']['name']}")
+    return evicted_pods
 
 
 def lost_by_drain(lab: Lab, node: str) -> list[str]:
-    """Return what the user loses if a node is drained: files in emptyDir volumes,
-    and pods without a controller.
-    """
+    """Return what a drain of a node deletes: files in emptyDirs, and pods without a controller."""
     return user_data.evicted(lab.cluster, node)
 
 
@@ -50,53 +51,49 @@ def assume_drainable(lab: Lab, node: str) -> None:
         Inconclusive: names what would be lost.
     """
     if not _is_expendable(lab, node):
-        _assume_nothing(f"a drain of {node}", user_data.find_refusal(lab.cluster, node))
+        _assume_no_loss(f"a drain of {node}", user_data.find_refusal(lab.cluster, node))
 
 
 def assume_killable(lab: Lab, node: str, seconds: float) -> None:
-    """End the drill if Kubernetes would evict pods with the user's data while their node is
-    NotReady for so long.
+    """End the drill if a node that is NotReady for so long would cost the user data.
 
-    In a cluster that others use, too, no disk can be searched; the user has allowed the fault there
-    by a flag.
+    Kubernetes evicts the pods of such a node. In a shared cluster no disk can be searched; there
+    the user has allowed the fault by a flag.
 
     Raises:
         Inconclusive: names what would be lost.
     """
-    if (
-        lab.shared
-        or _is_expendable(lab, node)
-        or not (going := tainted_off(lab, node, _UNREACHABLE, seconds))
-    ):
+    if lab.shared or _is_expendable(lab, node):
         return
-    _assume_nothing(f"the loss of {node}", user_data.find_refusal(lab.cluster, node, going))
+    evicted_pods = tainted_off(lab, node, _UNREACHABLE, seconds)
+    if evicted_pods:
+        refusal = user_data.find_refusal(lab.cluster, node, evicted_pods)
+        _assume_no_loss(f"the loss of {node}", refusal)
 
 
 def _is_expendable(lab: Lab, node: str) -> bool:
     return lab.services.is_rehearsal and lab.cluster.node(node).role == "worker"
 
 
-def _assume_nothing(fault: str, refusal: user_data.Refusal | None) -> None:
+def _assume_no_loss(fault: str, refusal: user_data.Refusal | None) -> None:
     if refusal:
         raise Inconclusive(f"{fault} would delete data of other pods: {refusal}")
 
 
 def unreachable_for(pod: Object) -> float:
-    """Return the seconds for which a pod stays on a node that is unreachable;
-    infinite if it is never evicted.
-    """
-    return _tolerated(pod, _UNREACHABLE)
+    """Return the seconds for which a pod stays on an unreachable node; infinite if for ever."""
+    return _find_toleration_seconds(pod, _UNREACHABLE)
 
 
-def _tolerated(pod: Object, key: str) -> float:
+def _find_toleration_seconds(pod: Object, key: str) -> float:
     """Return the seconds for which a pod stays on a node with a NoExecute taint.
 
     Its shortest toleration counts.
     """
-    found = [
-        toleration.get("tolerationSeconds", math.inf)
-        for toleration in pod["spec"].get("tolerations") or ()
-        if toleration.get("key", "") in ("", key)
-        and toleration.get("effect", "") in ("", "NoExecute")
-    ]
-    return float(min(found, default=0))
+    durations = []
+    for toleration in pod["spec"].get("tolerations") or ():
+        matches_key = toleration.get("key", "") in ("", key)
+        matches_effect = toleration.get("effect", "") in ("", "NoExecute")
+        if matches_key and matches_effect:
+            durations.append(toleration.get("tolerationSeconds", math.inf))
+    return float(min(durations, default=0))

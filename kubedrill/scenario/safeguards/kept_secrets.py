@@ -25,9 +25,9 @@ def without(
 
     The kubelet quotes the URL of a failed readiness probe.
     """
-    words = _words(services)
+    secrets = _collect_secrets(services)
     return tuple(
-        replace(event, message=redaction.hide_words(event.message, words)) for event in events
+        replace(event, message=redaction.hide_words(event.message, secrets)) for event in events
     )
 
 
@@ -40,18 +40,18 @@ def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
     # probes for a while.
     for logs in list(directory.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
-    words = _words(services)
-    for file in [
-        path
-        for path in directory.rglob("*")
-        if path.is_file() and (words or path.name == "processes.txt")
-    ]:
+    secrets = _collect_secrets(services)
+    files = [path for path in directory.rglob("*") if path.is_file()]
+    if not secrets:
+        files = [file for file in files if file.name == "processes.txt"]
+    for file in files:
         if file.suffix == ".gz":  # an older part of a pod's log
             file.unlink()
             continue
-        text = _ARGUMENTS.sub(redaction.OMITTED, file.read_bytes().decode(errors="replace"))
-        file.write_bytes(redaction.hide_words(text, words).encode())
+        text = file.read_bytes().decode(errors="replace")
+        text = _ARGUMENTS.sub(redaction.OMITTED, text)
+        file.write_bytes(redaction.hide_words(text, secrets).encode())
 
 
-def _words(services: Sequence[OwnService]) -> set[str]:
+def _collect_secrets(services: Sequence[OwnService]) -> set[str]:
     return {word for service in services for word in service.secrets}

@@ -1,4 +1,4 @@
-"""Tell what of the user's a drill has lost by restoring a snapshot of etcd, or a checkpoint."""
+"""Report which of the user's objects a drill has lost by restoring etcd or a checkpoint."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ from kubedrill.providers.base import Node
 from kubedrill.system import live_line
 
 T = TypeVar("T")
-_SNAPSHOT, _CHECKPOINT = "snapshot", "checkpoint"
+_SNAPSHOT = "snapshot"
+_CHECKPOINT = "checkpoint"
 # A note names so many objects. The report has all.
 _NAMED_AT_MOST = 10
 # Seconds for which an inventory waits for the API. A drill may have broken it for good.
-_SECONDS = 10
+_INVENTORY_TIMEOUT = 10
 _OUTCOMES: Mapping[Change, str] = {
     "created": "gone",
     "changed": "back in their old state",
@@ -75,9 +76,9 @@ class Rollbacks:
         if self._lab.shared:  # such a cluster refuses these faults
             return
         if isinstance(fault, EtcdSnapshot):
-            self._at_snapshot = self._take()
+            self._at_snapshot = self._take_inventory()
         elif isinstance(fault, LoseQuorum):
-            self._rollbacks.append(_Rollback(_SNAPSHOT, self._at_snapshot, self._take()))
+            self._rollbacks.append(_Rollback(_SNAPSHOT, self._at_snapshot, self._take_inventory()))
 
     @contextlib.contextmanager
     def watching(self, undo: ClusterUndo) -> Iterator[None]:
@@ -85,34 +86,35 @@ class Rollbacks:
         if not isinstance(undo, PutBack):
             yield
             return
-        saved = self._take()
+        saved = self._take_inventory()
         try:
             yield
         finally:
-            self._rollbacks.append(_Rollback(_CHECKPOINT, saved, self._take()))
+            self._rollbacks.append(_Rollback(_CHECKPOINT, saved, self._take_inventory()))
 
     def describe(self) -> list[str]:
         """Return a note for each kind of loss. Call this once all faults are undone."""
         notes = []
-        now = self._take() if self._rollbacks else None
+        current = self._take_inventory() if self._rollbacks else None
         for source, saved, last in self._rollbacks:
             if saved is None or last is None:
                 notes.append(f"changes after the {source} are lost; the API did not tell which")
                 continue
-            lost = inventory.list_lost(saved, last, now)
+            lost = inventory.list_lost(saved, last, current)
             notes += self._describe_objects(source, lost)
             if source == _SNAPSHOT:  # a checkpoint restores the nodes' disks, too
                 notes += self._describe_claims(lost, saved, last)
-            if unread := ", ".join(sorted(saved.unread | last.unread)):
+            unread = ", ".join(sorted(saved.unread | last.unread))
+            if unread:
                 notes.append(f"changes after the {source} are lost, and not listed for: {unread}")
-            found = "no loss of yours was found" if not lost else "losses of yours were found"
-            self._lab.say(f"{found}; writes while the {source} was restored are lost unlisted")
+            summary = "no loss of yours was found" if not lost else "losses of yours were found"
+            self._lab.say(f"{summary}; writes while the {source} was restored are lost unlisted")
         return notes
 
-    def _take(self) -> ClusterObjects | None:
+    def _take_inventory(self) -> ClusterObjects | None:
         lab = self._lab
         with contextlib.suppress(KubedrillError), live_line.running("a list of your objects"):
-            return lab.read(lambda: inventory.take(lab.api), within=_SECONDS)
+            return lab.read(lambda: inventory.take(lab.api), within=_INVENTORY_TIMEOUT)
         return None
 
     def _describe_objects(self, source: str, lost: Mapping[Identity, Change]) -> Iterator[str]:
@@ -154,19 +156,23 @@ class Rollbacks:
 def _describe_claim(
     claim: Identity, saved: ClusterObjects, last: ClusterObjects, directories: Sequence[str]
 ) -> Iterator[str]:
-    """Yield how a claim and its data have parted. A directory's name has the uid of its claim."""
-    old, new = saved.objects.get(claim), last.objects.get(claim)
-    if old and new and old.uid == new.uid:
+    """Yield notes on a PersistentVolumeClaim that no longer matches its data.
+
+    A directory's name has the uid of its claim.
+    """
+    restored_claim = saved.objects.get(claim)
+    lost_claim = last.objects.get(claim)
+    if restored_claim and lost_claim and restored_claim.uid == lost_claim.uid:
         return
     for directory in directories:
-        if new and new.uid in directory:
+        if lost_claim and lost_claim.uid in directory:
             yield f"the files of the lost {claim} stay in {directory}"
-    volume = saved.volumes.get(old.uid) if old else None
-    if old is None or volume is None or volume.policy != "Delete":
+    volume = saved.volumes.get(restored_claim.uid) if restored_claim else None
+    if restored_claim is None or volume is None or volume.policy != "Delete":
         return
-    has_files = any(old.uid in directory for directory in directories)
+    has_files = any(restored_claim.uid in directory for directory in directories)
     is_emptied = is_below(volume.path, storage.FOLDER) and not has_files
-    if is_emptied or old.uid not in last.volumes:
+    if is_emptied or restored_claim.uid not in last.volumes:
         yield f"the {claim} is Bound again, but its data was deleted"
     else:
         yield f"the {claim} is Bound again, but its data may have been deleted"

@@ -1,4 +1,4 @@
-"""End a drill early if users of a shared cluster suffer too long: `--stop-when "service 10s"`."""
+"""End a drill early if an outage on a shared cluster is too long: `--stop-when "service 10s"`."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ PROBES = {
     "service": "pod-service",
     "dns": "pod-dns",
 }
-_EVERY = 0.2
+_POLL_INTERVAL = 0.2
 
 
 @old_parameters(lane="probe_name")
@@ -46,8 +46,9 @@ class Limit:
 
     @classmethod
     def within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
-        """Return the limit of `--within`: as `of` does, or a name with '1%',
-        'p99 200ms' or 'recovery 10s'.
+        """Return the limit in a text of `--within`.
+
+        The text is one that `of` takes, or a name with '1%', 'p99 200ms' or 'recovery 10s'.
         """
         name, _, rest = text.strip().partition(" ")
         if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
@@ -74,26 +75,27 @@ class Limit:
             services: those of the user's that are sampled, too.
         """
         name, _, seconds = text.strip().partition(" ")
-        meant = [service for service in services if service.text == name] or [
-            service for service in services if service.is_called(name)
-        ]
-        own = [service.probe_name for service in meant]
-        if len(own) > 1:
+        matches = [service for service in services if service.text == name]
+        if not matches:
+            matches = [service for service in services if service.is_called(name)]
+        service_probes = [service.probe_name for service in matches]
+        if len(service_probes) > 1:
             raise InvalidSpec(
                 f"'{shorten_url(name)}' may mean several services",
                 todo=["write it as in --service or --url"],
             )
-        if not own and name not in PROBES:
-            known = [*PROBES, *(service.name for service in services)]
+        if not service_probes and name not in PROBES:
+            probe_names = [*PROBES, *(service.name for service in services)]
             raise InvalidSpec(
-                f"there is no probe '{shorten_url(name)}'{nearest(shorten_url(name), known)}",
-                evidence=[f"probes: {', '.join(known)}"],
+                f"there is no probe '{shorten_url(name)}'{nearest(shorten_url(name), probe_names)}",
+                evidence=[f"probes: {', '.join(probe_names)}"],
                 todo=[
                     "begin the limit with one of these",
                     "to sample a service of yours: --service shop/cart:8080/ready",
                 ],
             )
-        return cls(own[0] if own else PROBES[name], duration(seconds.strip()))
+        probe = service_probes[0] if service_probes else PROBES[name]
+        return cls(probe, duration(seconds.strip()))
 
     @contextlib.contextmanager
     def kept(self, silent_for: Callable[[str], float]) -> Iterator[None]:
@@ -104,48 +106,52 @@ class Limit:
         Raises:
             Unmet: the probe was silent for too long.
         """
-        over, hit = threading.Event(), threading.Event()
-        main = threading.main_thread().ident or 0
+        block_ended = threading.Event()
+        limit_exceeded = threading.Event()
+        main_thread = threading.main_thread().ident or 0
 
-        def look() -> None:
-            while not over.wait(_EVERY):
+        def watch_probe() -> None:
+            while not block_ended.wait(_POLL_INTERVAL):
                 if silent_for(self.probe_name) > self.seconds:
-                    hit.set()
+                    limit_exceeded.set()
                     # A signal to this thread would not end what the main thread waits for.
-                    signal.pthread_kill(main, signal.SIGINT)
+                    signal.pthread_kill(main_thread, signal.SIGINT)
                     return
 
-        watcher = threading.Thread(target=look, name="stop-when", daemon=True)
+        watcher = threading.Thread(target=watch_probe, name="stop-when", daemon=True)
 
         def interrupt(number: int, frame: FrameType | None) -> None:
             # Only the user's own Ctrl-C ends the program.
-            (signal.default_int_handler if hit.is_set() else endings.interrupt)(number, frame)
+            if limit_exceeded.is_set():
+                signal.default_int_handler(number, frame)
+            else:
+                endings.interrupt(number, frame)
 
         # A process that a script starts in the background ignores SIGINT.
-        before = signal.signal(signal.SIGINT, interrupt)
+        old_handler = signal.signal(signal.SIGINT, interrupt)
         watcher.start()
         try:
             try:
                 yield
             finally:
-                over.set()
+                block_ended.set()
                 watcher.join()
         except HealFailed as error:
-            if not hit.is_set() or not isinstance(error.during, KeyboardInterrupt):
+            if not limit_exceeded.is_set() or not isinstance(error.during, KeyboardInterrupt):
                 raise
             # The last line tells of a Ctrl-C. The user's own would end all drills.
             evidence = error.evidence[:-1]
             raise HealFailed(
-                error.what, evidence=evidence, during=self._broken(), late=error.late
+                error.what, evidence=evidence, during=self._build_error(), late=error.late
             ) from error
         except KeyboardInterrupt:
-            if hit.is_set():
-                raise self._broken() from None
+            if limit_exceeded.is_set():
+                raise self._build_error() from None
             raise
         finally:
-            signal.signal(signal.SIGINT, signal.SIG_DFL if before is None else before)
+            signal.signal(signal.SIGINT, signal.SIG_DFL if old_handler is None else old_handler)
 
-    def _broken(self) -> Unmet:
+    def _build_error(self) -> Unmet:
         return Unmet(f"stopped: no response on {self.probe_name} for more than {self.seconds:g} s")
 
     # Name of earlier releases.
