@@ -14,7 +14,7 @@ from kubedrill.system.wait import CheckResult
 _RECONNECT = 5
 # Seconds for which the Service default/kubernetes keeps a lost API server. Its lease lasts 15 s, an
 # election in etcd starts that time again, and the others remove expired ones every 10 s
-# (--endpoint- reconciler-type=lease). The rest is for that election, and for kube-proxy.
+# (--endpoint-reconciler-type=lease). The rest is for that election, and for kube-proxy.
 _STILL_LISTED = 15 + 10 + 7
 # So many DNS samples take longer than the timeout of any request.
 _ENOUGH_DNS_SAMPLES = 20
@@ -102,12 +102,14 @@ class ControllerProbes:
         if unsteady_workers:  # a worker's heartbeats are late if the API is
             lab = self._lab
             excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
-            requirement = requirements.with_excuse(requirement, next(filter(None, excuses), None))
+            first_excuse = next(filter(None, excuses), None)
+            requirement = requirements.with_excuse(requirement, first_excuse)
         self._lab.add_requirement(requirement)
 
     def explain(self, cause: str) -> None:
-        """If pods have used the API, note why they fared otherwise,
-        and whether a watch still gets no events.
+        """Note why pods saw another outage than clients outside, if pods have used the API.
+
+        Also note if a watch without pings still gets no events.
         """
         if not self._lab.monitor.api_servers:
             return
@@ -115,9 +117,8 @@ class ControllerProbes:
         self._lab.note(explanation)
         self._lab.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN)
-        outage_start, outage_end = (
-            watch_without_pings.windows[-1] if watch_without_pings.windows else (0, 0)
-        )
+        outages = watch_without_pings.windows
+        outage_start, outage_end = outages[-1] if outages else (0, 0)
         deaf_seconds = outage_end - outage_start
         if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT:
             deaf = f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s"
@@ -129,10 +130,8 @@ class ControllerProbes:
         for node in self._lab.api.items("/api/v1/nodes"):
             name = node["metadata"]["name"]
             for condition in node["status"].get("conditions", ()):
-                if name in ready_times and (condition["type"], condition["status"]) == (
-                    "Ready",
-                    "True",
-                ):
+                is_ready = condition["type"] == "Ready" and condition["status"] == "True"
+                if is_ready and name in ready_times:
                     ready_times[name] = condition["lastTransitionTime"]
         return ready_times
 
@@ -141,11 +140,10 @@ def _check_newest_sample(samples: dict[str, Sequence[Sample]], probe: str) -> Ch
     """Return whether the newest sample of a probe is good, and its detail."""
     if probe not in samples:
         return False, "no sample yet"
-    return samples[probe][-1].outcome == "ok", samples[probe][-1].detail
+    newest = samples[probe][-1]
+    return newest.outcome == "ok", newest.detail
 
 
 def _is_old_probe(samples: dict[str, Sequence[Sample]]) -> bool:
-    """Return whether the pod has sampled for long enough to show that its binary is too old
-    to use the API.
-    """
+    """Return whether the pod's binary is too old to use the API. It takes some samples to tell."""
     return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READS not in samples

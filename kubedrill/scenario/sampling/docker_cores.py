@@ -20,28 +20,21 @@ _TIMEOUT = 2.0
 
 
 def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
-    """Return a log of the cores of this host,
-    or of Docker's if nodes are containers on another one.
-    """
+    """Return a log of this host's cores, or of Docker's host if the nodes are containers there."""
     if cluster.shares_kernel:
         return CpuLog(now, others.reader())
     if not cluster.spec.kind.shares_kernel:
         return CpuLog(now)  # what runs VMs is outside of containers, too
-    return CpuLog(
-        now,
-        functools.partial(_read_cpu_time, cluster.proxy),
-        len(re.findall(r"^cpu\d", _fetch_proc_stat(cluster.proxy), re.M)),
-    )
+    core_lines = re.findall(r"^cpu\d", _fetch_proc_stat(cluster.proxy), re.M)
+    return CpuLog(now, functools.partial(_read_cpu_time, cluster.proxy), len(core_lines))
 
 
 def machine_of(cluster: Cluster) -> str:
     """Describe the host that a cluster's nodes run on, or this one if it is unknown."""
     is_docker_remote = cluster.spec.kind.shares_kernel and not cluster.shares_kernel
-    return (
-        surroundings.read_docker_host(Docker(), cluster.spec).words()
-        if is_docker_remote
-        else facts.machine()
-    )
+    if is_docker_remote:
+        return surroundings.read_docker_host(Docker(), cluster.spec).words()
+    return facts.machine()
 
 
 def _read_cpu_time(proxy: str) -> CpuTime | None:
@@ -50,14 +43,11 @@ def _read_cpu_time(proxy: str) -> CpuTime | None:
 
 
 def _fetch_proc_stat(proxy: str) -> str:
-    """Return the text of /proc/stat on Docker's host, through the cluster's proxy;
-    '' without a response.
-    """
+    """Return /proc/stat of Docker's host, through the cluster's proxy; '' without a response."""
     url = urlsplit(proxy)
     try:
-        with closing(
-            http.client.HTTPConnection(url.hostname or "", url.port, timeout=_TIMEOUT)
-        ) as connection:
+        connection = http.client.HTTPConnection(url.hostname or "", url.port, timeout=_TIMEOUT)
+        with closing(connection):
             connection.request("GET", "/proc/stat", headers=proxies.login(proxy))
             response = connection.getresponse()
             return response.read().decode() if response.status == http.client.OK else ""

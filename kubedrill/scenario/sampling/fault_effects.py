@@ -64,18 +64,15 @@ def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:
 def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> list[str]:
     """Return the host names of the nodes that faults of some kinds name.
 
-    The fault refuses others.
+    Names of nodes that do not exist are skipped here: the fault itself refuses them.
     """
     names: list[str] = []
     for fault in map(_unwrap, faults):
         if isinstance(fault, kinds) and isinstance(fault, OnNode | OnNodes | PowerOff):
             names += nodes_of(fault)
     prefix = f"{cluster.spec.name}-"
-    return [
-        node.name
-        for node in cluster.nodes
-        if {node.name, node.name.removeprefix(prefix)} & {*names}
-    ]
+    host_names = [node.name for node in cluster.nodes]
+    return [name for name in host_names if name in names or name.removeprefix(prefix) in names]
 
 
 def _unwrap(fault: Fault) -> Fault:

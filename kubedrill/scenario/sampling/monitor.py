@@ -33,6 +33,7 @@ from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.probes.watch import Watch
 from kubedrill.probes.write import ApiWrite, ledger, save_found
 from kubedrill.providers import speed
+from kubedrill.providers.base import Node
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.probe_names import NAMES
@@ -58,7 +59,7 @@ _LONGEST_ENDING = 15
 
 
 class Monitor:
-    """The samplers of a run: some ask the cluster from outside, one from a pod inside.
+    """The samplers of a run: some send requests from outside, one from a pod inside.
 
     Args:
         run: names the run's objects in the cluster: lower-case letters, digits, dashes.
@@ -75,7 +76,7 @@ class Monitor:
             use the API.
         dense: whether `hello` is requested as often as the drill wants, even on a busy host. That
             costs little.
-        comfort: of the pod that samples from inside.
+        comfort: the tuning of the pod that samples from inside.
         pod_node: the node of that pod; '' if there is no such pod.
         standby_node: the node of a second pod, which counts while the first does not sample; '' for
             none.
@@ -96,22 +97,32 @@ class Monitor:
         kubectl: Callable[..., object],
         clock: RunClock | None = None,
     ) -> None:
-        self._cluster, self._run, self._now, self._started = cluster, run, now, started
-        self._directory, self._kubectl, self._clock = folder, kubectl, clock
-        # Slow nodes get fewer requests, and more time to answer. Otherwise the requests would be
+        self._cluster = cluster
+        self._run = run
+        self._now = now
+        self._started = started
+        self._directory = folder
+        self._kubectl = kubectl
+        self._clock = clock
+        # Slow nodes get fewer requests, and more time to respond. Otherwise the requests would be
         # most of their work.
-        self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
-        self.node_port, self.address = workload.NODE_PORT, ""
+        self._interval = INTERVAL * cluster.slow
+        self._timeout = cluster.limit(1.0)
+        self.node_port = workload.NODE_PORT
+        self.address = ""
         self.own: list[OwnService] = []
         self.api_servers: list[str] = []
-        self.dense, self._dense_interval = False, self._interval
+        self.dense = False
+        self._dense_interval = self._interval
         self.comfort = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
         # Probes that ended before the others: when, and what they recorded.
         self._ended_at: dict[str, float] = {}
         self._early_recordings: dict[str, Recording] = {}
-        self.pod_node, self._pod, self.standby_node = "", POD, ""
+        self.pod_node = ""
+        self._pod = POD
+        self.standby_node = ""
         # When the present pod took over, and what the one before it had sampled by then.
         self._handover = 0.0
         self._first_pod_samples: list[in_pod.PodSamples] = []
@@ -168,16 +179,10 @@ class Monitor:
         self.waits = wait_log.of_containers(self._list_containers(), self._now)
         self.waits.start()
         pace = self._choose_interval(api_access, every)
-        pod = (
-            service_probes.pod(POD, inside, self._list_pod_probes(), self._timeout, self.comfort)
-            if inside
-            else ""
-        )
-        self._create_objects(
-            service_probes.as_daemon_set(pod, [inside, self.standby_node])
-            if self.standby_node
-            else pod
-        )
+        pod = self._build_pod(POD, inside) if inside else ""
+        if self.standby_node:
+            pod = service_probes.as_daemon_set(pod, [inside, self.standby_node])
+        self._create_objects(pod)
         for probe in self._build_probes(api_access, self._run):
             self._add_sampler(probe)
         self._cpu_sampler = Sampler(CpuProbe(self.cores), RunPace(self._now))
@@ -188,15 +193,19 @@ class Monitor:
             sampler.start(after=self._interval * number / len(self._samplers))
         return pace
 
+    def _build_pod(self, name: str, node: str) -> str:
+        """Return the manifest of a pod that samples from inside."""
+        return service_probes.pod(name, node, self._list_pod_probes(), self._timeout, self.comfort)
+
     def _list_containers(self) -> list[str]:
         """Return the names of the nodes that are containers on this host."""
         return [node.name for node in self._cluster.nodes] if self._cluster.shares_kernel else []
 
     def _create_objects(self, pod: str = "") -> None:
-        """Create the objects that the probes need,
-        and the pod that samples from inside if its manifest is given.
-        """
-        objects = manifest.manifest() + (pod and f"---\n{pod}")
+        """Create the objects that the probes need, and the pod whose manifest is given, if any."""
+        objects = manifest.manifest()
+        if pod:
+            objects += f"---\n{pod}"
         # kubectl would spend a second on the API's schema, which our own objects do not need.
         self._kubectl(
             "apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects
@@ -211,33 +220,17 @@ class Monitor:
         slow = self._cluster.slow
         self._create_objects()
         idle_cpu = come_to_rest(self.cores, self._now)
-        began_at = self._now()
-        with closing(
-            Trial(self._build_probes(api_access, f"{self._run}-trial"), self._timeout)
-        ) as trial:
-            try:
-                cost = trial.cost(speed.patience(slow))
-            except TimedOut as error:
-                reason = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
-                load = wait_log.read_load(self.cores, self.waits, slowdown=1)
-                raise Inconclusive(reason, load.excuse((began_at, self._now()))) from error
-            # A probe with kept connections or slow requests sends fewer of them, and costs little.
-            intervals = [pod_probe.probe_info.interval for pod_probe in self._list_pod_probes()]
-            probe_count = len(trial.probes) + sum(
-                seconds <= self._interval for seconds in intervals
-            )
+        cost, probe_count = self._run_trial(api_access)
         # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear
         # that.
         self._dense_interval = every * (slow / speed.patience(slow))
-        self._interval = max(
-            interval(self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores), every * slow
-        )
+        bearable = interval(self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores)
+        self._interval = max(bearable, every * slow)
+
         probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
-        service_note = (
-            f" (the Service: {self._dense_interval:g} s)"
-            if self._hello_interval() < self._interval
-            else ""
-        )
+        service_note = ""
+        if self._hello_interval() < self._interval:
+            service_note = f" (the Service: {self._dense_interval:g} s)"
         load_note = "" if idle_cpu.settled else f", with other work still ending after {REST} s"
         return (
             f"every {self._interval:g} s{service_note}: "
@@ -245,13 +238,31 @@ class Monitor:
             f"{idle_cpu.cores:.1f} cores are free{load_note}"
         )
 
+    def _run_trial(self, api_access: Access) -> tuple[float, int]:
+        """Return the seconds that a request takes, and the number of probes that cost so much.
+
+        Raises:
+            Inconclusive: a probe never gets a response.
+        """
+        began_at = self._now()
+        probes = self._build_probes(api_access, f"{self._run}-trial")
+        with closing(Trial(probes, self._timeout)) as trial:
+            try:
+                cost = trial.cost(speed.patience(self._cluster.slow))
+            except TimedOut as error:
+                reason = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
+                load = wait_log.read_load(self.cores, self.waits, slowdown=1)
+                raise Inconclusive(reason, load.excuse((began_at, self._now()))) from error
+        # A probe with kept connections or slow requests sends fewer of them, and costs little.
+        pod_intervals = [probe.probe_info.interval for probe in self._list_pod_probes()]
+        frequent_pod_probes = sum(seconds <= self._interval for seconds in pod_intervals)
+        return cost, len(trial.probes) + frequent_pod_probes
+
     def _hello_interval(self) -> float:
         return self._dense_interval if self.dense else self._interval
 
     def _estimate_cpu_seconds(self, took: float) -> float:
-        """Return the seconds of one core of this host that a request takes,
-        from the time until its answer.
-        """
+        """Return the CPU seconds that a request takes on this host, given its response time."""
         return took
 
     def add(self, name: str, title: str, server: str) -> None:
@@ -259,17 +270,15 @@ class Monitor:
         probe = ProbeInfo(name, title, self._interval, "read", "new")
         api_access = access(self._cluster.admin_conf())
         lists = self._writer.lists() if self._writer else ()
-        self._add_sampler(ApiRead(probe, api_access.endpoint(server), lists, self._history)).start()
+        reader = ApiRead(probe, api_access.endpoint(server), lists, self._history)
+        self._add_sampler(reader).start()
 
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
-        """Start to sample whether these URLs in turn, or else the API's endpoint,
-        lead to an API server.
-        """
+        """Start to sample whether an API server responds: at these URLs in turn, or as usual."""
         api_access = access(self._cluster.admin_conf())
         endpoints = [api_access.endpoint(server) for server in servers] or [api_access.endpoint()]
-        self._add_sampler(
-            ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)
-        ).start()
+        probe = ProbeInfo(name, title, self._interval, "read", "new")
+        self._add_sampler(ApiPing(probe, endpoints)).start()
 
     def end(self, name: str) -> None:
         """End a probe before the others, because its target is about to disappear.
@@ -304,9 +313,10 @@ class Monitor:
     def _list_unclear_endings(self) -> list[str]:
         running = [name for name in self._samplers if name not in self._ended_at]
         samples = {name: list(self.samples_so_far(name)) for name in running}
-        for pod in self.heard() if self.inside_names() else ():
-            for name, of_pod in pod.probes.items():
-                samples.setdefault(name, []).extend(of_pod)
+        pods = self.heard() if self.inside_names() else []
+        for pod in pods:
+            for name, pod_samples in pod.probes.items():
+                samples.setdefault(name, []).extend(pod_samples)
         return [name for name in samples if not ends_clearly(samples[name])]
 
     def stop(self) -> None:
@@ -322,11 +332,10 @@ class Monitor:
         if self._cpu_sampler is not None:
             self._cpu_sampler.stop()
         for name, recording in self._recordings.items():
-            self._doubts += self._doubt(
-                [f"the probe of {name} broke: {error}" for error in recording.broken], [name]
-            )
+            reasons = [f"the probe of {name} broke: {error}" for error in recording.broken]
+            self._doubts += self._assign_doubts(reasons, [name])
 
-    def _doubt(self, reasons: list[str], probes: Sequence[str]) -> list[str]:
+    def _assign_doubts(self, reasons: list[str], probes: Sequence[str]) -> list[str]:
         """Note that some doubts concern only some probes, and return the doubts."""
         self.doubted_probes |= dict.fromkeys(reasons, frozenset(probes))
         return reasons
@@ -337,8 +346,9 @@ class Monitor:
         A second call repeats only what failed.
         """
         if self._recordings:
-            of_pod = self._doubt(self._fetch_pod_samples(), self.inside_names())
-            self._fetch_errors = [*of_pod, *self._doubt(self._read_back(), ["api-write"])]
+            pod_errors = self._assign_doubts(self._fetch_pod_samples(), self.inside_names())
+            write_errors = self._assign_doubts(self._read_back(), ["api-write"])
+            self._fetch_errors = pod_errors + write_errors
 
     def _read_back(self) -> list[str]:
         """Read which writes the API has stored, and save them.
@@ -361,9 +371,8 @@ class Monitor:
                     transient=(KubedrillError,),
                 )
         except KubedrillError as error:
-            return [
-                "; ".join([f"the writes could not be read back in {limit:g} s", *error.evidence])
-            ]
+            reason = f"the writes could not be read back in {limit:g} s"
+            return ["; ".join([reason, *error.evidence])]
         save_found(self._stored_writes, self._directory / "writes-found.json")
         linearizability.save(self._history.all(), self._directory)
         return []
@@ -379,20 +388,21 @@ class Monitor:
 
     def list_own_failing(self) -> list[str]:
         """Return the probes of the user's services that have worked, but have not recovered yet."""
-        in_pods = self.heard() if any(service.inside for service in self.own) else []
-        failing = []
+        pods = self.heard() if any(service.inside for service in self.own) else []
+        failing_probes = []
         for service in self.own:
-            samples = [
-                sample for pod in in_pods for sample in pod.probes.get(service.probe_name, ())
-            ]
-            if service.probe_name in self._samplers:
-                samples = list(self._samplers[service.probe_name].samples())
+            name = service.probe_name
+            samples: list[Sample] = []
+            if name in self._samplers:
+                samples += self._samplers[name].samples()
+            else:
+                for pod in pods:
+                    samples += pod.probes.get(name, ())
+            samples.sort(key=lambda sample: sample.end)
             has_worked = any(sample.outcome == "ok" for sample in samples)
-            if has_worked and not self._ends_calmly(
-                service.probe_name, sorted(samples, key=lambda sample: sample.end)
-            ):
-                failing.append(service.probe_name)
-        return failing
+            if has_worked and not self._ends_calmly(name, samples):
+                failing_probes.append(name)
+        return failing_probes
 
     def _ends_calmly(self, name: str, samples: Sequence[Sample]) -> bool:
         # Requests that were sent between the newest good ones may still time out.
@@ -415,15 +425,13 @@ class Monitor:
         If the probe's interval is longer than usual, the extra wait is subtracted. So a probe that
         always answers is not silent for longer just because it is sampled less often.
         """
-        last = next(
-            (
-                sample.end
-                for sample in reversed(self._samplers[name].samples())
-                if sample.outcome == "ok"
-            ),
-            0.0,
-        )
-        return max(0.0, self._now() - last - (self._interval - INTERVAL))
+        last_success = 0.0
+        for sample in reversed(self._samplers[name].samples()):
+            if sample.outcome == "ok":
+                last_success = sample.end
+                break
+        extra_wait = self._interval - INTERVAL
+        return max(0.0, self._now() - last_success - extra_wait)
 
     def was_down(self, nodes: str, start: float, end: float) -> None:
         """Record that nodes were down in a way that `recorder` cannot see.
@@ -437,35 +445,32 @@ class Monitor:
             end: when the nodes were started again, in seconds of the run; infinite if they were
                 not.
         """
-        if self.pod_node in [
-            self._cluster.node(name).name for name in nodes.replace(",", " ").split()
-        ]:
+        names = nodes.replace(",", " ").split()
+        host_names = [self._cluster.node(name).name for name in names]
+        if self.pod_node in host_names:
             self._pod_node_downtimes.append((start, end))
 
     def move_pod(self, node: str) -> None:
-        """Let a pod on another node take over without a gap,
-        so that the first one's node may go down.
+        """Let a pod on another node take over without a pause, so that the old node may go down.
 
-        Call it once.
+        Call this at most once.
         """
 
-        def count_seconds() -> float:
-            logs = in_pod.process_logs(self._cluster.node(node).read_tree(in_pod.LOGS), SECOND_POD)
-            times = [written for lines in logs for written, _ in in_pod.moments(lines)]
+        def count_sampled_seconds() -> float:
+            log_files = self._cluster.node(node).read_tree(in_pod.LOGS)
+            times = []
+            for lines in in_pod.process_logs(log_files, SECOND_POD):
+                times += [logged_at for logged_at, _ in in_pod.moments(lines)]
             return max(times, default=0) - min(times, default=0)
 
-        self._create_objects(
-            service_probes.pod(
-                SECOND_POD, node, self._list_pod_probes(), self._timeout, self.comfort
-            )
-        )
-        limit, what = self._cluster.limit(90), f"samples of a pod on {node}"
+        self._create_objects(self._build_pod(SECOND_POD, node))
+        limit = self._cluster.limit(90)
         until(
-            count_seconds,
+            count_sampled_seconds,
             lambda seconds: seconds > service_probes.ADMITTED,
             within=limit,
             every=1,
-            what=what,
+            what=f"samples of a pod on {node}",
         )
         handover = self._now()
         until(
@@ -475,24 +480,21 @@ class Monitor:
             what="the end of open requests",
         )
         self._first_pod_samples = self._read_pod()
-        self.pod_node, self._pod, self._handover = node, SECOND_POD, handover
-        self._kubectl(
-            "delete",
-            "pod",
-            f"--namespace={manifest.NAMESPACE}",
-            POD,
-            "--ignore-not-found",
-            "--wait=false",
-        )
+        self.pod_node = node
+        self._pod = SECOND_POD
+        self._handover = handover
+        namespace = f"--namespace={manifest.NAMESPACE}"
+        self._kubectl("delete", "pod", namespace, POD, "--ignore-not-found", "--wait=false")
 
     def unasked(self, name: str) -> str:
-        """Return why a probe has no samples for a part of the run;
-        '' if nothing but a busy host explains that.
+        """Return why a probe has no samples for a part of the run.
+
+        The result is '' if nothing but a busy host explains that.
         """
         if name not in self.inside_names() or self.standby_node:
             return ""
-        seen = self.recorder.read().list_node_downtimes(self.recorder.shorten(self.pod_node))
-        was_down = self._pod_node_downtimes or any(end > self._handover for _, end in seen)
+        downtimes = self.recorder.read().list_node_downtimes(self.recorder.shorten(self.pod_node))
+        was_down = self._pod_node_downtimes or any(end > self._handover for _, end in downtimes)
         return f"{self.pod_node}, whose pod samples this probe, was down" if was_down else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
@@ -507,15 +509,13 @@ class Monitor:
         """Return the figures of a probe, calculated from its samples."""
         recording = self._recordings.get(name)
         if recording is None:
-            known = ", ".join(self._recordings)
-            todo = (
-                f"name one of these: {known}"
-                if known
-                else "in the drill, call lab.verify() before requirements"
-            )
+            todo = "in the drill, call lab.verify() before requirements"
+            if self._recordings:
+                todo = f"name one of these: {', '.join(self._recordings)}"
             raise KubedrillError(f"the probe {name} has no samples", todo=[todo])
+        probe = self.find_probe(name)
         return outages.figures(
-            self.find_probe(name), recording.samples, faults, self._end, overhead=recording.overhead
+            probe, recording.samples, faults, self._end, overhead=recording.overhead
         )
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
@@ -524,9 +524,8 @@ class Monitor:
             raise KubedrillError(
                 "the writes could not be read back", todo=["see the cluster: invoke status"]
             )
-        return lost_writes(
-            ledger(self._recordings["api-write"].samples), self._stored_writes, restored
-        )
+        sent_writes = ledger(self._recordings["api-write"].samples)
+        return lost_writes(sent_writes, self._stored_writes, restored)
 
     def linearizable(
         self, say: Callable[[str], None], restored: Restored | None = None
@@ -562,52 +561,48 @@ class Monitor:
         ]
 
     def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
-        """Return the probes that call nodes by their addresses: a node port,
-        and each of several API servers.
+        """Return the probes that call nodes by their addresses.
+
+        These are the probes of `hello`, and one for each API server if there are several.
         """
         control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
-        workers = [node for node in self._cluster.nodes if node.role == "worker"] or control_planes
-        hosts = [
-            self._cluster.spec.in_families(worker.address, f"[{ipv6.address(worker.address)}]")[0]
-            for worker in workers
-        ]
-        urls = [f"http://{host}:{self.node_port}/" for host in hosts]
+        workers = [node for node in self._cluster.nodes if node.role == "worker"]
+        probes = self._build_hello_probes(workers or control_planes)
+        if len(control_planes) > 1:
+            for node in control_planes:
+                number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
+                title = f"the API of control-plane-{number}"
+                probe = ProbeInfo(f"cp-{number}", title, self._interval, "read", "new")
+                endpoint = api_access.endpoint(f"https://{node.address}:6443")
+                probes.append(ApiRead(probe, endpoint, lists, self._history))
+        return probes
+
+    def _build_hello_probes(self, nodes: Sequence[Node]) -> list[Probe]:
+        """Return the probes of `hello`: at its node port, and at its load balancer's address."""
+        urls = []
+        for node in nodes:
+            ipv6_host = f"[{ipv6.address(node.address)}]"
+            host = self._cluster.spec.in_families(node.address, ipv6_host)[0]
+            urls.append(f"http://{host}:{self.node_port}/")
         probe = ProbeInfo("service", NAMES["service"], self._hello_interval(), "service", "new")
         probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
         if self.address:
             probe = ProbeInfo("address", NAMES["address"], self._interval, "service", "new")
             host = f"[{self.address}]" if ":" in self.address else self.address
             probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
-        if len(control_planes) > 1:
-            for node in control_planes:
-                number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                probe = ProbeInfo(
-                    f"cp-{number}",
-                    f"the API of control-plane-{number}",
-                    self._interval,
-                    "read",
-                    "new",
-                )
-                probes.append(
-                    ApiRead(
-                        probe,
-                        api_access.endpoint(f"https://{node.address}:6443"),
-                        lists,
-                        self._history,
-                    )
-                )
         return probes
 
     def _list_pod_probes(self) -> list[in_pod.PodProbe]:
         if not self.pod_node:
             return []
-        api_probes = (
-            api_from_pod.probes(self.api_servers, self._run, self._interval)
-            if self.api_servers
-            else []
+        probes: list[in_pod.PodProbe] = []
+        if self.api_servers:
+            probes += api_from_pod.probes(self.api_servers, self._run, self._interval)
+        domain = self._cluster.spec.domain
+        probes += service_probes.pod_probes(
+            self.namespace, self.own, self._interval, self._hello_interval(), domain
         )
-        intervals, domain = (self._interval, self._hello_interval()), self._cluster.spec.domain
-        return api_probes + service_probes.pod_probes(self.namespace, self.own, *intervals, domain)
+        return probes
 
     def inside_names(self) -> list[str]:
         """Return the names of the probes that pods sample."""
@@ -629,15 +624,13 @@ class Monitor:
         processes = self._parse_pod_logs(self.pod_node, self._read_pod_logs())
         if not self.standby_node:
             return processes
-        tree = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
-        return service_probes.fill_gaps(
-            processes, self._parse_pod_logs(self.standby_node, in_pod.process_logs(tree, self._pod))
-        )
+        log_files = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
+        standby_logs = in_pod.process_logs(log_files, self._pod)
+        standby_processes = self._parse_pod_logs(self.standby_node, standby_logs)
+        return service_probes.fill_gaps(processes, standby_processes)
 
     def _parse_pod_logs(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
-        """Return the samples in the logs of a node's pod,
-        with their times converted to seconds of the run.
-        """
+        """Return the samples in the logs of a node's pod, with times in seconds of the run."""
         shared_clock = self._clock if self._cluster.shares_kernel else None
         fit_clock = pod_time.make_clock_fitter(
             self._cluster.node(node), shared_clock, self._now, self._started
@@ -645,9 +638,8 @@ class Monitor:
         return [in_pod.convert_times(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
 
     def _read_pod_logs(self) -> list[list[str]]:
-        return in_pod.process_logs(
-            self._cluster.node(self.pod_node).read_tree(in_pod.LOGS), self._pod
-        )
+        log_files = self._cluster.node(self.pod_node).read_tree(in_pod.LOGS)
+        return in_pod.process_logs(log_files, self._pod)
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
         """Return the last few samples of the pod by probe, but for the user's.
@@ -665,35 +657,35 @@ class Monitor:
 
     def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        noise = [
-            f"{source} logged: {line}"
-            for pod in (*self._first_pod_samples, *pods)
-            for line in pod.noise[:3]
-        ]
-        self._doubts += self._doubt(noise, self.inside_names())
+        noise = []
+        for pod in (*self._first_pod_samples, *pods):
+            noise += [f"{source} logged: {line}" for line in pod.noise[:3]]
+        self._doubts += self._assign_doubts(noise, self.inside_names())
+        overhead = max((pod.overhead for pod in pods), default=0.0)
         for name in self.inside_names():
-            first_samples = [
-                sample
-                for pod in self._first_pod_samples
-                for sample in service_probes.of_pod(name, pod)
-            ]
-            later_samples = [sample for pod in pods for sample in service_probes.of_pod(name, pod)]
-            samples = [sample for sample in first_samples if 0 <= sample.start < self._handover]
-            samples += [
-                sample for sample in later_samples if self._handover <= sample.start <= self._end
-            ]
-            sorted_samples = tuple(sorted(samples, key=lambda sample: sample.start))
-            self._recordings[name] = Recording(
-                sorted_samples, max((pod.overhead for pod in pods), default=0.0), ()
-            )
-            write_samples(sorted_samples, self._directory, name)
+            samples = self._join_pod_samples(name, pods)
+            self._recordings[name] = Recording(samples, overhead, ())
+            write_samples(samples, self._directory, name)
         if not any(pod.probes for pod in pods):
-            # Also for the next call, which reads nothing.
-            self._doubts += self._doubt(
-                [f"no pod has sampled{self._explain_no_pod()}"], self.inside_names()
-            )
+            # This doubt must also hold for the next call, which reads nothing.
+            reason = f"no pod has sampled{self._explain_no_pod()}"
+            self._doubts += self._assign_doubts([reason], self.inside_names())
+
+    def _join_pod_samples(self, name: str, pods: Sequence[in_pod.PodSamples]) -> tuple[Sample, ...]:
+        """Return a probe's samples: the first pod's until the handover, then those of `pods`."""
+        samples = []
+        for pod in self._first_pod_samples:
+            for sample in service_probes.of_pod(name, pod):
+                if 0 <= sample.start < self._handover:
+                    samples.append(sample)
+        for pod in pods:
+            for sample in service_probes.of_pod(name, pod):
+                if self._handover <= sample.start <= self._end:
+                    samples.append(sample)
+        return tuple(sorted(samples, key=lambda sample: sample.start))
 
     def _explain_no_pod(self) -> str:
+        """Return ': ' and the reason why no pod has sampled; '' if the reason is unknown."""
         return ""
 
     # Names of earlier releases.

@@ -21,8 +21,7 @@ _LATE = 1.0
 def make_clock_fitter(
     node: Node, shared_clock: RunClock | None, now: Callable[[], float], started: float
 ) -> Callable[[Sequence[str]], ToRunTime]:
-    """Return a function that fits a probe's log on a node to the run:
-    its result converts the probe's times.
+    """Return a function that takes a probe's log, and returns the converter for its times.
 
     Args:
         shared_clock: the clock of the run, if the node is a container, which shares this host's
@@ -30,19 +29,25 @@ def make_clock_fitter(
         started: start of the run, in seconds since 1970.
     """
     if shared_clock is not None:
-        return lambda lines: shared_clock.of_process(
-            list(in_pod.moments(lines)) if shared_clock.jumps() else ()
-        )
-    clock_offset = (
-        node_clock.ahead(node, lambda: started + now()) if node.state() == "running" else 0.0
-    )
+
+        def fit_container_log(lines: Sequence[str]) -> ToRunTime:
+            moments = list(in_pod.moments(lines)) if shared_clock.jumps() else []
+            return shared_clock.of_process(moments)
+
+        return fit_container_log
+
+    clock_offset = 0.0
+    if node.state() == "running":
+        clock_offset = node_clock.ahead(node, lambda: started + now())
 
     def fit_log(lines: Sequence[str]) -> ToRunTime:
         # The probe read the node's clock when it began. The times of its last line tell how far it
         # was set since then.
         last_line = deque(in_pod.moments(lines), maxlen=1)
         clock_step = sum(logged_at - probe_time for logged_at, probe_time in last_line)
-        origin = started + clock_offset - (clock_step if abs(clock_step) > _LATE else 0.0)
+        origin = started + clock_offset
+        if abs(clock_step) > _LATE:
+            origin -= clock_step
         return lambda probe_time: probe_time - origin
 
     return fit_log

@@ -25,15 +25,16 @@ def examine(lab: Lab) -> list[str]:
             lab.background.append(pause)
         return []
     samples = monitor.samples().get(probes[0])
-    if samples and (lab.figures(probes[0]).until or 0) - samples[-1].start < _RECENT:
-        return []
+    if samples:
+        end_of_sampling = lab.figures(probes[0]).until or 0
+        if end_of_sampling - samples[-1].start < _RECENT:
+            return []
     try:
         pods = lab.api.pods(NAMESPACE)
     except ApiUnavailable:
         return []
-    if any(
-        pod.name in (POD, SECOND_POD) and not pod.deleting and pod.phase != "Failed" for pod in pods
-    ):
+    probe_pods = [pod for pod in pods if pod.name in (POD, SECOND_POD)]
+    if any(not pod.deleting and pod.phase != "Failed" for pod in probe_pods):
         return []
     advice = "run it on a node that the drill spares: lab.baseline(..., inside=NODE)"
     return [f"kubedrill's probe pod was removed from {monitor.pod_node}; {advice}"]

@@ -1,4 +1,4 @@
-"""Probes that ask a Service: that of the drill from pods, and those of the user's own."""
+"""Probes that call a Service: the drill's from pods, and the user's own."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ADMITTED = 2.0
 
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
-    """Return the probes with which this host asks services of the user's."""
+    """Return the probes with which this host calls services of the user's."""
     return [
         OwnUrl(_describe_probe(service, interval), service)
         for service in services
@@ -38,19 +38,18 @@ def pod_probes(
     hello_interval: float = 0,
     domain: str = DOMAIN,
 ) -> list[PodProbe]:
-    """Return the probes that pods sample: the Service `hello` of a namespace, its name,
-    and services of the user's.
+    """Return the probes that pods sample: the Service `hello`, its DNS name, the user's services.
 
     Args:
         hello_interval: the interval for `hello`, if it has one of its own.
     """
-    hello = ProbeInfo(
-        "pod-service", NAMES["pod-service"], hello_interval or interval, "service", "new"
-    )
+    hello_interval = hello_interval or interval
+    hello = ProbeInfo("pod-service", NAMES["pod-service"], hello_interval, "service", "new")
+    dns = ProbeInfo("pod-dns", NAMES["pod-dns"], interval, "dns", "new")
     host = f"hello.{namespace}.svc.{domain}"
     return [
         PodProbe(hello, f"http://{host}/"),
-        PodProbe(ProbeInfo("pod-dns", NAMES["pod-dns"], interval, "dns", "new"), f"{host}."),
+        PodProbe(dns, f"{host}."),
         *(_build_pod_probe(service, interval) for service in services if service.inside),
     ]
 
@@ -62,9 +61,7 @@ def pod(
     timeout: float,
     comfort: ProbePodTuning | None = None,
 ) -> str:
-    """Return the manifest of the pod that samples probes,
-    after those of the objects that it needs.
-    """
+    """Return the manifests of the objects that the probe pod needs, and then of the pod itself."""
     secret = in_pod.secret(probes)
     prerequisites = [secret] if secret else []
     if any(probe.uses_api or probe.reads_endpoints for probe in probes):
@@ -74,11 +71,13 @@ def pod(
 
 
 def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
-    """Return the result of `pod` with a DaemonSet on some nodes in place of the pod,
-    which would block a drain.
+    """Return the manifests of `pod`, with a DaemonSet on some nodes in place of the pod.
+
+    A pod without a controller would block a drain.
     """
     *prerequisites, single_pod = yaml.safe_load_all(manifest)
-    labels, spec = single_pod["metadata"]["labels"], single_pod["spec"]
+    labels = single_pod["metadata"]["labels"]
+    spec = single_pod["spec"]
     del spec["nodeName"]
     terms = [
         {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
@@ -93,12 +92,12 @@ def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
         "selector": {"matchLabels": labels},
         "template": {"metadata": {"labels": labels}, "spec": spec},
     }
-    return to_yaml(
-        [
-            *prerequisites,
-            single_pod | {"apiVersion": "apps/v1", "kind": "DaemonSet", "spec": daemon_set_spec},
-        ]
-    )
+    daemon_set = single_pod | {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "spec": daemon_set_spec,
+    }
+    return to_yaml([*prerequisites, daemon_set])
 
 
 def fill_gaps(
@@ -125,22 +124,19 @@ def fill_gaps(
 
 
 def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
-    """Return a pod's samples of a probe, without requests to the user's Service that failed
-    because the pod was new.
+    """Return a pod's samples of a probe, without failures that are due to the pod being new.
 
     Nodes learn a moment late that a network policy admits a new pod. That is no outage of the
-    Service.
+    user's Service.
     """
     samples = pod_samples.probes.get(probe, ())
-    first_success = next(
-        (number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0
-    )
-    was_pod_new = (
-        first_success
-        and probe.startswith(OWN)
-        and samples[first_success].start - samples[0].start <= ADMITTED
-    )
-    return samples[first_success:] if was_pod_new else samples
+    if not probe.startswith(OWN):
+        return samples
+    for index, sample in enumerate(samples):
+        if sample.outcome == "ok":
+            was_pod_new = sample.start - samples[0].start <= ADMITTED
+            return samples[index:] if was_pod_new else samples
+    return samples
 
 
 def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
@@ -156,13 +152,8 @@ def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
 
 def _describe_probe(service: OwnService, interval: float) -> ProbeInfo:
     if service.mode == KEPT:  # these requests come on top of those with new connections
-        return ProbeInfo(
-            service.probe_name,
-            service.title,
-            max(interval, min(2 * interval, 1)),
-            "service",
-            "kept",
-        )
+        kept_interval = max(interval, min(2 * interval, 1))
+        return ProbeInfo(service.probe_name, service.title, kept_interval, "service", "kept")
     if service.mode == SLOW:
         interval = max(interval, 1)
     return ProbeInfo(service.probe_name, service.title, interval, "service", "new")

@@ -17,7 +17,8 @@ from kubedrill.system.wait import Clock, until
 # Seconds between two requests of a probe, at least and at most. An outage may have been longer than
 # measured by twice the interval, and drills have limits of 2 and 3 s: less frequent requests could
 # not decide them.
-SHORTEST, LONGEST = 0.1, 0.5
+SHORTEST = 0.1
+LONGEST = 0.5
 # Share of the free cores that sampling may take. The rest is for the work that a drill causes in
 # the cluster.
 SHARE = 0.5
@@ -62,17 +63,23 @@ class Free:
 def come_to_rest(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
     """Wait until this host's cores are at rest, or get no calmer."""
     began_at = now()
+
+    def is_at_rest(state: tuple[bool, float]) -> tuple[bool, str]:
+        has_settled, idle_share = state
+        return has_settled, f"{idle_share:.0%} idle"
+
     try:
         settled, idle = until(
             lambda: cpu_log.rest(began_at),
-            lambda state: (state[0], f"{state[1]:.0%} idle"),
+            is_at_rest,
             within=REST,
             every=1,
             what="cores at rest",
             clock=clock,
         )
     except TimedOut:
-        settled, idle = False, cpu_log.rest(began_at)[1]
+        settled = False
+        _, idle = cpu_log.rest(began_at)
     return Free(idle * cpu_log.cores, settled)
 
 
@@ -80,7 +87,9 @@ class Trial:
     """A few requests on each probe, one after another, to measure what they cost."""
 
     def __init__(self, probes: Sequence[Probe], timeout: float, clock: Clock = time) -> None:
-        self.probes, self._timeout, self._clock = probes, timeout, clock
+        self.probes = probes
+        self._timeout = timeout
+        self._clock = clock
         self._fastest: dict[str, float] = {}
 
     def cost(self, patience: float = 1.0) -> float:
@@ -118,7 +127,8 @@ class Trial:
         """
         failures = []
         for probe in self.probes:
-            began_at, name = self._clock.monotonic(), probe.probe_info.name
+            name = probe.probe_info.name
+            began_at = self._clock.monotonic()
             outcome, detail = probe.ask(self._timeout)
             seconds = self._clock.monotonic() - began_at
             if outcome == "ok":

@@ -33,6 +33,7 @@ class WaitLog:
     """The seconds in which the most starved node has waited, added up.
 
     Args:
+        files: the cpu.pressure of each node.
         limit_files: the cpu.stat of each cgroup whose CPU limit would slow the run.
 
     Attributes:
@@ -43,7 +44,8 @@ class WaitLog:
     def __init__(
         self, files: Sequence[Path], now: Callable[[], float], limit_files: Sequence[Path] = ()
     ) -> None:
-        self._files, self._limit_files = files, limit_files
+        self._files = files
+        self._limit_files = limit_files
         self._now = now
         self._last_seconds: dict[Path, float] = {}
         self._stop = threading.Event()
@@ -81,15 +83,19 @@ class WaitLog:
             previous_seconds = self._last_seconds.pop(file, None)
             # A dead node has no cgroup, and a kernel may have the file without its content.
             with contextlib.suppress(OSError):
-                self._last_seconds[file] = seconds = parse(file.read_text())
+                seconds = parse(file.read_text())
+                self._last_seconds[file] = seconds
                 increases.append(0.0 if previous_seconds is None else seconds - previous_seconds)
         if increases:
             total = totals[-1][1] if totals else 0.0
-            totals.append((round(self._now(), 3), round(total + max(0, *increases), 3)))
+            total += max(0, *increases)
+            totals.append((round(self._now(), 3), round(total, 3)))
 
 
 def _parse_pressure(text: str) -> float:
-    return int(text.splitlines()[0].rpartition("=")[2]) / 1e6
+    """Return the seconds of waiting in a cpu.pressure. Its first line ends with total=NUMBER."""
+    microseconds = text.splitlines()[0].rpartition("=")[2]
+    return int(microseconds) / 1e6
 
 
 def _parse_throttled(text: str) -> float:
@@ -111,7 +117,9 @@ def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
     for line in own_cgroups.splitlines():
         own_group = Path(line.split(":", 2)[2].lstrip("/"))
         groups |= {own_group, *own_group.parents}
-    files = [root / group / "cpu.stat" for root in (cgroups, cgroups / "cpu") for group in groups]
+    files = []
+    for root in (cgroups, cgroups / "cpu"):
+        files += [root / group / "cpu.stat" for group in groups]
     return sorted(file for file in files if file.exists())
 
 
@@ -119,9 +127,8 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     """Return the files with the CPU pressure of containers."""
     files = []
     for container in container_ids:
-        files += [
-            cgroups / pattern.format(container) / "cpu.pressure" for pattern in _CGROUP_PATTERNS
-        ]
+        for pattern in _CGROUP_PATTERNS:
+            files.append(cgroups / pattern.format(container) / "cpu.pressure")
     return [file for file in files if file.exists()]
 
 
