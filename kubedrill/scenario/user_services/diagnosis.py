@@ -1,4 +1,4 @@
-"""Ask the API why the probe in a pod has never had a good response from a Service."""
+"""Find out from the API why the probe in a pod has never had a good response from a Service."""
 
 from __future__ import annotations
 
@@ -36,11 +36,8 @@ def pods_of(api: Kube, service: Object) -> list[Object]:
         ApiUnavailable: the API does not respond, or the user may not list these pods.
     """
     selector = ",".join(f"{key}={value}" for key, value in service["spec"]["selector"].items())
-    return [
-        *api.items(
-            f"/api/v1/namespaces/{service['metadata']['namespace']}/pods", labelSelector=selector
-        )
-    ]
+    path = f"/api/v1/namespaces/{service['metadata']['namespace']}/pods"
+    return list(api.items(path, labelSelector=selector))
 
 
 class Diagnoser:
@@ -51,7 +48,9 @@ class Diagnoser:
     """
 
     def __init__(self, api: Kube, context: str) -> None:
-        self._api, self._context = api, context
+        self._api = api
+        self._context = context
+        # What the API did not let this search read.
         self._unread: list[str] = []
 
     def of_service(self, service: Object | None, port: int, detail: str) -> Diagnosis:
@@ -69,107 +68,125 @@ class Diagnoser:
                 f"--good 200-299,{status}"
             )
         self._unread = [] if service else ["the Service"]
-        if service and (found := self._of_endpoints(service, port, detail)):
-            return found
+        diagnosis = self._diagnose_endpoints(service, port, detail) if service else None
+        if diagnosis:
+            return diagnosis
         if egress := self.of_egress():
             return Diagnosis(egress)
         if "no such host" in detail:
-            why = (
+            reason = (
                 "its name does not resolve: "
                 "there is no such Service, or it is headless and has no ready pod"
             )
         elif detail.endswith(REFUSED):
-            why = (
+            reason = (
                 "the connection is refused: "
                 "the Service has no ready pod, or its targetPort is wrong"
             )
         else:
-            why = "a network policy, a service mesh or a wrong port may keep the probe pods out"
+            reason = "a network policy, a service mesh or a wrong port may keep the probe pods out"
         unread = f" (kubedrill could not read {', '.join(self._unread)})" if self._unread else ""
-        return Diagnosis(f"{why}{unread}")
+        return Diagnosis(f"{reason}{unread}")
 
     def of_egress(self) -> str:
-        """Return which policies keep the probe pods from opening connections;
-        '' if none is known to.
-        """
-        if not (limiting := unreachable.limiting_egress(self._policies(PROBES.namespace), PROBES)):
+        """Return which policies keep the probe pods from opening connections; '' for none."""
+        policies = unreachable.limiting_egress(self._list_policies(PROBES.namespace), PROBES)
+        if not policies:
             return ""
-        allow = unreachable.creation_command(unreachable.free_egress_policy(PROBES), self._context)
-        return f"egress of the probe pods is limited by {_named(limiting)}; to allow it: {allow}"
+        command = unreachable.creation_command(
+            unreachable.free_egress_policy(PROBES), self._context
+        )
+        names = _name_policies(policies)
+        return f"egress of the probe pods is limited by {names}; to allow it: {command}"
 
-    def _of_endpoints(self, service: Object, number: int, detail: str) -> Diagnosis | None:
-        spec, namespace = service["spec"], service["metadata"]["namespace"]
+    def _diagnose_endpoints(self, service: Object, number: int, detail: str) -> Diagnosis | None:
+        """Return a reason that lies in the Service or its pods; None if there is none."""
+        spec = service["spec"]
+        namespace = service["metadata"]["namespace"]
         if spec.get("type") == "ExternalName":
             return Diagnosis(
                 f"it stands for {spec['externalName']}, which does not respond to the probe pods"
             )
         if not spec.get("selector"):
-            return self._without_selector(service)
+            return self._diagnose_without_selector(service)
         try:
             pods = pods_of(self._api, service)
         except ApiUnavailable as error:
-            self._unread.append(_unreadable(f"pods in {namespace}", error))
+            self._unread.append(_describe_unreadable(f"pods in {namespace}", error))
             return None
-        if why := unreachable.explain_missing_endpoints(service, pods):
-            return Diagnosis(why, down=True)
+        if reason := unreachable.explain_missing_endpoints(service, pods):
+            return Diagnosis(reason, down=True)
+
         pod = (unreachable.serving(pods) or pods)[0]
-        # Two ports may have one number, if their protocols differ.
-        ports = [port for port in spec.get("ports") or () if port["port"] == number] or [
-            {"port": number}
-        ]
-        port = min(ports, key=lambda port: port.get("protocol", "TCP") != "TCP")
-        wrong = unreachable.explain_wrong_port(
-            port, pod, refused=detail.endswith(REFUSED) and "lookup " not in detail
-        )
-        target = unreachable.find_target_port(port, pod)
-        if target and (
-            denying := unreachable.denying_ingress(self._policies(namespace), PROBES, pod, target)
-        ):
-            admit = unreachable.creation_command(
-                unreachable.admitting_policy(denying[0], service, PROBES, target), self._context
-            )
-            why = (
-                f"its pods are selected by {_named(denying)}, "
-                f"and no rule admits the probe pods to port {target}"
-            )
+        port = _find_port(spec, number)
+        is_refused = detail.endswith(REFUSED) and "lookup " not in detail
+        port_problem = unreachable.explain_wrong_port(port, pod, refused=is_refused)
+        policy_problem = self._explain_ingress(service, port, pod)
+        problems = [problem for problem in (port_problem, policy_problem) if problem]
+        if problems:
+            return Diagnosis("; ".join(problems))
+        if spec.get("internalTrafficPolicy") == "Local":
             return Diagnosis(
-                f"{wrong and f'{wrong}; '}{why}; to admit them, and nobody else: {admit}"
-            )
-        if not wrong and spec.get("internalTrafficPolicy") == "Local":
-            wrong = (
                 "its internalTrafficPolicy is Local, "
                 "so it serves only clients on the nodes of its pods"
             )
-        return Diagnosis(wrong) if wrong else None
+        return None
 
-    def _without_selector(self, service: Object) -> Diagnosis | None:
-        namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
+    def _explain_ingress(self, service: Object, port: Object, pod: Object) -> str:
+        """Return which policies keep the probe pods from a port of a Service's pod; '' for none."""
+        target_port = unreachable.find_target_port(port, pod)
+        if not target_port:
+            return ""
+        all_policies = self._list_policies(service["metadata"]["namespace"])
+        policies = unreachable.denying_ingress(all_policies, PROBES, pod, target_port)
+        if not policies:
+            return ""
+        admission = unreachable.admitting_policy(policies[0], service, PROBES, target_port)
+        command = unreachable.creation_command(admission, self._context)
+        return (
+            f"its pods are selected by {_name_policies(policies)}, "
+            f"and no rule admits the probe pods to port {target_port}; "
+            f"to admit them, and nobody else: {command}"
+        )
+
+    def _diagnose_without_selector(self, service: Object) -> Diagnosis | None:
+        namespace = service["metadata"]["namespace"]
+        name = service["metadata"]["name"]
         path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
         try:
             slices = self._api.items(path, labelSelector=f"kubernetes.io/service-name={name}")
         except ApiUnavailable as error:
-            self._unread.append(_unreadable(f"endpointslices in {namespace}", error))
+            self._unread.append(_describe_unreadable(f"endpointslices in {namespace}", error))
             return None
         if any(endpoint_slice.get("endpoints") for endpoint_slice in slices):
             return None
         return Diagnosis("it has no selector and no endpoints", down=True)
 
-    def _policies(self, namespace: str) -> Sequence[Object]:
+    def _list_policies(self, namespace: str) -> Sequence[Object]:
         try:
             return self._api.items(
                 f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
             )
         except ApiUnavailable as error:
-            self._unread.append(_unreadable(f"networkpolicies in {namespace}", error))
+            self._unread.append(_describe_unreadable(f"networkpolicies in {namespace}", error))
             return ()
 
 
-def _named(policies: Sequence[Object]) -> str:
+def _find_port(spec: Object, number: int) -> Object:
+    """Return a Service's port by its number. If two protocols have that number, TCP counts."""
+    ports: list[Object] = [port for port in spec.get("ports") or () if port["port"] == number]
+    if not ports:
+        return {"port": number}
+    tcp_ports = [port for port in ports if port.get("protocol", "TCP") == "TCP"]
+    return (tcp_ports or ports)[0]
+
+
+def _name_policies(policies: Sequence[Object]) -> str:
     names = ", ".join(
         f"{policy['metadata']['namespace']}/{policy['metadata']['name']}" for policy in policies
     )
     return f"the network {'policy' if len(policies) == 1 else 'policies'} {names}"
 
 
-def _unreadable(what: str, error: ApiUnavailable) -> str:
-    return f"{what}: forbidden" if isinstance(error, ApiForbidden) else what
+def _describe_unreadable(objects: str, error: ApiUnavailable) -> str:
+    return f"{objects}: forbidden" if isinstance(error, ApiForbidden) else objects

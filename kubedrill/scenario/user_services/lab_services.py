@@ -6,6 +6,7 @@ import contextlib
 import json
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
 from kubedrill.config.node_settings import ZONE
@@ -28,13 +29,24 @@ from kubedrill.system import live_line
 
 # The probe of older images says so about services of the user's.
 _OLD_PROBE = "is neither http nor dns"
-# Seconds in which the probe in a pod must send its first requests, and for which all must fail
-# before a Service counts as silent: a policy may admit a new pod a moment late.
-_FIRST, _SILENT = 30, 4
+# Seconds in which the probe in a pod must send its first requests.
+_FIRST_REQUESTS_TIMEOUT = 30
+# Seconds for which all requests must fail before a Service counts as silent: a policy may admit a
+# new pod a moment late.
+_SILENT_SECONDS = 4
 # Seconds for which a drill waits until the user's pods are ready again.
-_BACK = 120
+_PODS_TIMEOUT = 120
 # Seconds for which it then waits until their requests succeed again.
-_SERVING = 60
+_REQUESTS_TIMEOUT = 60
+
+
+def _have_enough_samples(silent_probes: dict[str, list[Sample]]) -> tuple[bool, str]:
+    """Return whether each probe has failed for long enough to count as silent."""
+    are_enough = all(
+        samples and samples[-1].end - samples[0].start >= _SILENT_SECONDS
+        for samples in silent_probes.values()
+    )
+    return are_enough, "too few requests"
 
 
 class RunRecorder(Observer, Protocol):
@@ -80,23 +92,27 @@ class Services:
         if not self.target:
             return self.watched.aim(self._lab.api, nodes)
         key, equals, value = self.target.partition("=")
-        key, value, role = (
-            (key, value, f"has the label {self.target}") if equals else (ZONE, key, f"is in {key}")
-        )
+        if equals:
+            role = f"has the label {self.target}"
+        else:
+            key = ZONE
+            value = self.target
+            role = f"is in {self.target}"
         labels = {node.name: node.labels for node in self._lab.read(self._lab.api.nodes)}
-        among = [node for node in nodes if labels.get(node, {}).get(key) == value]
-        if not among:
-            known = sorted({labels[node][key] for node in nodes if key in labels.get(node, ())})
-            raise Inconclusive(
-                f"--target: no worker {role}; their values of {key}: {', '.join(known) or 'none'}"
-            )
-        return self.watched.aim(self._lab.api, among) or Target(among[0], role, "--target")
+        candidates = [node for node in nodes if labels.get(node, {}).get(key) == value]
+        if not candidates:
+            values = {labels[node][key] for node in nodes if key in labels.get(node, ())}
+            listing = ", ".join(sorted(values)) or "none"
+            raise Inconclusive(f"--target: no worker {role}; their values of {key}: {listing}")
+        return self.watched.aim(self._lab.api, candidates) or Target(
+            candidates[0], role, "--target"
+        )
 
     def add(self, service: OwnService, found: Object | None = None) -> str:
         """Sample a service, and return the name of its probe. `found` is its object, if known."""
         service = own_service.beside(service, self._lab.monitor.own)
         if service.inside:
-            found = found or self._service(*own_service.place(service))
+            found = found or self._read_service(*own_service.place(service))
             service = own_service.located(service, found)
             self.watched.add(service, found)
         else:
@@ -104,70 +120,68 @@ class Services:
         self._lab.monitor.own.append(service)
         return service.probe_name
 
-    def _service(self, namespace: str, name: str) -> Object | None:
+    def _read_service(self, namespace: str, name: str) -> Object | None:
         """Return a Service; None if the user may not read it."""
-        said = self._lab.kubectl(
+        result = self._lab.kubectl(
             "get", "service", name, "--namespace", namespace, "--output=json", check=False
         )
-        if "(NotFound)" in said.output:
-            see = "see which there are: kubectl get services --all-namespaces"
-            raise NotFound(f"there is no Service {namespace}/{name}", todo=[see])
-        found: Object | None = json.loads(said.stdout) if said.status == 0 else None
-        return found
+        if "(NotFound)" in result.output:
+            hint = "see which there are: kubectl get services --all-namespaces"
+            raise NotFound(f"there is no Service {namespace}/{name}", todo=[hint])
+        service: Object | None = json.loads(result.stdout) if result.status == 0 else None
+        return service
 
     def await_pods(self) -> None:
-        """Wait until the watched Services have their pods and serve again,
-        so that the run has their whole outage.
+        """Wait until the watched Services have their pods, and serve again.
+
+        The run then has the samples of their whole outage.
         """
+        lab = self._lab
         try:
             with live_line.running("your Services to have all their pods again"):
-                self._lab.expect_quietly(
-                    lambda: self.watched.back(self._lab.api), lambda back: back, within=_BACK
+                lab.expect_quietly(
+                    lambda: self.watched.back(lab.api), lambda result: result, within=_PODS_TIMEOUT
                 )
         except TimedOut:
-            self._lab.note(
-                f"{self.watched.back(self._lab.api)[1] or 'a Service'} had fewer ready pods at the "
-                "end than before"
-            )
+            _, incomplete_services = self.watched.back(lab.api)
+            subject = incomplete_services or "a Service"
+            lab.note(f"{subject} had fewer ready pods at the end than before")
             return
         # If requests go on failing, the figures say so.
         with (
             contextlib.suppress(TimedOut),
             live_line.running("requests to your Services to succeed again"),
         ):
-            self._lab.expect_quietly(
-                self._lab.monitor.list_own_failing,
+            lab.expect_quietly(
+                lab.monitor.list_own_failing,
                 lambda failing: (not failing, ""),
-                within=_SERVING,
+                within=_REQUESTS_TIMEOUT,
             )
 
     def conclude(self) -> None:
-        """Note what a verdict alone would hide: Services whose pods were not hit,
-        and why a probe had no response.
+        """Note what a verdict alone would hide.
+
+        These are the Services whose pods were not hit, and the reasons why a probe had no response.
         """
+        monitor = self._lab.monitor
         self.watched.look(self._lab.api)
         self._warn_of_crowding()
-        if self._lab.monitor.names():
-            stopped_pods = [
-                pod for pod in self._lab.monitor.recorder.read().pods if pod.stopping and pod.ready
-            ]
-            disturbed = {probe for pod in stopped_pods for probe in pod.probes}
-            for text in self.watched.spared(only_unknown=self.has_table, disturbed=disturbed):
-                self._lab.note(text)
-        for probe, samples in self._lab.monitor.samples().items():
-            never = len(samples) >= FEWEST and not any(sample.outcome == "ok" for sample in samples)
-            if (
-                never
-                and probe in self._lab.monitor.inside_names()
-                and self._diagnose(probe, samples[-1]).down
-            ):
-                self._lab.add_requirement(
-                    Requirement(
-                        f"{self._lab.monitor.find_probe(probe).title}: a pod is ready",
-                        "never",
-                        False,
-                    )
-                )
+        if monitor.names():
+            self._note_spared_services()
+        for probe, samples in monitor.samples().items():
+            if len(samples) < FEWEST or any(sample.outcome == "ok" for sample in samples):
+                continue
+            if probe in monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
+                text = f"{monitor.find_probe(probe).title}: a pod is ready"
+                self._lab.add_requirement(Requirement(text, "never", False))
+
+    def _note_spared_services(self) -> None:
+        disturbed_probes: set[str] = set()
+        for pod in self._lab.monitor.recorder.read().pods:
+            if pod.stopping and pod.ready:
+                disturbed_probes.update(pod.probes)
+        for text in self.watched.spared(only_unknown=self.has_table, disturbed=disturbed_probes):
+            self._lab.note(text)
 
     def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
         """Require what `--within` says, after `conclude`.
@@ -177,7 +191,8 @@ class Services:
         Args:
             kind: that of a `RequestLimit`; '' for the longest outage.
         """
-        if probe in self._diagnoses and not self._diagnoses[probe].down and not self._ever(probe):
+        diagnosis = self._diagnoses.get(probe)
+        if diagnosis and not diagnosis.down and not self._has_ever_succeeded(probe):
             self.untested[probe] = "the probe never got a good response"
         elif self.watched.missed(probe) and not self._lab.figures(probe).downtime:
             self.untested[probe] = rules.NOT_HIT
@@ -186,21 +201,24 @@ class Services:
         else:
             self._lab.probe_limits.require(probe, RequestLimit(kind or DOWNTIME, at_most))
 
-    def _ever(self, probe: str) -> bool:
+    def _has_ever_succeeded(self, probe: str) -> bool:
         return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
 
     def never_had_pod(self, probe: str) -> bool:
-        """Return whether the Service of a probe was found without a ready pod,
-        and never responded.
-        """
-        return probe in self._diagnoses and self._diagnoses[probe].down and not self._ever(probe)
+        """Return whether a probe's Service was found without a ready pod, and never responded."""
+        diagnosis = self._diagnoses.get(probe)
+        return diagnosis is not None and diagnosis.down and not self._has_ever_succeeded(probe)
 
     def list_selectors(self) -> list[ServiceSelector]:
-        """Return the Services whose pods the run records: the user's,
-        and on our clusters the drill's.
+        """Return the Services whose pods the run records.
+
+        These are the user's, and also the drill's unless the cluster is shared.
         """
-        own = [ServiceSelector(probe, self._lab.namespace, {"app": "hello"}) for probe in OF_HELLO]
-        return [*self.watched.list_selectors(), *([] if self._lab.shared else own)]
+        selectors = self.watched.list_selectors()
+        if not self._lab.shared:
+            for probe in OF_HELLO:
+                selectors.append(ServiceSelector(probe, self._lab.namespace, {"app": "hello"}))
+        return selectors
 
     def warn_before(self, targets: Sequence[str]) -> None:
         """Warn of each watched Service whose pods are all on the nodes of the next fault."""
@@ -235,10 +253,30 @@ class Services:
             Inconclusive: it may serve others than the probe.
         """
         services = [service for service in self._lab.monitor.own if service.inside]
+        find_silent = partial(self._find_silent_probes, services)
+        try:
+            silent_probes = self._lab.expect_quietly(
+                find_silent, _have_enough_samples, within=_FIRST_REQUESTS_TIMEOUT
+            )
+        except TimedOut:
+            silent_probes = self._lab.read(find_silent)
+        diagnoses = {}
+        for service in services:
+            samples = silent_probes.get(service.probe_name)
+            if samples:
+                diagnoses[service.name] = self._diagnose(service.probe_name, samples[-1])
+        if not diagnoses:
+            return
+        message = f"before any fault, pods got no good response from {', '.join(diagnoses)}"
+        if any(diagnosis.down for diagnosis in diagnoses.values()):
+            raise Unmet(message)
+        raise Inconclusive(message)
 
-        def silent() -> dict[str, list[Sample]]:
-            found = self._lab.monitor.heard()
-            if any(_OLD_PROBE in line for pod in found for line in pod.noise):
+    def _find_silent_probes(self, services: Sequence[OwnService]) -> dict[str, list[Sample]]:
+        """Return the samples of each of these Services' probes that has had no success yet."""
+        pods = self._lab.monitor.heard()
+        for pod in pods:
+            if any(_OLD_PROBE in line for line in pod.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
                     todo=[
@@ -246,71 +284,42 @@ class Services:
                         "then load it: invoke load probe.tar",
                     ],
                 )
-            heard = {
-                service.probe_name: [
-                    sample for pod in found for sample in pod.probes.get(service.probe_name, ())
-                ]
-                for service in services
-            }
-            return {
-                probe: samples
-                for probe, samples in heard.items()
-                if all(sample.outcome != "ok" for sample in samples)
-            }
-
-        def known(probes: dict[str, list[Sample]]) -> tuple[bool, str]:
-            return all(
-                service and service[-1].end - service[0].start >= _SILENT
-                for service in probes.values()
-            ), "too few requests"
-
-        try:
-            probes = self._lab.expect_quietly(silent, known, within=_FIRST)
-        except TimedOut:
-            probes = self._lab.read(silent)
-        found = {
-            service.name: self._diagnose(service.probe_name, probes[service.probe_name][-1])
-            for service in services
-            if probes.get(service.probe_name)
-        }
-        if found:
-            error = Unmet if any(diagnosis.down for diagnosis in found.values()) else Inconclusive
-            raise error(f"before any fault, pods got no good response from {', '.join(found)}")
+        silent_probes = {}
+        for service in services:
+            samples: list[Sample] = []
+            for pod in pods:
+                samples += pod.probes.get(service.probe_name, ())
+            if all(sample.outcome != "ok" for sample in samples):
+                silent_probes[service.probe_name] = samples
+        return silent_probes
 
     def _diagnose(self, probe: str, newest: Sample) -> Diagnosis:
-        """Find out and note why a probe of the pods has had no good response,
-        unless that is known.
-        """
-        if probe in self._diagnoses:
-            return self._diagnoses[probe]
-        search = Diagnoser(self._lab.api, self._lab.context())
-        if service := next(
-            (service for service in self._lab.monitor.own if service.probe_name == probe), None
-        ):
-            there = self.watched.found(probe)
-            name, found = (
-                service.name,
-                search.of_service(there, own_service.port(service, there), newest.detail),
+        """Return why a probe of the pods has had no good response. Note the reason once."""
+        if probe not in self._diagnoses:
+            name, diagnosis = self._find_cause(probe, newest.detail)
+            self._lab.note(
+                f"{name} gave the probe pods no good response ({newest.detail}): {diagnosis.why}"
             )
-        elif probe == "pod-service":
-            name = f"{self._lab.namespace}/hello"
+            self._diagnoses[probe] = diagnosis
+        return self._diagnoses[probe]
+
+    def _find_cause(self, probe: str, detail: str) -> tuple[str, Diagnosis]:
+        """Return the name of a probe's target, and why requests fail with the error `detail`."""
+        lab = self._lab
+        diagnoser = Diagnoser(lab.api, lab.context())
+        for service in lab.monitor.own:
+            if service.probe_name == probe:
+                service_object = self.watched.found(probe)
+                port = own_service.port(service, service_object)
+                return service.name, diagnoser.of_service(service_object, port, detail)
+        if probe == "pod-service":
+            name = f"{lab.namespace}/hello"
             try:
-                # The drill's own Service says nothing about the user's.
-                found = replace(
-                    search.of_service(
-                        self._service(self._lab.namespace, "hello"), 80, newest.detail
-                    ),
-                    down=False,
-                )
+                hello = self._read_service(lab.namespace, "hello")
+                diagnosis = diagnoser.of_service(hello, 80, detail)
             except KubedrillError as error:
-                found = Diagnosis(error.what)
-        else:
-            name, found = (
-                "DNS",
-                Diagnosis(search.of_egress() or "the cluster's domain may not be cluster.local"),
-            )
-        self._lab.note(
-            f"{name} gave the probe pods no good response ({newest.detail}): {found.why}"
-        )
-        self._diagnoses[probe] = found
-        return found
+                return name, Diagnosis(error.what)
+            # The drill's own Service says nothing about the user's.
+            return name, replace(diagnosis, down=False)
+        reason = diagnoser.of_egress() or "the cluster's domain may not be cluster.local"
+        return "DNS", Diagnosis(reason)

@@ -1,6 +1,4 @@
-"""The pods behind the user's Services during a run: where they are,
-and whether a fault has hit them.
-"""
+"""Track the pods behind the user's Services: where they are, and whether a fault hit them."""
 
 from __future__ import annotations
 
@@ -26,15 +24,16 @@ class _ServicePods:
     """What is known of a Service's pods.
 
     Args:
-        found: the Service object; None if the user may not read it.
+        service_object: the Service in the API; None if the user may not read it.
         pods: the ready pods before the first fault; None if they are unknown.
-        compared: whether the newest attempt to compare these pods with the present ones has worked.
+        is_compared: whether the newest attempt to compare these pods with the present ones worked.
     """
 
     service: OwnService
-    found: Object | None
+    service_object: Object | None
     pods: list[Object] | None = None
-    hit: bool = False
+    is_hit: bool = False
+    is_compared: bool = False
     compared: bool = False
 
     @property
@@ -45,11 +44,22 @@ class _ServicePods:
     def nodes(self) -> set[str]:
         return {pod["spec"]["nodeName"] for pod in self.pods or ()}
 
+    @property
+    def selector(self) -> dict[str, str] | None:
+        """The labels of the Service's pods; None if it has no selector, or is unknown."""
+        if not self.service_object:
+            return None
+        return self.service_object["spec"].get("selector") or None
+
+    def count_pods_outside(self, node: str) -> int:
+        """Return how many of the pods would survive the loss of a node."""
+        return sum(pod["spec"]["nodeName"] != node for pod in self.pods or ())
+
     def read(self, api: Kube) -> list[Object] | None:
         """Return the ready pods; None if they cannot be known now."""
-        if self.found and self.found["spec"].get("selector"):
+        if self.service_object and self.selector:
             with contextlib.suppress(ApiUnavailable):
-                return unreachable.serving(pods_of(api, self.found))
+                return unreachable.serving(pods_of(api, self.service_object))
         return None
 
 
@@ -63,116 +73,110 @@ class Watched:
     """
 
     def __init__(self) -> None:
-        self._seen: dict[str, _ServicePods] = {}
+        self._services: dict[str, _ServicePods] = {}
         self.has_drained = False
         self.aimed = False
         self.placement: dict[str, dict[str, int]] = {}
 
     def add(self, service: OwnService, found: Object | None) -> None:
         """Add a Service with its object; None if the user may not read it."""
-        self._seen[service.probe_name] = _ServicePods(service, found)
+        self._services[service.probe_name] = _ServicePods(service, found)
 
     def found(self, probe: str) -> Object | None:
         """Return the Service object of a probe; None if the user may not read it."""
-        return self._seen[probe].found
+        return self._services[probe].service_object
 
     def begin(self, api: Kube) -> None:
         """Note the ready pods before anything is broken."""
-        for seen in self._seen.values():
-            seen.pods = seen.read(api)
-            if seen.pods is not None:
-                nodes = Counter(pod["spec"]["nodeName"] for pod in seen.pods)
-                self.placement.setdefault(seen.name, dict(nodes))
+        for service in self._services.values():
+            service.pods = service.read(api)
+            if service.pods is not None:
+                nodes = Counter(pod["spec"]["nodeName"] for pod in service.pods)
+                self.placement.setdefault(service.name, dict(nodes))
 
     def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
-        """Return the node that runs pods of the most Services; of several,
-        the one that leaves the fewest pods.
+        """Return the node that runs pods of the most Services.
+
+        Of several such nodes, return the one whose loss leaves a Service the fewest pods.
         """
         self.aimed = True
         self.begin(api)
 
-        def there(node: str) -> list[_ServicePods]:
-            return [seen for seen in self._seen.values() if node in seen.nodes]
+        def list_services(node: str) -> list[_ServicePods]:
+            return [service for service in self._services.values() if node in service.nodes]
 
-        def left(node: str) -> int:
-            return min(
-                sum(pod["spec"]["nodeName"] != node for pod in service.pods or ())
-                for service in there(node)
-            )
+        def rank(node: str) -> tuple[int, int]:
+            services = list_services(node)
+            fewest_survivors = min(service.count_pods_outside(node) for service in services)
+            return -len(services), fewest_survivors
 
-        node = min(
-            filter(there, nodes), key=lambda node: (-len(there(node)), left(node)), default=None
-        )
-        if node is None:
+        candidates = [node for node in nodes if list_services(node)]
+        if not candidates:
             return None
-        return Target(
-            node,
-            f"runs a pod of {', '.join(dict.fromkeys(service.name for service in there(node)))}",
-            "",
-        )
+        target = min(candidates, key=rank)
+        names = dict.fromkeys(service.name for service in list_services(target))
+        return Target(target, f"runs a pod of {', '.join(names)}")
 
     def on(self, node: str) -> bool:
         """Return whether a node had a pod of one of the Services before the first fault."""
-        return any(node in seen.nodes for seen in self._seen.values())
+        return any(node in service.nodes for service in self._services.values())
 
     def struck(self, nodes: Collection[str]) -> None:
         """Record a fault that concerns all pods of some nodes."""
-        for seen in self._seen.values():
-            seen.hit = seen.hit or not seen.nodes.isdisjoint(nodes)
+        for service in self._services.values():
+            if not service.nodes.isdisjoint(nodes):
+                service.is_hit = True
 
     def slowed(self, service: str) -> None:
         """Record a fault that concerns the Service NAMESPACE/NAME as a whole."""
-        for seen in self._seen.values():
-            seen.hit = seen.hit or seen.name == service
+        for service_pods in self._services.values():
+            if service_pods.name == service:
+                service_pods.is_hit = True
 
     def look(self, api: Kube) -> None:
-        """Record which Services have a pod that is gone, has restarted,
-        or was not ready for a while.
-        """
-        for seen in self._seen.values():
-            if seen.pods and not seen.hit:
-                now = seen.read(api)
-                seen.compared = now is not None
-                seen.hit = now is not None and not set(map(_state, seen.pods)) <= set(
-                    map(_state, now)
-                )
+        """Record which Services have a pod that is gone, has restarted, or was ever not ready."""
+        for service in self._services.values():
+            if not service.pods or service.is_hit:
+                continue
+            present_pods = service.read(api)
+            service.is_compared = present_pods is not None
+            if present_pods is not None:
+                unchanged = {_fingerprint(pod) for pod in present_pods}
+                service.is_hit = any(_fingerprint(pod) not in unchanged for pod in service.pods)
 
     def back(self, api: Kube) -> CheckResult:
         """Return whether each Service has as many ready pods as before the first fault."""
-        few = [
-            seen.name
-            for seen in self._seen.values()
-            if seen.pods and len(seen.read(api) or ()) < len(seen.pods)
-        ]
-        return not few, ", ".join(dict.fromkeys(few))
+        incomplete_services = []
+        for service in self._services.values():
+            if service.pods and len(service.read(api) or ()) < len(service.pods):
+                incomplete_services.append(service.name)
+        return not incomplete_services, ", ".join(dict.fromkeys(incomplete_services))
 
     def list_selectors(self) -> list[ServiceSelector]:
-        """Return the pods behind each probe,
-        as far as the Services are known and have selectors.
-        """
-        found = []
-        for probe, seen in self._seen.items():
-            if seen.found and (labels := seen.found["spec"].get("selector")):
-                found.append(ServiceSelector(probe, seen.found["metadata"]["namespace"], labels))
-        return found
+        """Return the selector of each probe's Service, if it is known and has one."""
+        selectors = []
+        for probe, service in self._services.items():
+            if service.service_object and service.selector:
+                namespace = service.service_object["metadata"]["namespace"]
+                selectors.append(ServiceSelector(probe, namespace, service.selector))
+        return selectors
 
     def locate_pods(self, api: Kube) -> dict[str, list[str]]:
         """Return the node of each ready pod, by Service."""
         nodes = {}
-        for seen in self._seen.values():
-            nodes[seen.name] = [pod["spec"]["nodeName"] for pod in seen.read(api) or ()]
+        for service in self._services.values():
+            nodes[service.name] = [pod["spec"]["nodeName"] for pod in service.read(api) or ()]
         return nodes
 
     def was_hit(self, probe: str) -> bool:
         """Return whether a fault is known to have hit a pod of a probe's Service."""
-        return probe in self._seen and self._seen[probe].hit
+        return probe in self._services and self._services[probe].is_hit
 
     def missed(self, probe: str) -> bool:
-        """Return whether the drill aimed at the pods of a probe's Service,
-        and has hit no pod of any Service.
-        """
-        known = probe in self._seen and self._seen[probe].compared
-        return self.aimed and known and not any(seen.hit for seen in self._seen.values())
+        """Return whether the drill aimed at a probe's Service, but hit no pod of any Service."""
+        is_compared = probe in self._services and self._services[probe].is_compared
+        is_any_hit = any(service.is_hit for service in self._services.values())
+        return self.aimed and is_compared and not is_any_hit
 
     def spared(self, *, only_unknown: bool = False, disturbed: Collection[str] = ()) -> list[str]:
         """Return a sentence for each Service whose pods no fault is known to have hit.
@@ -181,18 +185,23 @@ class Watched:
             disturbed: the probes of Services of which a pod was seen to stop, also before any
                 fault.
         """
-        told = []
-        for seen in (seen for probe, seen in self._seen.items() if probe not in disturbed):
-            if seen.pods is None or (seen.pods and not seen.hit and not seen.compared):
-                lacks_selector = seen.found and not seen.found["spec"].get("selector")
-                why = "it has no selector" if lacks_selector else "cannot list pods"
-                told.append(f"it is unknown whether a pod of {seen.name} was hit ({why})")
-            elif seen.pods and not seen.hit and not only_unknown:
-                told.append(f"no pod of {seen.name} was hit (none was stopped, evicted or cut off)")
-        return list(dict.fromkeys(told))
+        sentences = []
+        for probe, service in self._services.items():
+            if probe in disturbed:
+                continue
+            name = service.name
+            seems_spared = bool(service.pods) and not service.is_hit
+            if service.pods is None or (seems_spared and not service.is_compared):
+                lacks_selector = service.service_object and not service.selector
+                reason = "it has no selector" if lacks_selector else "cannot list pods"
+                sentences.append(f"it is unknown whether a pod of {name} was hit ({reason})")
+            elif seems_spared and not only_unknown:
+                sentences.append(f"no pod of {name} was hit (none was stopped, evicted or cut off)")
+        return list(dict.fromkeys(sentences))
 
 
-def _state(pod: Object) -> tuple[str, int, str]:
+def _fingerprint(pod: Object) -> tuple[str, int, str]:
+    """Return values that change if a pod is replaced, restarts, or is not ready for a while."""
     return (
         pod["metadata"]["uid"],
         objects.restarts(pod),

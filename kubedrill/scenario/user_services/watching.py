@@ -15,7 +15,7 @@ from kubedrill.scenario.safeguards.stop_when import Limit
 
 @dataclass(frozen=True)
 class Watching:
-    """Services of the user's, and how long they may be away.
+    """Services of the user's, and how long they may be down.
 
     Args:
         limits: such as 'shop/cart 5s', 'shop/cart 1%' or 'shop/cart p99 200ms'.
@@ -39,30 +39,30 @@ class Watching:
         target: str = "",
     ) -> Watching:
         """Return what the flags of a command mean."""
-        found = [own_service.of_url(text, good, headers, host) for text in urls]
-        found += [own_service.of_service(text, good, headers, host) for text in services]
-        if not found and (good or headers or host):
+        named_services = [own_service.of_url(text, good, headers, host) for text in urls]
+        named_services += [own_service.of_service(text, good, headers, host) for text in services]
+        if not named_services and (good or headers or host):
             raise InvalidSpec(
                 "--good, --header and --host go with --url or --service",
                 todo=["name what to probe"],
             )
-        if len({service.text for service in found}) < len(found):
+        if len({service.text for service in named_services}) < len(named_services):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
         distinct: list[OwnService] = []
-        for service in found:
+        for service in named_services:
             distinct.append(own_service.beside(service, distinct))
-        made = cls(tuple(distinct), tuple(limits), target.strip())
-        made.judged()
-        return made
+        watching = cls(tuple(distinct), tuple(limits), target.strip())
+        watching.judged()  # raises if a limit is invalid
+        return watching
 
     def judged(self) -> list[Limit]:
         """Return the limits with the probes that they mean."""
         return [Limit.within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
-        """Raise if a URL has no good answer now.
+        """Raise if a URL has no good response now.
 
-        Services of the cluster are asked later, by pods.
+        Pods send requests to the Services of the cluster later.
         """
         for service in self.services:
             if not service.inside:
