@@ -15,7 +15,8 @@ from drilling import DRILLS, control, function
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import DropForward, NotUndone
+from kubedrill.faults import DropForward
+from kubedrill.faults.model import NotUndone
 from kubedrill.judge.words import sentences
 from kubedrill.kube.components.loadbalancer import CONFIG_PATH
 from kubedrill.providers.nodes import of_role

@@ -17,7 +17,8 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.api import ControllerProbes
-from kubedrill.faults import Fault, NotUndone, Partition, Target, targets
+from kubedrill.faults import Fault, Partition, Target, targets
+from kubedrill.faults.model import NotUndone
 from kubedrill.kube.components import etcd
 from kubedrill.system.shell import Result
 

@@ -20,14 +20,14 @@ from kubedrill.faults import (
     FaultRefused,
     HealFailed,
     KillNode,
-    NotUndone,
     PauseNode,
     RemoveStaticPod,
-    StopDocker,
     StopUnit,
     heal,
     inject,
 )
+from kubedrill.faults.model import NotUndone
+from kubedrill.faults.node.nodes import StopDocker
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider

@@ -19,7 +19,6 @@ from kubedrill.faults import (
     FaultRefused,
     KillNode,
     KillProcess,
-    NotUndone,
     PacketLoss,
     PauseNode,
     RemoveStaticPod,
@@ -29,7 +28,7 @@ from kubedrill.faults import (
     perform,
 )
 from kubedrill.faults.changes import Script
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, NotUndone
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.system import endings
 from kubedrill.system.shell import Result

@@ -16,19 +16,19 @@ from kubedrill.faults import (
     Drain,
     DropForward,
     Fault,
-    FreezeProcess,
     KillNode,
     KillProcess,
     PacketLoss,
     Partition,
     PowerOff,
     RemoveStaticPod,
-    StopDocker,
     StopNode,
     StopUnit,
     Target,
 )
 from kubedrill.faults.model import Command, Plan
+from kubedrill.faults.node.nodes import StopDocker
+from kubedrill.faults.node.processes import FreezeProcess
 from kubedrill.system import shell
 
 world = faulty_world.world  # a fixture

@@ -18,7 +18,7 @@ from run_world import KUBELET, World, engine_gone, good
 from kubedrill import report
 from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import NotUndone
+from kubedrill.faults.model import NotUndone
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.clock import ClockReading, RunClock
 from kubedrill.host.cpu import TOO_BUSY
