@@ -37,7 +37,7 @@ class Scenario:
 
     Args:
         name: its name on the command line: 'ha-failover'.
-        title: the first line of the function's docstring.
+        title: the start of the function's docstring, in one line.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
         controllers: whether the drill tests controllers. A rehearsal then leaves them on workers,
@@ -64,9 +64,8 @@ class Scenario:
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
-        return replace(
-            self, needs={key: value for key, value in self.needs.items() if key not in self.prefers}
-        )
+        needs = {key: value for key, value in self.needs.items() if key not in self.prefers}
+        return replace(self, needs=needs)
 
     def spec(self, name: str) -> ClusterSpec:
         """Return the configuration of a new cluster for this drill."""
@@ -75,34 +74,28 @@ class Scenario:
     def misfits(self, spec: ClusterSpec) -> list[str]:
         """Return why an existing cluster does not fit: too few nodes, or another setting."""
         wanted = self.spec(spec.name).model_dump(by_alias=True)
-        given = (self.needs.keys() | set(COUNTS)) & wanted.keys()
-        there = spec.model_dump(by_alias=True)
+        relevant_keys = (self.needs.keys() | set(COUNTS)) & wanted.keys()
+        actual = spec.model_dump(by_alias=True)
         reasons = []
-        for key in sorted(given):
+        for key in sorted(relevant_keys):
             if key in COUNTS:
-                if there[key] < wanted[key]:
-                    reasons.append(f"{key}: {there[key]}, at least {wanted[key]} needed")
-            elif key == "kubernetes" and _is_version(there[key], wanted[key]):
+                if actual[key] < wanted[key]:
+                    reasons.append(f"{key}: {actual[key]}, at least {wanted[key]} needed")
+            elif key == "kubernetes" and _is_version(actual[key], wanted[key]):
                 continue
-            elif not _contains(there[key], wanted[key]):
-                reasons.append(f"{key}: {there[key]}, needed {wanted[key]}")
+            elif not _contains(actual[key], wanted[key]):
+                reasons.append(f"{key}: {actual[key]}, needed {wanted[key]}")
         return reasons
 
     def conflicts(self, settings: Mapping[str, Any]) -> list[str]:
-        """Return why the drill cannot run with these settings: it needs more nodes,
-        or another setting.
-        """
+        """Return why the drill cannot run with these settings: too few nodes, or another value."""
         reasons = []
         for key in sorted(settings.keys() & self.needs.keys()):
-            given, needed = settings[key], self.needs[key]
+            given = settings[key]
+            needed = self.needs[key]
             if key == "kubernetes":
                 if needed == versions.PREVIOUS and given not in versions.FIXED:
-                    if versions.number(versions.minor_of(given)) >= versions.number(
-                        versions.newest_minor()
-                    ):
-                        reasons.append(
-                            f"needs kubernetes before {versions.newest_minor()}, to upgrade from"
-                        )
+                    reasons += _list_upgrade_conflicts(given)
                     continue
                 needed = versions.in_components(needed) or needed
             if key in COUNTS:
@@ -121,18 +114,20 @@ class Scenario:
         The larger node count wins. Any other setting of the drill itself takes precedence, but for
         flags that it only prefers.
         """
-        counts = {
-            key: max(settings[key], self.needs.get(key, 0)) for key in COUNTS if key in settings
-        }
-        own = {
-            key: value
-            for key, value in self.needs.items()
-            if value != versions.PREVIOUS or key not in settings
-        }
-        chosen = {
-            key: settings[key] for key in self.prefers if isinstance(settings.get(key), Mapping)
-        }
-        return replace(self, needs=merge(merge(settings, own), chosen | counts))
+        drill_settings = {}
+        for key, value in self.needs.items():
+            # 'The previous version' gives way to a version that the user names.
+            if value != versions.PREVIOUS or key not in settings:
+                drill_settings[key] = value
+        overrides = {}
+        for key in self.prefers:
+            if isinstance(settings.get(key), Mapping):
+                overrides[key] = settings[key]
+        for key in COUNTS:
+            if key in settings:
+                overrides[key] = max(settings[key], self.needs.get(key, 0))
+        needs = merge(settings, drill_settings)
+        return replace(self, needs=merge(needs, overrides))
 
 
 def scenario(
@@ -175,7 +170,7 @@ def scenario(
     # Slow to import, and pytest always loads this module.
     from kubedrill.faults.needs import declared
 
-    of_kernel = declared(kernel)
+    kernel_needs = declared(kernel)
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, text = _split_docstring(body.__doc__ or "")
@@ -192,7 +187,7 @@ def scenario(
             shared=shared,
             prefers=tuple(prefers),
             controllers=controllers,
-            kernel=of_kernel,
+            kernel=kernel_needs,
             reuse=reuse and not controllers and not runbook,
             endpoint=endpoint or controllers,
             runbook=runbook,
@@ -201,28 +196,36 @@ def scenario(
     return declare
 
 
-def _is_version(there: str, wanted: str) -> bool:
-    """Return whether a cluster has the Kubernetes version that a drill needs,
-    in any patch version.
-    """
-    if wanted == versions.PREVIOUS != there:
+def _list_upgrade_conflicts(version: str) -> list[str]:
+    """Return why a cluster of this version has no newer one to upgrade to; empty if it has."""
+    minor = versions.minor_of(version)
+    newest_minor = versions.newest_minor()
+    if versions.number(minor) >= versions.number(newest_minor):
+        return [f"needs kubernetes before {newest_minor}, to upgrade from"]
+    return []
+
+
+def _is_version(actual: str, wanted: str) -> bool:
+    """Return whether a cluster has the Kubernetes version that a drill needs, in any patch."""
+    if wanted == versions.PREVIOUS and actual != versions.PREVIOUS:
         from kubedrill.images.selection import releases
 
-        return releases.has_next(there)
-    return there in (wanted, versions.parse(wanted)) or versions.covers(wanted, there)
+        return releases.has_next(actual)
+    return actual in (wanted, versions.parse(wanted)) or versions.covers(wanted, actual)
 
 
-def _contains(there: Any, wanted: Any) -> bool:
+def _contains(actual: Any, wanted: Any) -> bool:
     """Return whether a setting has the wanted value.
 
     A mapping needs only the wanted keys to match.
     """
-    if isinstance(wanted, Mapping) and isinstance(there, Mapping):
-        return all(key in there and _contains(there[key], value) for key, value in wanted.items())
-    return bool(there == wanted)
+    if isinstance(wanted, Mapping) and isinstance(actual, Mapping):
+        return all(key in actual and _contains(actual[key], value) for key, value in wanted.items())
+    return bool(actual == wanted)
 
 
 def _split_docstring(docstring: str) -> tuple[str, str]:
     """Return a drill's title and its further text. A title that is a long sentence may wrap."""
+    # The title ends with the first line that ends with a period, or before a blank line.
     title, *text = re.split(r"(?<=\.)\n|\n\s*\n", docstring.strip(), maxsplit=1)
     return " ".join(title.split()), "".join(text).strip()

@@ -26,9 +26,7 @@ def explain(
     waited: float,
     is_shared: bool,
 ) -> KubedrillError | None:
-    """Return why pods of some workloads are missing after `waited` seconds;
-    None if that is unknown.
-    """
+    """Return why pods of some workloads are missing after `waited` seconds; None if unknown."""
     if not workloads:
         return None
     nodes = [node.name for node in cluster.nodes if node.role in KUBERNETES]

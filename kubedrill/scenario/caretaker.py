@@ -1,5 +1,6 @@
-"""Look after a cluster before and after a drill: remove objects, check health,
-keep logs and figures.
+"""Look after a cluster before and after a drill.
+
+A caretaker removes the drill's objects, checks the cluster's health, and keeps logs and figures.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.kube.client import Kube
 from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck, is_terminating
 from kubedrill.kube.network import PRIVILEGED, to_yaml
+from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod, manifest
 from kubedrill.providers.base import Node
 from kubedrill.providers.nodes import of_role
@@ -39,23 +41,23 @@ _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
 def tell_of_probes(cluster: Cluster, console: Console) -> None:
-    """Name probe pods that still send requests.
+    """Tell the user about probe pods that still send requests.
 
-    They are not removed: a running measurement holds no lock to ask.
+    The pods are not removed: a running measurement holds no lock, so they may still be in use.
     """
-    pods = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
-    ours = ",".join(map("=".join, manifest.OWNER.items()))
+    path = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
+    selector = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
     with contextlib.suppress(KubedrillError):  # a cluster that is off sends none
-        if Kube(cluster.admin_conf(), timeout=cluster.limit(2)).items(pods, labelSelector=ours):
-            kubectl = (
-                f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
-            )
-            console.say(
-                "probe pods are running. If their run was killed, remove them, "
-                "and the headers that they send:"
-            )
-            console.line(f"{kubectl} delete deployments,pods --selector {ours}")
-            console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
+        api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
+        if not api.items(path, labelSelector=selector):
+            return
+        kubectl = f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
+        console.say(
+            "probe pods are running. If their run was killed, remove them, "
+            "and the headers that they send:"
+        )
+        console.line(f"{kubectl} delete deployments,pods --selector {selector}")
+        console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
 
 
 def _forget_unanswered(node: Node, console: Console) -> None:
@@ -69,7 +71,7 @@ def _forget_unanswered(node: Node, console: Console) -> None:
     try:
         node.run(delete, show=False, timeout=30)
     except KubedrillError as error:
-        # Its status is 1 then.
+        # conntrack also exits with status 1 if there was nothing to delete.
         if isinstance(error, CommandFailed) and "0 flow entries" in error.output:
             return
         console.say(
@@ -78,13 +80,55 @@ def _forget_unanswered(node: Node, console: Console) -> None:
         )
 
 
+def _read_namespaces(lab: Lab) -> list[Object]:
+    """Return the namespaces of drills and of probes, as far as they exist."""
+    result = lab.kubectl_retrying(
+        "get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json"
+    )
+    if not result.stdout.strip():
+        return []
+    return list(json.loads(result.stdout)["items"])
+
+
+def _is_ours(namespace: Object) -> bool:
+    """Return whether a namespace has the labels that kubedrill gives its own."""
+    labels = namespace["metadata"].get("labels") or {}
+    return all(labels.get(key) == value for key, value in manifest.OWNER.items())
+
+
+def _create_probe_namespace(lab: Lab) -> None:
+    metadata = {"name": manifest.NAMESPACE, "labels": manifest.OWNER | PRIVILEGED}
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
+    # After `apply`, the next `apply` of this namespace, which has no labels, would remove these.
+    lab.kubectl("create", "-f", "-", stdin=to_yaml([namespace]), check=False)
+
+
+def _list_probe_deletions() -> list[tuple[str, ...]]:
+    """Return arguments for `kubectl delete` that remove the probes, but not their namespace."""
+    named_objects = (
+        f"daemonset/{POD}",
+        f"pod/{POD}",
+        f"pod/{SECOND_POD}",
+        f"secret/{in_pod.SECRET}",
+        f"configmap/{manifest.READ}",
+        f"rolebinding/{in_pod.ACCOUNT}",
+        f"role/{in_pod.ACCOUNT}",
+        f"serviceaccount/{in_pod.ACCOUNT}",
+    )
+    return [
+        (*named_objects, "--ignore-not-found", "--namespace", manifest.NAMESPACE),
+        ("configmaps", f"--selector={manifest.RUN_LABEL}", "--namespace", manifest.NAMESPACE),
+    ]
+
+
 class Caretaker:
     """Looks after a cluster that kubedrill created."""
 
     def __init__(self, cluster: Cluster, console: Console) -> None:
-        self.cluster, self.console = cluster, console
+        self.cluster = cluster
+        self.console = console
         # The namespaces that `clear` may delete: none until `prepare` has looked.
-        self._ours: list[str] = []
+        self._own_namespaces: list[str] = []
         self._is_blocked = False
         # The user's network plugin with its version, once `prepare` has found one.
         self.plugin = ""
@@ -99,7 +143,9 @@ class Caretaker:
             settings["network"] = spec.network.without_places().model_dump(mode="json")
         imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
         imported = {key: value for key, value in imported.items() if value}
-        return settings | ({"imported": imported} if imported else {})
+        if imported:
+            settings["imported"] = imported
+        return settings
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return why the cluster is not healthy after the drill; empty if it is healthy."""
@@ -107,7 +153,7 @@ class Caretaker:
         try:
             lab.expect_quietly(
                 lambda: status.cluster_status(self.cluster),
-                lambda found: (found.healthy, found.summary),
+                lambda health: (health.healthy, health.summary),
                 within=within,
             )
         except KubedrillError as error:
@@ -131,23 +177,17 @@ class Caretaker:
                 not respond.
             NamespaceStuck: a namespace of an earlier run stays Terminating.
         """
-        if changes := self.cluster.spec.imported.changes:
+        spec = self.cluster.spec
+        if changes := spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(changes))
-        if edits := twin_edits.describe(self.cluster.spec.imported, self.cluster.spec.node_keys()):
+        if edits := twin_edits.describe(spec.imported, spec.node_keys()):
             lab.fact("settings that are in no ConfigMap", "\n".join(edits))
-        if not self.cluster.spec.has_flannel:
+        if not spec.has_flannel:
             self.plugin = str(lab.read(lab.api.plugin) or "")
-        said = lab.kubectl_retrying(
-            "get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json"
-        ).stdout
-        namespaces = json.loads(said)["items"] if said.strip() else []
-        found = [item["metadata"] for item in namespaces]
-        others = [
-            item["name"]
-            for item in found
-            if not manifest.OWNER.items() <= (item.get("labels") or {}).items()
-        ]
-        if workload.NAMESPACE in others:
+
+        namespaces = _read_namespaces(lab)
+        user_namespaces = [item["metadata"]["name"] for item in namespaces if not _is_ours(item)]
+        if workload.NAMESPACE in user_namespaces:
             raise KubedrillError(
                 f"drills delete the namespace {workload.NAMESPACE}, "
                 "and kubedrill did not create the one that exists",
@@ -159,17 +199,14 @@ class Caretaker:
                     f"delete namespace {workload.NAMESPACE}",
                 ],
             )
-        self._ours = [name for name in _NAMESPACES if name not in others]
+        self._own_namespaces = [name for name in _NAMESPACES if name not in user_namespaces]
         terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
         self._clear_leftovers(lab, terminating)
         nodes = of_role(self.cluster.nodes, "control-plane", "worker")
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: _forget_unanswered(node, self.console), nodes))
-        if manifest.NAMESPACE in self._ours:
-            about = {"name": manifest.NAMESPACE, "labels": manifest.OWNER | PRIVILEGED}
-            made = to_yaml([{"apiVersion": "v1", "kind": "Namespace", "metadata": about}])
-            # Not `apply`: the next one, which has no label, would remove this one.
-            lab.kubectl("create", "-f", "-", stdin=made, check=False)
+        if manifest.NAMESPACE in self._own_namespaces:
+            _create_probe_namespace(lab)
 
     def clear(self, lab: Lab) -> None:
         """Remove everything that a drill created, so that the next drill finds nothing of it."""
@@ -202,35 +239,28 @@ class Caretaker:
         controller looks again only after half of the pods' grace period (ResourcesRemainingError in
         pkg/controller/namespace). On slow nodes each look takes a minute.
         """
-        if not self._ours:
+        if not self._own_namespaces:
             return
-        limit = f"--timeout={lab.cluster.limit(30):g}s"
+        timeout_flag = f"--timeout={lab.cluster.limit(30):g}s"
         kinds = "deployments,daemonsets,statefulsets,replicasets,pods"
-        first: list[tuple[str, ...]] = [
-            (kinds, "--all", "--namespace", name) for name in self._ours
+        deletions: list[tuple[str, ...]] = [
+            (kinds, "--all", "--namespace", name) for name in self._own_namespaces
         ]
-        # An administrator has created it, for `measure` or for a pull Secret.
-        if manifest.NAMESPACE not in self._ours:
-            account = [
-                f"{kind}/{in_pod.ACCOUNT}" for kind in ("rolebinding", "role", "serviceaccount")
-            ]
-            secret, read = f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}"
-            pods = (f"daemonset/{POD}", f"pod/{POD}", f"pod/{SECOND_POD}")
-            probes = (*pods, secret, read, *account, "--ignore-not-found")
-            writes = ("configmaps", f"--selector={manifest.RUN_LABEL}")
-            first += [(*what, "--namespace", manifest.NAMESPACE) for what in (probes, writes)]
-        for what in first:
+        # An administrator may have created that namespace, for `measure` or for a pull Secret.
+        if manifest.NAMESPACE not in self._own_namespaces:
+            deletions += _list_probe_deletions()
+        for arguments in deletions:
             # This may fail: only the removal of the namespace matters.
             with contextlib.suppress(KubedrillError):
-                lab.kubectl("delete", *what, "--now", limit, timeout=60)
+                lab.kubectl("delete", *arguments, "--now", timeout_flag, timeout=60)
         try:
-            self._make_remover(lab).remove(*self._ours)
+            self._make_remover(lab).remove(*self._own_namespaces)
         except NamespaceStuck:
             raise
         except KubedrillError as error:
             self.console.say(
                 f"the objects of the drill could not be removed: {error.what}; remove them later: "
-                f"kubectl delete namespace {' '.join(self._ours)}"
+                f"kubectl delete namespace {' '.join(self._own_namespaces)}"
             )
 
 

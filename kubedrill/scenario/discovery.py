@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import TypeVar
 
 from kubedrill.errors import KubedrillError
-from kubedrill.scenario import COUNTS, Scenario
+from kubedrill.scenario import Scenario
 from kubedrill.system import paths
 
 T = TypeVar("T")
@@ -23,19 +23,22 @@ def own() -> Path:
 
 
 def folders(here: Path | None = None) -> list[Path]:
-    """Return the directories that hold drills: kubedrill's own,
-    and `scenarios` in the current directory.
+    """Return the directories of drills: kubedrill's own, and `scenarios` in the current one.
 
     Args:
         here: replaces the current directory.
     """
-    other = (here or Path.cwd()) / "scenarios"
-    return [own()] if not other.is_dir() or other.samefile(own()) else [own(), other]
+    user_directory = (here or Path.cwd()) / "scenarios"
+    if user_directory.is_dir() and not user_directory.samefile(own()):
+        return [own(), user_directory]
+    return [own()]
 
 
 def is_users(drill: Scenario) -> bool:
     """Return whether a drill is from the user's directory `scenarios`."""
-    directory = Path(getattr(inspect.getmodule(drill.body), "__file__", None) or "").parent
+    module = inspect.getmodule(drill.body)
+    file = getattr(module, "__file__", None) or ""
+    directory = Path(file).parent
     return directory.name == own().name and directory != own()
 
 
@@ -50,29 +53,31 @@ def allow_imports(directory: Path) -> None:
 
 def needs(drill: Scenario) -> str:
     """Describe the cluster that a drill needs: '3+2, hollow 1000, slow'."""
-    counts = f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"
-    further = [
-        text
-        for key, value in drill.needs.items()
-        if key not in COUNTS[:2]
-        for text in _words(key, value)
-    ]
-    return ", ".join([counts, *further, *(["slow"] if drill.slow else [])])
+    parts = [f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"]
+    for key, value in drill.needs.items():
+        if key not in ("controlPlanes", "workers"):
+            parts += _describe_setting(key, value)
+    if drill.slow:
+        parts.append("slow")
+    return ", ".join(parts)
 
 
-def _words(key: str, value: object) -> list[str]:
+def _describe_setting(key: str, value: object) -> list[str]:
     """Describe a setting.
 
     Of nested settings, name only the innermost: 'node-monitor-grace-period 20s'.
     """
-    if isinstance(value, Mapping):
-        return [text for name, inner in value.items() for text in _words(name, inner)]
-    return [f"{key} {value}"]
+    if not isinstance(value, Mapping):
+        return [f"{key} {value}"]
+    parts = []
+    for inner_key, inner_value in value.items():
+        parts += _describe_setting(inner_key, inner_value)
+    return parts
 
 
 def drills(folder: Path) -> list[Scenario]:
     """Return the drills that the files of a directory declare, sorted by name."""
-    found = []
+    declared_drills = []
     for file in sorted(folder.glob("*.py")):
         try:
             module = load(file)
@@ -82,12 +87,10 @@ def drills(folder: Path) -> list[Scenario]:
                 evidence=[str(error)],
                 todo=["correct the file, then run: invoke scenario --list"],
             ) from error
-        found += [
-            value
-            for value in vars(module).values()
-            if isinstance(value, Scenario) and value.body.__module__ == module.__name__
-        ]
-    return sorted(found, key=lambda drill: drill.name)
+        for value in vars(module).values():
+            if isinstance(value, Scenario) and value.body.__module__ == module.__name__:
+                declared_drills.append(value)
+    return sorted(declared_drills, key=lambda drill: drill.name)
 
 
 def load(file: Path) -> ModuleType:
@@ -110,16 +113,16 @@ def load(file: Path) -> ModuleType:
 
 
 def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list[T]:
-    """Leave out each of kubedrill's own drills if another one has the same name:
-    a copy that somebody changed.
+    """Leave out each built-in drill that the user has replaced with one of the same name.
 
     Args:
         found: drills, or anything that has one.
         drill: returns the drill of an element.
     """
 
-    def is_own(one: T) -> bool:
-        return Path(inspect.getfile(inspect.unwrap(drill(one).body))).parent == own()
+    def is_built_in(item: T) -> bool:
+        function = inspect.unwrap(drill(item).body)
+        return Path(inspect.getfile(function)).parent == own()
 
-    theirs = {drill(item).name for item in found if not is_own(item)}
-    return [item for item in found if not is_own(item) or drill(item).name not in theirs]
+    user_names = {drill(item).name for item in found if not is_built_in(item)}
+    return [item for item in found if not is_built_in(item) or drill(item).name not in user_names]

@@ -24,24 +24,28 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 
 # Seconds in which a set-up must serve the API, beyond what its own timers take.
-_START = 20
+_START_SECONDS = 20
 _PROXY_METRICS = "http://127.0.0.1:10249/metrics"
 _SYNCED = re.compile(r"kubeproxy_sync_proxy_rules_duration_seconds_count\S* [1-9]")
-_GUARDED = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
+_GUARD_HINT = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
 
 
 def require_takers(drills: Sequence[Scenario], known: Sequence[Scenario]) -> None:
     """Raise InvalidSpec if one of the drills cannot run behind another endpoint."""
-    if others := [drill.name for drill in drills if not drill.endpoint]:
-        takers = ", ".join(drill.name for drill in known if drill.endpoint)
-        what = f"--endpoint does not work with {', '.join(others)}"
-        raise InvalidSpec(what, todo=[f"name one of these drills: {takers}"])
+    unfit_drills = ", ".join(drill.name for drill in drills if not drill.endpoint)
+    if unfit_drills:
+        fit_drills = ", ".join(drill.name for drill in known if drill.endpoint)
+        raise InvalidSpec(
+            f"--endpoint does not work with {unfit_drills}",
+            todo=[f"name one of these drills: {fit_drills}"],
+        )
 
 
 def with_fault(drill: Scenario, name: str) -> Scenario:
     """Return `endpoint-failover` with only the fault of `--fault`."""
     body: Callable[..., object] = drill.body
-    return replace(drill, body=wraps(body)(partial(body, harms=[causes.FAULTS[name]])))
+    body_with_fault = partial(body, harms=[causes.FAULTS[name]])
+    return replace(drill, body=wraps(body)(body_with_fault))
 
 
 def behind(drill: Scenario, name: str) -> Scenario:
@@ -49,45 +53,47 @@ def behind(drill: Scenario, name: str) -> Scenario:
     setup = directory.read(name)
     needs = layout.arrange(setup).needs
     prefers = tuple(key for key in drill.prefers if key not in needs)
-    larger = replace(drill.within(needs), prefers=prefers)
+    enlarged_drill = replace(drill.within(needs), prefers=prefers)
     if name == directory.DEFAULT:
-        return larger
+        return enlarged_drill
 
     def body(lab: Lab) -> object:
-        with _swapped(lab, setup):
+        with _swap_endpoint(lab, setup):
             return drill.body(lab)
 
-    return replace(larger, body=body, reuse=False, kernel=(*drill.kernel, *guard.NEEDS))
+    return replace(enlarged_drill, body=body, reuse=False, kernel=(*drill.kernel, *guard.NEEDS))
 
 
 @contextlib.contextmanager
-def _swapped(lab: Lab, setup: SetUp) -> Iterator[None]:
-    cluster, endpoint = lab.cluster, lab.endpoint
+def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
+    """Serve the API through a set-up, in place of the cluster's load balancer, during a block."""
+    cluster = lab.cluster
+    endpoint = lab.endpoint
     install.require_possible(cluster.spec)
-    arranged = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
+    setup_layout = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
     lab.say(f"the API endpoint is {setup.name}:")
-    for line in arranged.mapping:
+    for line in setup_layout.mapping:
         lab.say(f"  {line}")
-    first = arranged.hosts[0]
+    first_host = setup_layout.hosts[0]
     archive = None
-    if first.programs != [HAPROXY]:
-        archive = programs.fetch(cluster.node(first.node), lab.say)
-    swap = install.SwapEndpoint(cluster, arranged, archive)
-    endpoint.swapped = arranged
+    if first_host.programs != [HAPROXY]:
+        archive = programs.fetch(cluster.node(first_host.node), lab.say)
+    swap = install.SwapEndpoint(cluster, setup_layout, archive)
+    endpoint.swapped = setup_layout
     lab.fact("API endpoint", setup.name)
-    with contextlib.ExitStack() as afterwards, contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as after_undo, contextlib.ExitStack() as undo_stack:
         with live_line.running("the set-up to serve the API"):
-            stack.enter_context(inject(swap, cluster, Journal.of(cluster.spec.name)))
+            undo_stack.enter_context(inject(swap, cluster, Journal.of(cluster.spec.name)))
             for remark in sorted(swap.remarks):
                 lab.note(remark)
             _await_service(lab)
             _restart_clients(lab)
-        afterwards.callback(_restart_unready_kubelets, lab)
+        after_undo.callback(_restart_unready_kubelets, lab)
         lab.from_now()
         try:
             yield
         finally:
-            lab.monitor.stop()  # the way back is no outage of the drill
+            lab.monitor.stop()  # the undo is no outage of the drill
             with contextlib.suppress(KubedrillError):  # a node may still be off
                 endpoint.read_holders(lab.spans)
             lab.say("giving the cluster its own load balancer again")
@@ -101,18 +107,22 @@ def _await_service(lab: Lab) -> None:
         log = endpoint.read_log(host, program)
         alerts = [line for line in log if "ALERT" in line or "emerg" in line]
         evidence = alerts[:3] or [*log[-5:], *endpoint.run_checks(host)]
-        raise _unusable(f"{program} stopped on {host.node}", evidence)
+        raise _build_setup_error(f"{program} stopped on {host.node}", evidence)
     try:
-        lab.expect_quietly(lab.api.readyz, lambda said: (said == "ok", said), within=_START)
+        lab.expect_quietly(
+            lab.api.readyz, lambda response: (response == "ok", response), within=_START_SECONDS
+        )
     except TimedOut as error:
         evidence = [*error.evidence, *_explain_silence(lab)]
-        raise _unusable(
+        raise _build_setup_error(
             f"the API does not work through {endpoint.layout.name}", evidence
         ) from error
     try:
-        lab.expect_quietly(endpoint.list_failing_checks, lambda bad: (not bad, ""), within=_START)
+        lab.expect_quietly(
+            endpoint.list_failing_checks, lambda failing: (not failing, ""), within=_START_SECONDS
+        )
     except TimedOut as error:
-        raise _unusable("a check fails on every node", _explain_checks(lab)) from error
+        raise _build_setup_error("a check fails on every node", _explain_checks(lab)) from error
 
 
 def _restart_clients(lab: Lab) -> None:
@@ -123,14 +133,18 @@ def _restart_clients(lab: Lab) -> None:
     lab.say("restarting kubelets and kube-proxy, so that they connect through it at once")
     nodes = [*lab.control_planes(), *lab.workers()]
     with ThreadPoolExecutor() as pool:
-        proxies = list(compress(nodes, pool.map(_restart_on, nodes)))
+        have_proxy = list(pool.map(_restart_on, nodes))
+    proxy_nodes = list(compress(nodes, have_proxy))
 
-    def list_behind() -> list[str]:
-        return [node.name for node in proxies if not _has_synced(node)]
+    def list_unsynced() -> list[str]:
+        return [node.name for node in proxy_nodes if not _has_synced(node)]
 
-    what = "every kube-proxy to read its Services"
     lab.expect_quietly(
-        list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=1
+        list_unsynced,
+        lambda unsynced: (not unsynced, ", ".join(unsynced)),
+        within=90,
+        what="every kube-proxy to read its Services",
+        every=1,
     )
 
 
@@ -142,8 +156,9 @@ def _restart_on(node: Node) -> bool:
 
 
 def _restart_unready_kubelets(lab: Lab) -> None:
-    """After a long outage, a kubelet's watch may pause for a minute before it sees that
-    it is NotReady.
+    """Restart the kubelet of each node that is NotReady.
+
+    After a long outage, a kubelet's watch may pause for a minute before it sees that state.
     """
     with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
         for node in lab.read(lab.api.nodes, within=10):
@@ -158,21 +173,27 @@ def _has_synced(node: Node) -> bool:
 
 
 def _explain_checks(lab: Lab) -> list[str]:
-    failing = lab.endpoint.list_failing_checks()
-    return failing + (lab.endpoint.run_checks(lab.endpoint.layout.hosts[0]) if failing else [])
+    endpoint = lab.endpoint
+    failing_checks = endpoint.list_failing_checks()
+    if not failing_checks:
+        return []
+    return failing_checks + endpoint.run_checks(endpoint.layout.hosts[0])
 
 
 def _explain_silence(lab: Lab) -> list[str]:
     endpoint = lab.endpoint
-    first, proxy = endpoint.layout.hosts[0], endpoint.layout.proxy
+    first_host = endpoint.layout.hosts[0]
+    proxy = endpoint.layout.proxy
     lines = _explain_checks(lab)
     if not endpoint.list_active():
         lines.append("no node holds the floating address")
-    if first.instance and first.instance.is_strict:
+    if first_host.instance and first_host.instance.is_strict:
         lines.append("with vrrp_strict, keepalived drops the packets to its floating address")
-    return lines + (endpoint.read_log(first, proxy.program)[-3:] if proxy else [])
+    if proxy:
+        lines += endpoint.read_log(first_host, proxy.program)[-3:]
+    return lines
 
 
-def _unusable(what: str, evidence: Sequence[str]) -> Inconclusive:
-    error = KubedrillError(f"before any fault, {what}", evidence=evidence, todo=[_GUARDED])
+def _build_setup_error(problem: str, evidence: Sequence[str]) -> Inconclusive:
+    error = KubedrillError(f"before any fault, {problem}", evidence=evidence, todo=[_GUARD_HINT])
     return Inconclusive(str(error))

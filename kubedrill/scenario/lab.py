@@ -72,7 +72,8 @@ class Lab:
             undecided.
     """
 
-    namespace, shared = workload.NAMESPACE, False
+    namespace = workload.NAMESPACE
+    shared = False
 
     def __init__(
         self,
@@ -84,8 +85,12 @@ class Lab:
         *,
         slow: bool = False,
     ) -> None:
-        self.cluster, self.monitor, self.now, self.slow = cluster, monitor, now, slow
-        self._journal, self._narrator = journal, narrator
+        self.cluster = cluster
+        self.monitor = monitor
+        self.now = now
+        self.slow = slow
+        self._journal = journal
+        self._narrator = narrator
         self.api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
         self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.patience(cluster.slow)
@@ -107,8 +112,10 @@ class Lab:
         self.background: list[str] = []
         self.facts: dict[str, str] = {}
         self.targets: dict[str, str] = {}
-        # The moment from which expectations are timed, and the one at which the newest wait began.
-        self._timed_from = self._wait_began = 0.0
+        # The moment from which expectations are timed.
+        self._timed_from = 0.0
+        # The moment at which the newest wait began.
+        self._wait_began = 0.0
         self._awaited_workloads: set[str] = set()
         if cluster.slow > 1:
             self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
@@ -141,13 +148,13 @@ class Lab:
         node = next((node for node in self.control_planes() if node.state() == "running"), None)
         if node is None:
             raise NotFound("no control plane is running")
-        return node.run(
-            ["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout)
-        )
+        limit = self.cluster.limit(timeout)
+        return node.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=limit)
 
     def kubectl_retrying(self, *arguments: str, stdin: str | None = None) -> Result:
-        """Run a kubectl command that may be repeated,
-        for up to a minute while the API is busy or restarts.
+        """Run kubectl, and repeat it for up to a minute while the API is busy or restarts.
+
+        The command must be safe to run twice.
         """
         return retry.retry_until_answered(
             lambda: self.kubectl(*arguments, stdin=stdin), patience=self.patience
@@ -159,19 +166,19 @@ class Lab:
 
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
-        manifest = workload.manifest(
-            *(workload.patient(item, self.cluster.slow) for item in objects)
-        )
+        slowdown = self.cluster.slow
+        tuned_objects = [workload.patient(item, slowdown) for item in objects]
+        manifest = workload.manifest(*tuned_objects)
         try:
-            self.kubectl_retrying(*slow_nodes.apply(self.cluster.slow), "-f", "-", stdin=manifest)
+            self.kubectl_retrying(*slow_nodes.apply(slowdown), "-f", "-", stdin=manifest)
         except CommandFailed as error:
-            if (
-                refusals.PORT_TAKEN in error.output
-                and (changed_objects := workload.on_any_port(objects)) != objects
-            ):
-                self.apply(*changed_objects)
-                self.monitor.node_port = self.node_port(resolving.SERVICE) or self.monitor.node_port
-                return
+            if refusals.PORT_TAKEN in error.output:
+                without_ports = workload.on_any_port(objects)
+                if without_ports != objects:
+                    self.apply(*without_ports)
+                    new_port = self.node_port(resolving.SERVICE)
+                    self.monitor.node_port = new_port or self.monitor.node_port
+                    return
             todo = refusals.todo(self.api, error.output, self.namespace)
             raise CommandFailed(
                 error.command, error.status, error.output, error.where, todo=todo
@@ -182,9 +189,8 @@ class Lab:
 
         It differs from the manifest's if a user has that one.
         """
-        services = self.read(
-            lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services")
-        )
+        path = f"/api/v1/namespaces/{self.namespace}/services"
+        services = self.read(lambda: self.api.items(path))
         return workload.find_node_port(services, service)
 
     def in_pod(self, pod: str, command: str, *, check: bool = True) -> Result:
@@ -213,9 +219,7 @@ class Lab:
         self.facts[name] = str(value)
 
     def note(self, text: str) -> None:
-        """Add a line to the event log that the verdict repeats: what the run has left out,
-        or has not hit.
-        """
+        """Add a line to the event log that the verdict repeats, such as what the run left out."""
         if text not in self.notes:
             self.notes.append(text)
             self._narrator.detail(text)
@@ -223,11 +227,10 @@ class Lab:
     @old_parameters(found="chosen")
     def target(self, chosen: Target) -> Target:
         """Record which node was chosen as a target, and why."""
-        self.targets[chosen.node] = f"{chosen.role}{f' ({chosen.why})' if chosen.why else ''}"
+        source = f" ({chosen.why})" if chosen.why else ""
+        self.targets[chosen.node] = f"{chosen.role}{source}"
         sentence = describe_target(chosen.node, chosen.role)
-        self._narrator.detail(
-            f"{sentence} ({chosen.why})" if chosen.why else sentence, summary=sentence
-        )
+        self._narrator.detail(f"{sentence}{source}", summary=sentence)
         return chosen
 
     def folded(self, summary: str) -> contextlib.AbstractContextManager[None]:
@@ -249,7 +252,8 @@ class Lab:
         The arguments are those of the flags: a URL or NAMESPACE/NAME:PORT/PATH, '200-299,401',
         'NAME: VALUE'.
         """
-        parse = own_service.of_url if "://" in what.partition("?")[0] else own_service.of_service
+        is_url = "://" in what.partition("?")[0]
+        parse = own_service.of_url if is_url else own_service.of_service
         return self.add_service(parse(what, good, headers, host))
 
     def add_service(self, service: own_service.OwnService) -> str:
@@ -260,8 +264,9 @@ class Lab:
         return self.services.add(service)
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
-        """Return the node whose loss would hurt the watched Services most;
-        None if none of these has their pods.
+        """Return the node whose loss would hurt the watched Services most.
+
+        The result is None if none of these nodes has their pods.
 
         If a drill calls this and then hits none of their pods, limits for these Services are
         undecided. With `--target`, the node is one of that zone or label, and never None.
@@ -269,8 +274,9 @@ class Lab:
         return self.services.aim(nodes)
 
     def await_watched(self) -> None:
-        """Wait until the watched Services have all their pods again,
-        so that the run measures their whole outage.
+        """Wait until the watched Services have all their pods again.
+
+        The run then measures their whole outage.
         """
         self.services.await_pods()
 
@@ -330,9 +336,7 @@ class Lab:
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults for the duration of the block, and undo them at its end,
-        whatever happens.
-        """
+        """Inject faults for the duration of the block, and always undo them at its end."""
         self._narrator.enter("fault")
         injections: list[tuple[Fault, Entry, float]] = []
         stopped_nodes = fault_effects.list_stopped(faults, self.cluster)
@@ -360,18 +364,15 @@ class Lab:
         self.rollbacks.prepare(fault)
         start = self.now()
         with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
-            entry = undos.enter_context(
-                inject(fault, self.cluster_nodes, self._journal, note=self.note)
-            )
-        self._narrator.step(
-            f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault"
-        )
+            injection = inject(fault, self.cluster_nodes, self._journal, note=self.note)
+            entry = undos.enter_context(injection)
+        means = f" (by {entry.means})" if entry.means else ""
+        self._narrator.step(f"{entry.fault}{means}", "fault")
         return fault, entry, start
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
-        """Let the block change the cluster as a whole, and call `back` at its end,
-        whatever happens.
+        """Let the block change the cluster as a whole, and always call `back` at its end.
 
         If this process is killed, `invoke heal` runs the same undo from `whole`.
         """
@@ -390,7 +391,8 @@ class Lab:
             fault_effects.record_hits(fault, self.cluster, self.services.watched)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
         new_spans = self.spans[len(self.spans) - len(injections) :]
-        if undone_names := [span.name for span in new_spans if span.healed is not None]:
+        undone_names = [span.name for span in new_spans if span.healed is not None]
+        if undone_names:
             self._narrator.step("undone: " + ", ".join(undone_names), "heal")
 
     # Waiting
@@ -453,7 +455,8 @@ class Lab:
                 was overloaded. Before any fault, the wait ends early if the API refuses the awaited
                 pods.
         """
-        self._wait_began = began_at = self.now()
+        began_at = self.now()
+        self._wait_began = began_at
         self._awaited_workloads.clear()
         is_before_faults = self._narrator.phase in ("assumptions", "baseline")
         if is_before_faults and not self.cluster.spec.has_flannel:
@@ -489,9 +492,8 @@ class Lab:
             reason = "; ".join([error.what, *error.evidence, *error.todo])
             excuse = self.excuse([(began_at, self.now())])
             if is_before_faults or excuse:
-                raise Inconclusive(
-                    reason, excuse if timeouts.ran_out_of_time(error) else None
-                ) from error
+                valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
+                raise Inconclusive(reason, valid_excuse) from error
             raise Unmet(reason) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._timed_from)
         return state
@@ -509,11 +511,10 @@ class Lab:
             waited=self.now() - self._wait_began,
             is_shared=self.shared,
         )
-        return (
-            cause
-            if is_before_faults or cause is None
-            else KubedrillError(cause.what, todo=cause.todo)
-        )
+        if is_before_faults or cause is None:
+            return cause
+        # A plain KubedrillError explains the delay, but does not end the wait.
+        return KubedrillError(cause.what, todo=cause.todo)
 
     def assume(
         self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60
@@ -550,7 +551,8 @@ class Lab:
 
         Raise TimedOut if it does not.
         """
-        limit, pause = self.cluster.limit(within), every * self.patience
+        limit = self.cluster.limit(within)
+        pause = every * self.patience
         return until(read, check, within=limit, every=pause, what=what, transient=_TRANSIENT)
 
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
@@ -594,17 +596,14 @@ class Lab:
         """Return the figures of a probe. They are available once sampling has ended."""
         figures = self.monitor.figures(probe, self.windows())
         samples = self.monitor.samples()[probe]
-        return recoveries.add_to_figures(
-            figures, self.monitor.find_probe(probe), samples, self._list_periods()
-        )
+        probe_info = self.monitor.find_probe(probe)
+        return recoveries.add_to_figures(figures, probe_info, samples, self._list_periods())
 
     def _list_periods(self) -> list[recoveries.Period]:
         return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
 
     def span(self) -> tuple[float, float]:
-        """Return the start and end of the newest fault: just before its injection,
-        and once it was undone.
-        """
+        """Return when the newest fault began to be injected, and when it was undone."""
         return self.windows()[-1]
 
     def windows(self) -> list[tuple[float, float]]:
@@ -624,11 +623,11 @@ class Lab:
         when: str = "",
         by_chance: bool = False,
     ) -> None:
-        """Require that a probe had no gap longer than a limit.
+        """Require that a probe had no outage longer than a limit.
 
         Args:
             at_most: the limit in seconds; with 0, every request of the probe must have succeeded.
-            between: count only gaps that began, or may have begun, in this part of the run.
+            between: count only outages that began, or may have begun, in this part of the run.
             when: describes that part, for the report; '' names its start and end.
             by_chance: single requests fail by chance, as long as some of them still go to a dead
                 pod. On a busy host requests are rare, and many in a row may fail without an outage.
@@ -640,8 +639,9 @@ class Lab:
     def require_recovery(
         self, probe: str, at_most: float, *, between: _Window = None, when: str = ""
     ) -> float:
-        """Require that a probe's requests stop failing within `at_most` seconds of each fault,
-        and before its undo.
+        """Require that a probe's requests stop failing within `at_most` seconds of each fault.
+
+        They must also stop failing before the fault's undo.
 
         `between` chooses the faults. Return the longest recovery in seconds; infinite if one never
         came.
@@ -671,9 +671,8 @@ class Lab:
 
         Refused ones do not count.
         """
-        self.probe_limits.require(
-            probe, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when
-        )
+        limit = RequestLimit(LATENCY, p99, between, ignores_refusals=True)
+        self.probe_limits.require(probe, limit, when)
 
     def require_within(
         self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS
@@ -683,9 +682,8 @@ class Lab:
         `every` is the time between two reads of the state; 0 if `ended` is exact.
         """
         check_results.require_in_order((began, ended))
-        self.add_requirement(
-            rules.within(text, ended - began, at_most, every), [(began, ended)], at_most
-        )
+        requirement = rules.within(text, ended - began, at_most, every)
+        self.add_requirement(requirement, [(began, ended)], at_most)
 
     @old_parameters(lanes="probes")
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
@@ -698,8 +696,9 @@ class Lab:
         self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in probes]))
 
     def require_writes(self, restored: Restored | None = None) -> None:
-        """Require that every acknowledged write is stored, in order,
-        but for those after a restored snapshot.
+        """Require that every acknowledged write is stored, in order.
+
+        With `restored`, the writes after that snapshot are exempt.
         """
         self.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
 
@@ -708,9 +707,8 @@ class Lab:
 
         Call it last: it may build the checker first.
         """
-        self.add_requirement(
-            rules.linearizable(self.monitor.linearizable(self.say, restored), restored)
-        )
+        judgement = self.monitor.linearizable(self.say, restored)
+        self.add_requirement(rules.linearizable(judgement, restored))
 
     def require_seen(
         self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float
@@ -724,17 +722,14 @@ class Lab:
             with live_line.showing(wait_words.for_state(text)):
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
-            self.add_requirement(
-                Requirement(text, "; ".join(error.evidence), False), [(began_at, self.now())]
-            )
+            requirement = Requirement(text, "; ".join(error.evidence), False)
+            self.add_requirement(requirement, [(began_at, self.now())])
             return False
         self.require(text, True, f"after {self.now() - self._timed_from:.1f} s")
         return True
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
-        """Add the requirements on the run itself: the host never slept,
-        and each probe had a good response.
-        """
+        """Require that the host never slept, and that each probe had a good response."""
         trust.require_sound_run(self, jumps)
 
     def host_load(self) -> HostLoad:
@@ -742,23 +737,25 @@ class Lab:
         return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slow)
 
     def too_slow(self) -> Excuse | None:
-        """Return the excuse for a time limit that slow nodes missed;
-        None if the nodes are not slow.
-        """
+        """Return the excuse for a time limit that slow nodes missed; None if they are not slow."""
         return self.host_load().excuse_slow_nodes()
 
     def excuse(
         self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0
     ) -> Excuse | None:
-        """Return why the host may have caused these delays, each (start, end);
-        None if the cluster caused one.
+        """Return why the host may have caused these delays; None if the cluster caused one.
+
+        Args:
+            moments: the (start, end) of each delay. By default, the whole run counts.
+            at_most: the seconds that each delay was allowed to take.
         """
-        load, delays = self.host_load(), moments or [(0.0, self.now())]
-        reasons = [
-            load.excuse((start, end), end - start - at_most if at_most else None)
-            for start, end in delays
-        ]
-        return reasons[0] if all(reasons) else None
+        load = self.host_load()
+        delays = moments or [(0.0, self.now())]
+        excuses = []
+        for start, end in delays:
+            excess = end - start - at_most if at_most else None
+            excuses.append(load.excuse((start, end), excess))
+        return excuses[0] if all(excuses) else None
 
     @old_parameters(one="requirement")
     def add_requirement(
@@ -776,11 +773,9 @@ class Lab:
             requirement = rules.excused(requirement, untested)
         if requirement.state == "undecided" and (reason := self.monitor.unasked(probe)):
             requirement = rules.excused(requirement, reason)
-        excuse = (
-            self.excuse(moments, at_most)
-            if not requirement.ok and (moments or requirement.kind == "within")
-            else None
-        )
+        excuse = None
+        if not requirement.ok and (moments or requirement.kind == "within"):
+            excuse = self.excuse(moments, at_most)
         requirement = rules.with_excuse(requirement, excuse)
         if excuse or requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
             self.excuses.append(

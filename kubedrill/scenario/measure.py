@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -14,14 +13,15 @@ from kubedrill.system.wait import until
 
 NAME = notes.MEASURE
 _UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
-# Seconds without an answer after which the story says so.
-_SILENT = 1.0
+# Seconds without a response after which the event log says so.
+_SILENT_SECONDS = 1.0
 
 
 def duration(text: str) -> float:
     """Return the seconds of a duration such as 90s, 10m or 1h30m."""
     parts = re.findall(r"(\d+(?:\.\d+)?)(ms|[hms])", text)
-    if not parts or "".join(map("".join, parts)) != text:
+    understood_text = "".join(number + unit for number, unit in parts)
+    if not parts or understood_text != text:
         raise InvalidSpec(f"'{text}' is not a duration", todo=["write 0.5s, 90s, 10m or 1h30m"])
     return sum(float(number) * _UNITS[unit] for number, unit in parts)
 
@@ -46,13 +46,13 @@ def measurement(seconds: float) -> Scenario:
             "Ctrl-C ends the measurement"
         )
         try:
-            _wait(lab, seconds)
+            _wait_and_report(lab, seconds)
         except KeyboardInterrupt:
             lab.say("Ctrl-C has ended the measurement")
         lab.verify()
-        _tell_outages(lab)
-        if busy := lab.excuse():
-            lab.say(f"outages may be caused by the host: {busy}")
+        _report_outages(lab)
+        if excuse := lab.excuse():
+            lab.say(f"outages may be caused by the host: {excuse}")
         lab.require_writes()
 
     return Scenario(
@@ -64,36 +64,37 @@ def measurement(seconds: float) -> Scenario:
     )
 
 
-def _tell_outages(lab: Lab) -> None:
-    """Tell of each probe with failed requests. Pods report theirs too late for `_wait`."""
+def _report_outages(lab: Lab) -> None:
+    """Name each probe with failed requests. Pods report theirs too late for `_wait_and_report`."""
     for name in lab.monitor.samples():
-        if (figures := lab.figures(name)).windows:
-            began, _ = max(figures.windows, key=lambda window: window[1] - window[0])
-            lab.say(
-                f"{lab.monitor.find_probe(name).title}: failed requests: "
-                f"{notes.failed(figures)}, from {began:.0f} s on"
-            )
+        figures = lab.figures(name)
+        if figures.windows:
+            start, _ = max(figures.windows, key=lambda window: window[1] - window[0])
+            title = lab.monitor.find_probe(name).title
+            lab.say(f"{title}: failed requests: {notes.failed(figures)}, from {start:.0f} s on")
 
 
-def _wait(lab: Lab, seconds: float) -> None:
-    """Let time pass, and tell when a probe falls silent and when it answers again."""
-    began, silent = lab.now(), dict[str, float]()
+def _wait_and_report(lab: Lab, seconds: float) -> None:
+    """Let time pass, and say when a probe falls silent and when it responds again."""
+    began_at = lab.now()
+    silent_since: dict[str, float] = {}
 
-    def look() -> float:
+    def report_changes() -> float:
         for name in lab.monitor.names():
-            since = lab.monitor.silent_for(name)
-            if name not in silent and since > _SILENT:
-                silent[name] = lab.now() - since
+            silence = lab.monitor.silent_for(name)
+            if name not in silent_since and silence > _SILENT_SECONDS:
+                silent_since[name] = lab.now() - silence
                 lab.say(f"{lab.monitor.find_probe(name).title}: no response")
-            elif name in silent and since <= _SILENT:
-                lab.say(
-                    f"{lab.monitor.find_probe(name).title}: "
-                    f"responds again after {lab.now() - silent.pop(name):.1f} s"
-                )
-        return lab.now() - began
+            elif name in silent_since and silence <= _SILENT_SECONDS:
+                downtime = lab.now() - silent_since.pop(name)
+                title = lab.monitor.find_probe(name).title
+                lab.say(f"{title}: responds again after {downtime:.1f} s")
+        return lab.now() - began_at
 
-    until(look, _over(seconds), within=seconds + 60, every=0.2, what="the end of the measurement")
-
-
-def _over(seconds: float) -> Callable[[float], tuple[bool, str]]:
-    return lambda passed: (passed >= seconds, f"{passed:.0f} s")
+    until(
+        report_changes,
+        lambda elapsed: (elapsed >= seconds, f"{elapsed:.0f} s"),
+        within=seconds + 60,
+        every=0.2,
+        what="the end of the measurement",
+    )

@@ -15,14 +15,15 @@ from kubedrill.endpoints.running import ApiEndpoint
 HEARTBEAT = 10.0
 # Seconds between two checks of our load balancer, and between two renewals of a controller's Lease.
 _CHECK = 2.0
-_LONGEST = 60.0
+_LONGEST_PAUSE = 60.0
 
 
 class Moments:
     """The pauses before the faults of one run. Without a seed, there are none."""
 
     def __init__(self, hold: Callable[[float], None], endpoint: ApiEndpoint) -> None:
-        self._hold, self._endpoint = hold, endpoint
+        self._hold = hold
+        self._endpoint = endpoint
         self._random: random.Random | None = None
 
     def seed(self, number: int) -> None:
@@ -37,6 +38,9 @@ class Moments:
         if layout := self._endpoint.swapped:
             if layout.proxy and layout.proxy.check:
                 periods.append(layout.proxy.check.interval)
-            for instance in filter(None, (host.instance for host in layout.hosts)):
-                periods += [instance.advert, *(script.interval for script in instance.scripts)]
-        self._hold(round(self._random.random() * min(max(periods), _LONGEST), 2))
+            for host in layout.hosts:
+                if host.instance:
+                    periods.append(host.instance.advert)
+                    periods += [script.interval for script in host.instance.scripts]
+        longest_period = min(max(periods), _LONGEST_PAUSE)
+        self._hold(round(self._random.random() * longest_period, 2))

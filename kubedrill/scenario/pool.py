@@ -40,7 +40,7 @@ class Pool:
         instead: how to get a new cluster if the named one cannot be used, if not with `scenario
             --fresh`.
         once_serving: gets the control plane of a new cluster while its workers join.
-        plane_files: as in `up`.
+        plane_files: returns further files for the control planes of a new cluster.
     """
 
     def __init__(
@@ -58,10 +58,13 @@ class Pool:
         plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     ) -> None:
         self.console = Console(show_commands=show_commands, verbose=verbose)
-        self._instead = instead
+        self._fresh_advice = instead
         self._once_serving = once_serving
         self._plane_files = plane_files
-        self._name, self._fresh, self._keep, self._checkpoint = name, fresh, keep, checkpoint
+        self._name = name
+        self._fresh = fresh
+        self._keep = keep
+        self._checkpoint = checkpoint
         self._merge = merge and keep
         self._platform: Platform | None = None
         self._created: list[str] = []
@@ -142,11 +145,9 @@ class Pool:
         """
         for name in self._list_candidates(platform, drill):
             candidate = self._attach(platform, name)
-            reasons = (
-                _list_reasons_to_reject(drill, candidate)
-                if candidate
-                else ["`invoke up` did not create it"]
-            )
+            reasons = ["`invoke up` did not create it"]
+            if candidate:
+                reasons = _list_reasons_to_reject(drill, candidate)
             if name in self._spent:
                 reasons = ["an earlier drill has changed it, and has no undo"]
             if reasons and self._name:
@@ -154,7 +155,8 @@ class Pool:
                     f"the cluster '{name}' cannot be used for {drill.name}: {reasons[0]}",
                     evidence=reasons[1:],
                     todo=[
-                        self._instead or f"use a new cluster: invoke scenario {drill.name} --fresh",
+                        self._fresh_advice
+                        or f"use a new cluster: invoke scenario {drill.name} --fresh",
                         "see all clusters: invoke status",
                     ],
                 )
@@ -180,9 +182,8 @@ class Pool:
         self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
         self._check_network(platform, drill, spec)
-        support.require(
-            platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console)
-        )
+        host_lacks = support.lacks_of_host(platform, spec, drill.kernel, self.console)
+        support.require(platform, drill, spec, host_lacks)
 
         if not dry_run.is_on():
             self._created.append(name)
@@ -200,12 +201,11 @@ class Pool:
         except dry_run.Stopped as creation:
             self._planned.append(spec)
             self._note_use(name, drill)
-            use = (
-                f"then it would run {drill.name}, "
-                f"and {'keep' if self._keep else 'remove'} the cluster"
-            )
-            raise dry_run.Stopped(creation.change, [*creation.details, use]) from None
-        support.require(platform, drill, spec, support.lacks_of_cluster(new_cluster, drill.kernel))
+            last_step = "keep" if self._keep else "remove"
+            plan = f"then it would run {drill.name}, and {last_step} the cluster"
+            raise dry_run.Stopped(creation.change, [*creation.details, plan]) from None
+        node_lacks = support.lacks_of_cluster(new_cluster, drill.kernel)
+        support.require(platform, drill, spec, node_lacks)
         return new_cluster
 
     def _check_network(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> None:
@@ -243,9 +243,7 @@ class Pool:
         return next(name for name in names if name not in used_names)
 
     def _list_candidates(self, platform: Platform, drill: Scenario) -> list[str]:
-        """Return the names of the clusters that a drill may use,
-        those that this pool has created first.
-        """
+        """Return the names of the clusters that a drill may use, this pool's own first."""
         if self._name:
             return [self._name]
         if self._fresh or not drill.reuse:
@@ -288,8 +286,9 @@ class Pool:
 
 
 def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
-    """Return why a drill cannot use a cluster: it has other settings, is in use or broken,
-    or has cordoned nodes.
+    """Return why a drill cannot use a cluster.
+
+    The cluster may have other settings, be in use, be broken, or have cordoned nodes.
     """
     name = candidate.spec.name
     if misfits := drill.misfits(candidate.spec):
@@ -324,8 +323,6 @@ def is_for_drills(name: str) -> bool:
 
 
 def _belongs_to_another_run(name: str) -> bool:
-    """Return whether a running process created the cluster of this name for its own drills,
-    and will remove it.
-    """
+    """Return whether a running process created this cluster for its drills, and will remove it."""
     match = re.fullmatch(_NAME, name)
     return match is not None and locks.is_running(int(match[1]))

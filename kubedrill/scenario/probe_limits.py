@@ -1,4 +1,4 @@
-"""Have the limits that a drill sets on its probes judged, under the conditions of its run."""
+"""Judge the limits that a drill sets on its probes, under the conditions of its run."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class ProbeLimits:
     """The limits on the requests of one run.
 
     Args:
-        list_periods: returns those of the run's faults so far.
+        list_periods: returns the periods of the run's faults and undos so far.
         never_had_pod: tells whether a probe's Service was found without any ready pod.
     """
 
@@ -56,7 +56,8 @@ class ProbeLimits:
         never_had_pod: Callable[[str], bool],
     ) -> None:
         self._never_had_pod = never_had_pod
-        self._lab, self._list_periods = lab, list_periods
+        self._lab = lab
+        self._list_periods = list_periods
         # The limits of `--within` that hold for the whole run, as (probe, kind, limit).
         self.of_user: list[tuple[str, str, float]] = []
         # The times in which a setting of the cluster made requests to the API fail.
@@ -68,9 +69,9 @@ class ProbeLimits:
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
         """Return the user's limit of this kind, if any. The drill must then require it itself."""
-        taken = [limit for limit in self.of_user if limit[:2] == (probe, kind)]
-        self.of_user = [limit for limit in self.of_user if limit not in taken]
-        return min((at_most for _, _, at_most in taken), default=default)
+        matches = [limit for limit in self.of_user if limit[:2] == (probe, kind)]
+        self.of_user = [limit for limit in self.of_user if limit not in matches]
+        return min((at_most for _, _, at_most in matches), default=default)
 
     def require(
         self,
@@ -91,7 +92,9 @@ class ProbeLimits:
         require_in_order(limit.window)
         if not lab.has_probe(probe):
             return 0.0
-        figures, samples, load = lab.figures(probe), lab.monitor.samples(), lab.host_load()
+        figures = lab.figures(probe)
+        samples = lab.monitor.samples()
+        load = lab.host_load()
         sampling = requirements.describe_sampling(
             lab.monitor.find_probe(probe),
             figures,
@@ -127,25 +130,28 @@ class ProbeLimits:
         history = lab.monitor.recorder.read()
         explanations += causes.explain(probe, lab.figures(probe.name).windows, history)
         explanations += self.of_probes.get(probe.name, [])
-        return explanations + (self.of_settings if failures.is_of_control_plane(probe) else [])
+        if failures.is_of_control_plane(probe):
+            explanations += self.of_settings
+        return explanations
 
     def require_recovery(
         self, probe: str, at_most: float, between: Window | None = None, when: str = ""
     ) -> float:
-        """Do what `Lab.require_recovery` says."""
+        """Require that a probe recovers within `at_most` seconds: see `Lab.require_recovery`."""
         lab = self._lab
         require_in_order(between)
         if not lab.has_probe(probe):
             return 0.0
         until = lab.figures(probe).until or math.inf
         samples = lab.monitor.samples()[probe]
-        planned = recovery_limits.list_recovery_limits(
+        planned_limits = recovery_limits.list_recovery_limits(
             lab.monitor.find_probe(probe), samples, self._list_periods(), at_most, between, until
         )
-        longest, is_missed = 0.0, False
-        for limit, words in planned:
+        longest = 0.0
+        is_missed = False
+        for limit, description in planned_limits:
             if is_missed and limit.window is None:  # it would tell of the same outage again
                 break
-            longest = max(longest, self.require(probe, limit, when or words))
+            longest = max(longest, self.require(probe, limit, when or description))
             is_missed = is_missed or lab.requirements[-1].state == "not met"
         return longest

@@ -7,7 +7,7 @@ same, and gives its `DrillRequest` in place of the `--drill-*` options.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -55,7 +55,8 @@ def _inconclusive_if_host_fails() -> Iterator[None]:
     try:
         yield
     except (OSError, RuntimeError) as error:
-        if (host_error := explained(error)) is None:
+        host_error = explained(error)
+        if host_error is None:
             raise
         raise DrillInconclusive(str(host_error), "other") from error
 
@@ -132,7 +133,8 @@ class DrillItem(pytest.Item):
 
     def _skip_unless_named(self) -> None:
         """Skip a drill that is slow, has no undo or needs VMs, unless the user has asked for it."""
-        request, name = self.request, self.drill.name
+        request = self.request
+        name = self.drill.name
         if name in request.names:
             return
         if self.drill.slow and not request.slow:
@@ -145,21 +147,20 @@ class DrillItem(pytest.Item):
             pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
 
     def _get_cluster(self) -> Cluster:
-        """Build the programs of the drill, and find or create a cluster with the
-        user's settings.
-        """
+        """Build the drill's binaries, and find or create a cluster with the user's settings."""
         from kubedrill.faults.errors import Unsupported
         from kubedrill.scenario import runbook_drills, runner
         from kubedrill.scenario import settings as cluster_settings
 
-        request, drill = self.request, self.drill
+        request = self.request
+        drill = self.drill
         settings = cluster_settings.parse(self.settings)
         if request.config:
             # The cluster is to be the user's twin, so it gets no setting that only shortens the
             # drill.
             drill = drill.lenient()
-            of_file = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
-            settings = cluster_settings.merge(of_file, settings)
+            file_settings = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
+            settings = cluster_settings.merge(file_settings, settings)
         drill = runbook_drills.choose_cluster(
             drill,
             request.runbook,
@@ -187,9 +188,7 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _run_on(self, cluster: Cluster) -> tuple[Run, Path]:
-        """Run the drill on a cluster that kubedrill created,
-        and return the run with its directory.
-        """
+        """Run the drill on a cluster that kubedrill created. Return the run and its directory."""
         from kubedrill.scenario import runner
         from kubedrill.scenario.safeguards import consent
 
@@ -211,9 +210,7 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _choose_endpoint(self) -> None:
-        """Put the drill behind the load balancer of `--endpoint`,
-        or skip it if it cannot run there.
-        """
+        """Put the drill behind the load balancer of `--endpoint`, or skip an unfit drill."""
         from kubedrill.scenario import endpoint_swap
 
         name = self.endpoint
@@ -311,8 +308,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="let drills evict pods that have files in an emptyDir",
     )
-    for name, what in _ELSEWHERE.items():
-        group.addoption(f"--drill-{name}", default="", help=what)
+    for name, help_text in _ELSEWHERE.items():
+        group.addoption(f"--drill-{name}", default="", help=help_text)
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption(
         "--drill-endpoint", default="", help="name or directory of the API's load balancer"
@@ -371,15 +368,15 @@ def pytest_pycollect_makeitem(
 
 @old_signature("kubedrill._compat.old_forms:sort_drills")
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out drills of kubedrill that the user has replaced,
-    and move those that need hollow nodes to the end.
+    """Leave out built-in drills that the user has replaced, and put the drills in order.
 
-    The cluster of hollow nodes stays until pytest ends, beside the clusters of later drills. No
-    drill may get a cluster after a runbook.
+    Drills that need hollow nodes come late, because their cluster stays until pytest ends, beside
+    the clusters of later drills. Runbooks come last, because no drill may get a cluster after one.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
     kept_drills = discovery.without_replaced(drills, lambda item: item.drill)
-    if replaced_drills := [item for item in drills if item not in kept_drills]:
+    replaced_drills = [item for item in drills if item not in kept_drills]
+    if replaced_drills:
         config.hook.pytest_deselected(items=replaced_drills)
         items[:] = [item for item in items if item not in replaced_drills]
     items.sort(
@@ -389,9 +386,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Prepare the pool of clusters if there are drills to run,
-    and the clean-up after whatever ends this process.
-    """
+    """If there are drills to run, prepare the pool of clusters, and the clean-up after signals."""
     if not _has_drills(session):
         return
     from kubedrill.scenario.controllers import audit_log
@@ -405,11 +400,10 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     # Other drills, and the user of a kept cluster, may want an audit log of their own.
     drills = [item for item in session.items if isinstance(item, DrillItem)]
     is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
+    gets_audit_log = is_audited and not (request.keep or request.config)
     has_own_files = request.endpoint or request.runbook
     session.stash[_POOL] = Pool(
-        plane_files=audit_log.as_files
-        if is_audited and not (request.keep or request.config)
-        else None,
+        plane_files=audit_log.as_files if gets_audit_log else None,
         name=request.cluster,
         fresh=request.fresh,
         keep=request.keep,
@@ -425,15 +419,15 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Report a failed drill or a crash as a failure, and an inconclusive drill as an error,
-    in JUnit too.
+    """Report a failed drill or a crash as a failure, and an inconclusive drill as an error.
+
+    The JUnit file gets the same outcomes.
     """
     error = call.excinfo.value if call.excinfo is not None else None
     if isinstance(item, DrillItem) and isinstance(error, DrillFailed | DrillInconclusive):
         # Other programs read these properties from the JUnit file, because texts may change.
-        verdict, cause = (
-            ("failed", "") if isinstance(error, DrillFailed) else ("inconclusive", error.cause)
-        )
+        verdict = "failed" if isinstance(error, DrillFailed) else "inconclusive"
+        cause = "" if isinstance(error, DrillFailed) else error.cause
         item.user_properties += [
             ("verdict", verdict),
             ("cause", cause),
@@ -457,19 +451,19 @@ def pytest_sessionfinish(session: pytest.Session) -> Iterator[None]:
         # pytest's status for an internal error is 3, too. A crash of pytest must not look like an
         # inconclusive drill.
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
-    elif (
-        _has_drills(session)
-        and reporter is not None
-        and session.exitstatus == pytest.ExitCode.TESTS_FAILED
-    ):
-        failed, errors = (reporter.stats.get(kind, []) for kind in ("failed", "error"))
-        if (
-            errors
-            and not failed
-            and all(("verdict", "inconclusive") in error.user_properties for error in errors)
-        ):
+    elif session.exitstatus == pytest.ExitCode.TESTS_FAILED and _has_drills(session):
+        reports_by_outcome = reporter.stats if reporter is not None else {}
+        if _is_only_inconclusive(reports_by_outcome):
             session.exitstatus = INCONCLUSIVE
     return result
+
+
+def _is_only_inconclusive(reports_by_outcome: Mapping[str, Sequence[Any]]) -> bool:
+    """Return whether nothing has failed, and all errors are inconclusive drills."""
+    errors = reports_by_outcome.get("error", [])
+    if not errors or reports_by_outcome.get("failed"):
+        return False
+    return all(("verdict", "inconclusive") in error.user_properties for error in errors)
 
 
 def _has_drills(session: pytest.Session) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 from pydantic import TypeAdapter
@@ -27,7 +28,7 @@ from kubedrill.results.run import Restored, Run, Sample
 LOAD = "load.json"
 # The samples of released versions include failures that nobody measured: no request was sent from a
 # node that was down.
-_INVENTED = "the pod's own node is down"
+_INVENTED_FAILURE = "the pod's own node is down"
 
 
 def rejudge(folder: Path) -> tuple[Run, Run]:
@@ -36,24 +37,26 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     How the drill's function ended, and what it saw in the cluster itself, is taken as saved.
     """
     saved, samples = read(folder)
-    bare = replace(saved, reason=notes.bare(saved))
-    excused, final = restore_excuses(bare)
-    now = recalculate(replace(bare, requirements=tuple(excused)), samples, folder)
+    without_notes = replace(saved, reason=notes.bare(saved))
+    requirements, is_final = restore_excuses(without_notes)
+    with_excuses = replace(without_notes, requirements=tuple(requirements))
+    new_run = recalculate(with_excuses, samples, folder)
     # The verdict of a rehearsal may be that of another run, whose requirements are not here.
-    if not final and not saved.cells:
-        judged = judge(Ending(saved.ended), now.requirements, [])
-        now = replace(
-            now,
-            verdict=judged.verdict,
-            reason=judged.reason,
-            cause=judged.cause,
-            overload=judged.overload,
+    if not is_final and not saved.cells:
+        judgement = judge(Ending(saved.ended), new_run.requirements, [])
+        new_run = replace(
+            new_run,
+            verdict=judgement.verdict,
+            reason=judgement.reason,
+            cause=judgement.cause,
+            overload=judgement.overload,
+            lanes_in_reason=judgement.probes,
+            by_requirements=judgement.by_requirements,
         )
-        now = replace(now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements)
-    now = notes.noted(now)
-    run.save(now, folder)
-    report.write(now, samples, folder)
-    return saved, now
+    new_run = notes.noted(new_run)
+    run.save(new_run, folder)
+    report.write(new_run, samples, folder)
+    return saved, new_run
 
 
 def save_load(load: HostLoad, directory: Path) -> None:
@@ -63,64 +66,68 @@ def save_load(load: HostLoad, directory: Path) -> None:
 
 def _read_load(directory: Path) -> HostLoad:
     try:
-        return HostLoad(TypeAdapter(LoadLog).validate_json((directory / LOAD).read_bytes()))
+        content = (directory / LOAD).read_bytes()
+        return HostLoad(TypeAdapter(LoadLog).validate_json(content))
     except (OSError, ValueError):  # `keep_excuse` stands in for it
         return HostLoad()
 
 
 def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
     """Return a saved run and its samples by probe, or raise KubedrillError."""
+    samples = {}
     try:
-        saved, samples = run.load(folder), {}
-        # A run that ended before a pod's log was read has no samples of the probes in that pod.
-        for name in (
-            probe.name for probe in saved.lanes if run.samples_file(folder, probe.name).exists()
-        ):
-            samples[name] = tuple(
-                sample for sample in run.read_samples(folder, name) if sample.detail != _INVENTED
-            )
+        saved = run.load(folder)
+        for probe in saved.lanes:
+            # A run that ended before a pod's log was read has no samples of that pod's probes.
+            if run.samples_file(folder, probe.name).exists():
+                stored = run.read_samples(folder, probe.name)
+                samples[probe.name] = tuple(
+                    sample for sample in stored if sample.detail != _INVENTED_FAILURE
+                )
     except (OSError, ValueError, TypeError, KeyError) as error:
-        what = f"the run in {folder} cannot be judged again"
         raise KubedrillError(
-            what, evidence=[str(error)], todo=["see all runs: invoke report --list"]
+            f"the run in {folder} cannot be judged again",
+            evidence=[str(error)],
+            todo=["see all runs: invoke report --list"],
         ) from error
     return saved, samples
 
 
 def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: Path) -> Run:
     """Return a run with the figures and requirements that its samples give. Its verdict stays."""
-    last = max(
-        (sample.end for probe in samples.values() for sample in probe), default=saved.duration
-    )
-    faults = [
-        (span.injected, span.healed if span.healed is not None else last) for span in saved.faults
-    ]
-    probes = {probe.name: probe for probe in saved.lanes}
-    before, figures = {old.lane: old for old in saved.figures}, {}
-    for name in samples:
-        was = before.get(name)
-        # Reports of older versions do not say when sampling ended.
-        end = last if was is None or was.until is None else was.until
-        figures[name] = outages.figures(
-            probes[name], samples[name], faults, end, overhead=was.overhead if was else 0
-        )
+    all_samples = chain.from_iterable(samples.values())
+    last_response = max((sample.end for sample in all_samples), default=saved.duration)
+    faults = []
+    for span in saved.faults:
+        faults.append((span.injected, last_response if span.healed is None else span.healed))
 
-    def check(restored: Restored | None) -> WritesCheck:
-        return lost_writes(
-            ledger(samples["api-write"]), load_found(directory / "writes-found.json"), restored
-        )
+    probes = {probe.name: probe for probe in saved.lanes}
+    saved_figures = {figures.lane: figures for figures in saved.figures}
+    figures = {}
+    for name in samples:
+        old = saved_figures.get(name)
+        # Reports of older versions do not say when sampling ended.
+        end = last_response if old is None or old.until is None else old.until
+        overhead = old.overhead if old else 0
+        figures[name] = outages.figures(probes[name], samples[name], faults, end, overhead=overhead)
+
+    def check_writes(restored: Restored | None) -> WritesCheck:
+        sent_writes = ledger(samples["api-write"])
+        stored_writes = load_found(directory / "writes-found.json")
+        return lost_writes(sent_writes, stored_writes, restored)
 
     def judge_order(restored: Restored | None) -> Judgement:
         return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
 
     first_fault = min((start for start, _ in faults), default=math.inf)
-    evidence = SavedEvidence(
-        probes, samples, figures, _read_load(directory), first_fault, check, judge_order
-    )
-    requirements = [
-        evidence.judge_again(old) for old in saved.requirements if old.kind != rules.ANSWERED
-    ]
-    if dead := rules.answered({probes[name].title: item for name, item in figures.items()}):
-        requirements.append(dead)
-    now = replace(saved, requirements=tuple(requirements), figures=tuple(figures.values()))
-    return recoveries.add_to_run(now, samples)
+    load = _read_load(directory)
+    evidence = SavedEvidence(probes, samples, figures, load, first_fault, check_writes, judge_order)
+    requirements = []
+    for requirement in saved.requirements:
+        if requirement.kind != rules.ANSWERED:
+            requirements.append(evidence.judge_again(requirement))
+    figures_by_title = {probes[name].title: figures[name] for name in figures}
+    if response_requirement := rules.answered(figures_by_title):
+        requirements.append(response_requirement)
+    new_run = replace(saved, requirements=tuple(requirements), figures=tuple(figures.values()))
+    return recoveries.add_to_run(new_run, samples)

@@ -78,9 +78,7 @@ def build(drill: Scenario, console: Console) -> None:
 
 
 def describe_builds(drills: Sequence[Scenario]) -> list[str]:
-    """Return the line of a dry run's plan about what `build` would compile;
-    none if nothing is missing.
-    """
+    """Return the line of a dry run's plan that says what `build` would compile, if anything."""
     names = {name for drill in drills for name in drill.builds}
     missing = sorted(name for name in names if not loaded.is_available(name))
     return [f"first it would compile {', '.join(missing)}"] if missing else []
@@ -167,9 +165,8 @@ def run(
     """
     kept_run = None
     try:
-        with measure(
-            drill, cluster, console, slow=slow, parts=parts, watching=watching
-        ) as measured:
+        measuring = measure(drill, cluster, console, slow=slow, parts=parts, watching=watching)
+        with measuring as measured:
             final_run = replace(notes.noted(measured.run), cluster_flags=tuple(cluster_flags))
             final_run = repeat_command.stamp(final_run, measured.directory)
             measured.keep(final_run)
@@ -217,9 +214,8 @@ def measure(
         live_run = Live(
             cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase
         )
-        with live.going_on(
-            directory, live_run, lambda: _read_live_state(narrator, monitor, clock)
-        ) as publish_progress:
+        read_state = partial(_read_live_state, narrator, monitor, clock)
+        with live.going_on(directory, live_run, read_state) as publish_progress:
             publish_progress()
             caretaker = classes.caretaker(cluster, console)
             measured = _sample_and_judge(
@@ -257,7 +253,8 @@ def _sample_and_judge(
     lab.require_trustworthy(clock.jumps())
     _note_limits_of_kube_proxy(lab, caretaker.plugin)
     narrator.end()
-    if (cpu_usage := stopwatch.taken()).words:
+    cpu_usage = stopwatch.taken()
+    if cpu_usage.words:
         lab.fact("the host's CPU was", cpu_usage.words)
     judged_run = _build_run(drill, caretaker, lab, narrator, clock, ending, doubts)
     keep = partial(_keep, caretaker, lab, directory, cpu_usage)
@@ -301,8 +298,8 @@ def _settle(
     stopped_at = lab.now()
     with live_line.running("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
-        illness = [] if _is_judged_broken(lab) else caretaker.unhealthy(lab)
-    damage = [*undo_errors, *illness]
+        health_problems = [] if _is_judged_broken(lab) else caretaker.unhealthy(lab)
+    damage = [*undo_errors, *health_problems]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
     # If the API was down when the drill ended, it is back now.
@@ -312,22 +309,22 @@ def _settle(
     doubts = _doubt_probes(lab, expects_samples=expects_samples)
     doubts += map(RunDoubt, [*lab.doubts, *undo_errors])
     # What was measured before stands, even if the cluster does not recover.
-    doubts += [RunDoubt(reason, probes=frozenset()) for reason in illness]
+    doubts += [RunDoubt(reason, probes=frozenset()) for reason in health_problems]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(RunDoubt(ending.error))
     if ending.late and not damage:
         # An undo has a time limit, too. If it missed the limit on busy cores and worked at the
         # second try, it may only have been late.
-        if excuse := lab.excuse([(lab.span()[0], stopped_at)] if lab.spans else []):
+        delays = [(lab.span()[0], stopped_at)] if lab.spans else []
+        if excuse := lab.excuse(delays):
             late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
             ending = replace(Ending.of(late_undo), spoils=ending.spoils)
-    elif (
-        damage
-        and not (undo_errors or ending.untrustworthy)
-        and (excuse := lab.excuse([(stopped_at, lab.now())]))
-    ):
-        late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
-        ending = _end_by_accident(lab, late_recovery)
+    elif health_problems and not undo_errors and not ending.untrustworthy:
+        # On busy cores, the cluster may only be slow to recover.
+        excuse = lab.excuse([(stopped_at, lab.now())])
+        if excuse:
+            late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
+            ending = _end_by_accident(lab, late_recovery)
     unused_flags = _judge_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
@@ -345,10 +342,11 @@ def _build_run(
     doubts: Sequence[RunDoubt],
 ) -> Run:
     """Judge a drill that has ended, and collect all that its report holds."""
-    cluster, monitor = caretaker.cluster, lab.monitor
-    judged = judge(ending, lab.requirements, doubts)
+    cluster = caretaker.cluster
+    monitor = lab.monitor
+    judgement = judge(ending, lab.requirements, doubts)
     requirements = lab.requirements
-    if judged.verdict == "failed":  # the verdict's sentence then names only what is certain
+    if judgement.verdict == "failed":  # the verdict's sentence then names only what is certain
         requirements = set_aside(ending, requirements, doubts)
         reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
         for reason in reasons:
@@ -356,8 +354,8 @@ def _build_run(
     return Run(
         drill=drill.name,
         title=drill.title,
-        verdict=judged.verdict,
-        reason=judged.reason,
+        verdict=judgement.verdict,
+        reason=judgement.reason,
         started=datetime.fromtimestamp(clock.started, UTC).isoformat(timespec="seconds"),
         duration=round(lab.now(), 1),
         cluster=caretaker.settings(),
@@ -374,11 +372,11 @@ def _build_run(
         ended=ending.error,
         targets=lab.targets,
         facts=lab.facts,
-        cause=judged.cause,
-        overload=judged.overload,
-        lanes_in_reason=judged.probes,
+        cause=judgement.cause,
+        overload=judgement.overload,
+        lanes_in_reason=judgement.probes,
         notes=tuple(lab.notes),
-        by_requirements=judged.by_requirements,
+        by_requirements=judgement.by_requirements,
         summary=lab.summary,
         endpoint=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
         holders=tuple(lab.endpoint.holders),
@@ -393,9 +391,7 @@ def _build_run(
 
 
 def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
-    """Say that limits on requests to Services were chosen for kube-proxy,
-    if the user's plugin may route them.
-    """
+    """Note that the limits on Services were chosen for kube-proxy, if a plugin may route them."""
     limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
     if plugin and not limited_probes.isdisjoint(_THROUGH_KUBE_PROXY):
         role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
@@ -420,10 +416,11 @@ def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     if _is_judged_broken(lab):
         return []
     with live_line.running("the API, to look at the probe's pod"):
-        of_pod = probe_pod.examine(lab)
-    doubts = [RunDoubt(reason, frozenset(lab.monitor.inside_names())) for reason in of_pod]
-    for reason in lab.monitor.doubts() if expects_samples else ():
-        doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
+        pod_problems = probe_pod.examine(lab)
+    doubts = [RunDoubt(reason, frozenset(lab.monitor.inside_names())) for reason in pod_problems]
+    if expects_samples:
+        for reason in lab.monitor.doubts():
+            doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
     return doubts
 
 
@@ -527,11 +524,9 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return replace(ending, late=error.late)
     except DrainFailed as error:
         excuse = None if error.is_hopeless else lab.excuse([_last_seconds(lab)])
-        return (
-            _end_by_accident(lab, Inconclusive(error.what, excuse))
-            if excuse
-            else Ending(str(error))
-        )
+        if excuse:
+            return _end_by_accident(lab, Inconclusive(error.what, excuse))
+        return Ending(str(error))
     except KubedrillError as error:
         excuse = lab.excuse([_last_seconds(lab)]) if timeouts.ran_out_of_time(error) else None
         return _end_by_accident(lab, Inconclusive(f"the drill broke off: {error}", excuse))
@@ -549,7 +544,8 @@ def _last_seconds(lab: Lab) -> tuple[float, float]:
 
 def _refuse_result(result: object) -> None:
     """Raise if a drill returns False or (False, why), as if it were a check."""
-    if (result[0] if isinstance(result, tuple) and result else result) is False:
+    truth_value = result[0] if isinstance(result, tuple) and result else result
+    if truth_value is False:
         raise Inconclusive(
             f"the drill returned {result}, which judges nothing; give that to lab.require"
         )
@@ -564,9 +560,8 @@ def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
     journal = Journal.of(name)
     try:
         if not journal.is_empty():
-            for line in heal(
-                lab.cluster_nodes, journal, console.say, whole_cluster.cluster_undo(name, console)
-            ):
+            undo_cluster = whole_cluster.cluster_undo(name, console)
+            for line in heal(lab.cluster_nodes, journal, console.say, undo_cluster):
                 console.say(line)
     except KubedrillError as error:
         return [f"not all faults could be undone: {error.what}"]
@@ -574,18 +569,18 @@ def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
 
 
 def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
-    """Return the cluster's events since the run began, oldest first;
-    none if the API does not respond.
-    """
+    """Return the cluster's events since the run began, oldest first; none without the API."""
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.running("the cluster's events"):
             cluster_events = lab.read(lab.api.events, within=6)
     except TimedOut:
         return ()
-    events = [
-        ClusterEvent(round(at, 1), event.subject, event.reason, event.message)
-        for event in cluster_events
-        if (at := clock.of_wall(event.at)) >= -1
-    ]
+    events = []
+    for event in cluster_events:
+        run_time = clock.of_wall(event.at)
+        if run_time >= -1:
+            events.append(
+                ClusterEvent(round(run_time, 1), event.subject, event.reason, event.message)
+            )
     return tuple(sorted(events, key=lambda event: event.time))

@@ -29,25 +29,17 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
         for name, field in ClusterSpec.model_fields.items()
         if name not in only_in_files
     ]
-    found: dict[str, Any] = {}
+    settings: dict[str, Any] = {}
     problems = []
     for pair in pairs:
         _, equals, value = pair.partition("=")
-        key, *below = path_of(pair)
+        key, *subkeys = path_of(pair)
         if not equals:
             problems.append(f"'{pair}': write KEY=VALUE")
         elif key not in fields:
             problems.append(f"unknown key '{key}'{nearest(key, fields)}")
         else:
-            nested: Any = value
-            if (key, *below) in _LISTS:
-                earlier = (
-                    found[key].get(below[0], []) if isinstance(found.get(key), Mapping) else []
-                )
-                nested = [*earlier, value]
-            for name in reversed(below):
-                nested = {name: nested}
-            found = merge(found, {key: nested})
+            settings = _add_setting(settings, key, subkeys, value)
     if problems:
         raise InvalidSpec(
             "invalid cluster settings",
@@ -55,12 +47,26 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
             todo=["docs/configuration.md lists the keys"],
         )
     # The plugin that replaces kube-proxy may stand in a file.
-    plugin = {"network": "none"} if str(found.get("proxyMode")).lower() == "none" else {}
-    usual = load(None, plugin | found).model_dump(by_alias=True)
-    return {
-        key: value if isinstance(usual[key], Mapping) else usual[key]
-        for key, value in found.items()
-    }
+    plugin = {"network": "none"} if str(settings.get("proxyMode")).lower() == "none" else {}
+    normalized = load(None, plugin | settings).model_dump(by_alias=True)
+    for key in settings:
+        if not isinstance(normalized[key], Mapping):
+            settings[key] = normalized[key]
+    return settings
+
+
+def _add_setting(
+    settings: Mapping[str, Any], key: str, subkeys: Sequence[str], value: str
+) -> dict[str, Any]:
+    """Return settings with one more value, at `key` and the keys below it."""
+    nested: Any = value
+    if (key, *subkeys) in _LISTS:
+        section = settings.get(key)
+        earlier_items = section.get(subkeys[0], []) if isinstance(section, Mapping) else []
+        nested = [*earlier_items, value]
+    for subkey in reversed(subkeys):
+        nested = {subkey: nested}
+    return merge(settings, {key: nested})
 
 
 def read_file(
@@ -85,14 +91,14 @@ def read_file(
         raise InvalidSpec(
             f"{file} is empty", todo=["to test the default settings, leave out --config"]
         )
-    # What is said about the file depends on these.
-    overriding_keys = chosen.keys() & {"kubernetes", "network", "proxyMode"}
-    spec = load(
-        file, {"name": "drill", **counts, **{key: chosen[key] for key in overriding_keys}}, say
-    )
+    overrides = {"name": "drill", **counts}
+    # The remarks on the file depend on these settings.
+    for key in chosen.keys() & {"kubernetes", "network", "proxyMode"}:
+        overrides[key] = chosen[key]
+    spec = load(file, overrides, say)
     if spec.imported.edits:
-        overriding = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
-        imported = twin_edits.without_edits_of(spec.imported, overriding)
+        extra_args = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
+        imported = twin_edits.without_edits_of(spec.imported, extra_args)
         for change in imported.changes[len(spec.imported.changes) :]:
             say(change)
         spec = spec.model_copy(update={"imported": imported})
@@ -107,8 +113,8 @@ def _count_nodes_of_twin(
     counts = twin_settings.count_nodes(twin)
     # A drill's pods cannot run on workers with taints.
     tainted_workers = sum(bool(worker.taints) for worker in twin.workers)
-    least = {**needed, "workers": needed["workers"] + tainted_workers}
-    return {key: chosen.get(key, max(count, least[key])) for key, count in counts.items()}
+    minimums = {**needed, "workers": needed["workers"] + tainted_workers}
+    return {key: chosen.get(key, max(count, minimums[key])) for key, count in counts.items()}
 
 
 def path_of(pair: str) -> list[str]:

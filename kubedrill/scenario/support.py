@@ -45,7 +45,7 @@ def lacks_of_cluster(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
 
 
 def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
-    """Raise Unsupported if there are lacks."""
+    """Raise Unsupported if a need of the drill is not met."""
     if lacks:
         raise Unsupported(
             f"{drill.name} cannot run on this host", lacks, todo=advise(platform, spec)
@@ -53,7 +53,7 @@ def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Seque
 
 
 def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
-    """Return the ways to nodes with another kernel that are open on this machine."""
+    """Return advice on how this machine can get nodes with another kernel."""
     if spec.kind.virtual:  # their kernel lacks nothing, so their box is old
         return [f"create a new cluster: invoke up --provider {VMS} --name OTHER"]
     if spec.kind.elsewhere:

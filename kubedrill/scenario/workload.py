@@ -1,4 +1,4 @@
-"""The Deployment, Service and disruption budget that drills use."""
+"""The Deployment, Service and PodDisruptionBudget that drills use."""
 
 from __future__ import annotations
 
@@ -40,15 +40,15 @@ class WorkloadRunner(Observer, Protocol):
     def apply(self, *objects: dict[str, Any]) -> None: ...
 
 
-def run_hello(lab: WorkloadRunner, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
+def run_hello(lab: WorkloadRunner, replicas: int, **options: Any) -> tuple[PodSnapshot, ...]:
     """Run pods of `hello` behind a Service, whose users the drill measures.
 
     Return the pods once they are ready.
 
     Args:
-        how: further arguments of `deployment`.
+        options: further arguments of `deployment`.
     """
-    lab.apply(deployment("hello", replicas, **how), service("hello", NODE_PORT))
+    lab.apply(deployment("hello", replicas, **options), service("hello", NODE_PORT))
     return await_hello(lab, replicas, within=90)
 
 
@@ -78,8 +78,7 @@ def find_node_port(services: Iterable[Mapping[str, Any]], name: str) -> int | No
 
 
 def announce_hello(lab: WorkloadRunner) -> Target | None:
-    """Let MetalLB give `hello` an address, which the drill samples if this is called before
-    `Lab.baseline`.
+    """Let MetalLB give `hello` an address. Call this before `Lab.baseline` to have it sampled.
 
     Returns:
         The node that announces the address; None if the cluster has no MetalLB, or if others use
@@ -87,24 +86,24 @@ def announce_hello(lab: WorkloadRunner) -> Target | None:
     """
     if lab.shared or not lab.read(lambda: lab.api.has_namespace(metallb.NAMESPACE)):
         return None
-    made = service("hello")
-    made["metadata"]["name"] = ADDRESS
+    balanced_service = service("hello")
+    balanced_service["metadata"]["name"] = ADDRESS
     # With this policy, only nodes with a pod of `hello` announce the address.
-    made["spec"] |= {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
-    lab.apply(made)
-    found = lab.expect(
+    balanced_service["spec"] |= {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
+    lab.apply(balanced_service)
+    announcement = lab.expect(
         "a node announces an address for hello",
         lambda: metallb.announced(lab.api, lab.namespace, ADDRESS),
-        lambda found: (
-            bool(found.node),
-            f"{found.address or 'no address'}, {found.node or 'no node'}",
+        lambda state: (
+            bool(state.node),
+            f"{state.address or 'no address'}, {state.node or 'no node'}",
         ),
         within=90,
     )
-    lab.monitor.address = found.address
+    lab.monitor.address = announcement.address
     return Target(
-        found.node,
-        f"announces the address {found.address}, and runs a pod of hello",
+        announcement.node,
+        f"announces the address {announcement.address}, and runs a pod of hello",
         f"kubectl get servicel2statuses --namespace {metallb.NAMESPACE}",
     )
 
@@ -137,49 +136,12 @@ def deployment(
         over: the label of nodes by which the pods are spread, such as that of zones.
     """
     labels = {"app": name}
-    env: list[dict[str, Any]] = [
-        {"name": variable, "valueFrom": {"fieldRef": {"fieldPath": path}}}
-        for variable, path in (
-            ("POD_NAME", "metadata.name"),
-            ("POD_IP", "status.podIP"),
-            ("NODE_NAME", "spec.nodeName"),
-        )
-    ]
-    env.append({"name": "HELLO_LINGER", "value": linger})
     pod: dict[str, Any] = {
         "terminationGracePeriodSeconds": grace,
-        "containers": [
-            {
-                "name": "hello",
-                "image": HELLO,
-                "imagePullPolicy": "IfNotPresent",
-                "env": env,
-                "ports": [{"containerPort": PORT}],
-                "readinessProbe": {
-                    "httpGet": {"path": "/healthz", "port": PORT},
-                    "periodSeconds": 1,
-                },
-                "resources": {"requests": REQUESTS},
-            }
-        ],
+        "containers": [_build_container(linger)],
     }
-    if tolerate is not None:
-        pod["tolerations"] = [
-            {
-                "key": f"node.kubernetes.io/{why}",
-                "operator": "Exists",
-                "effect": "NoExecute",
-                "tolerationSeconds": tolerate,
-            }
-            for why in ("not-ready", "unreachable")
-        ]
-    if everywhere:
-        taint = {
-            "key": "node-role.kubernetes.io/control-plane",
-            "operator": "Exists",
-            "effect": "NoSchedule",
-        }
-        pod["tolerations"] = [*pod.get("tolerations", []), taint]
+    if tolerations := _list_tolerations(tolerate, on_control_planes=everywhere):
+        pod["tolerations"] = tolerations
     if near:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [near]}]}
         preferred = [{"weight": 100, "preference": term}]
@@ -209,30 +171,67 @@ def deployment(
     }
 
 
+def _build_container(linger: str) -> dict[str, Any]:
+    pod_fields = {
+        "POD_NAME": "metadata.name",
+        "POD_IP": "status.podIP",
+        "NODE_NAME": "spec.nodeName",
+    }
+    env: list[dict[str, Any]] = []
+    for variable, path in pod_fields.items():
+        env.append({"name": variable, "valueFrom": {"fieldRef": {"fieldPath": path}}})
+    env.append({"name": "HELLO_LINGER", "value": linger})
+    return {
+        "name": "hello",
+        "image": HELLO,
+        "imagePullPolicy": "IfNotPresent",
+        "env": env,
+        "ports": [{"containerPort": PORT}],
+        "readinessProbe": {"httpGet": {"path": "/healthz", "port": PORT}, "periodSeconds": 1},
+        "resources": {"requests": REQUESTS},
+    }
+
+
+def _list_tolerations(
+    not_ready_seconds: int | None, *, on_control_planes: bool
+) -> list[dict[str, Any]]:
+    tolerations: list[dict[str, Any]] = []
+    if not_ready_seconds is not None:
+        for condition in ("not-ready", "unreachable"):
+            toleration = {
+                "key": f"node.kubernetes.io/{condition}",
+                "operator": "Exists",
+                "effect": "NoExecute",
+                "tolerationSeconds": not_ready_seconds,
+            }
+            tolerations.append(toleration)
+    if on_control_planes:
+        key = "node-role.kubernetes.io/control-plane"
+        tolerations.append({"key": key, "operator": "Exists", "effect": "NoSchedule"})
+    return tolerations
+
+
 def selector(name: str) -> str:
-    """Return the label selector of a Deployment's pods,
-    for commands that look into all namespaces.
-    """
+    """Return the label selector of a Deployment's pods, for commands across all namespaces."""
     return own_pods(name)
 
 
 def daemon_set(name: str, node: str) -> dict[str, Any]:
     """Return a DaemonSet of the `hello` image that runs on one node alone."""
-    made = deployment(name, 1, spread=False, linger="0s", grace=2)
-    made["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
-    spec = {key: value for key, value in made["spec"].items() if key != "replicas"}
-    return {**made, "kind": "DaemonSet", "spec": spec}
+    base = deployment(name, 1, spread=False, linger="0s", grace=2)
+    base["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
+    spec = {key: value for key, value in base["spec"].items() if key != "replicas"}
+    return {**base, "kind": "DaemonSet", "spec": spec}
 
 
 def stateful_set(name: str, near: str) -> dict[str, Any]:
     """Return a StatefulSet with one pod of the `hello` image, which prefers a node."""
-    made = deployment(name, 1, spread=False, linger="0s", grace=2, near=near)
-    return {**made, "kind": "StatefulSet", "spec": {**made["spec"], "serviceName": name}}
+    base = deployment(name, 1, spread=False, linger="0s", grace=2, near=near)
+    return {**base, "kind": "StatefulSet", "spec": {**base["spec"], "serviceName": name}}
 
 
 def patient(made: dict[str, Any], slow: float) -> dict[str, Any]:
-    """Return a Deployment with readiness probes that suit slow nodes: fewer probes,
-    with longer timeouts.
+    """Return a Deployment with readiness probes for slow nodes: fewer, and with longer timeouts.
 
     Args:
         made: the Deployment. Any other object is returned unchanged.
@@ -273,15 +272,14 @@ def on_any_port(objects: Sequence[dict[str, Any]]) -> tuple[dict[str, Any], ...]
     """Return objects whose Services leave it to the API which port of the nodes they get."""
     changed = copy.deepcopy(tuple(objects))
     for item in changed:
-        for port in item["spec"]["ports"] if item["kind"] == "Service" else ():
-            port.pop("nodePort", None)
+        if item["kind"] == "Service":
+            for port in item["spec"]["ports"]:
+                port.pop("nodePort", None)
     return changed
 
 
 def budget(name: str, at_least: int) -> dict[str, Any]:
-    """Return a PodDisruptionBudget that keeps a number of pods available,
-    for the Deployment of the same name.
-    """
+    """Return a PodDisruptionBudget that keeps so many pods of a Deployment available."""
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
