@@ -90,6 +90,34 @@ class TestScenario:
         assert kill_the_leader.slow
         assert kill_the_leader.needs == {"controlPlanes": 3, "workers": 1, "proxyMode": "nftables"}
 
+    def test_a_title_that_wraps_is_one_line(self) -> None:
+        @scenario()
+        def only_a_title(lab: Lab) -> None:
+            """Kill the leader of etcd;
+            the API comes back.
+            """
+
+        @scenario()
+        def with_a_paragraph(lab: Lab) -> None:
+            """Kill the leader of etcd;
+            the API comes back.
+
+            Nothing is lost.
+            """
+
+        @scenario()
+        def with_text_right_below(lab: Lab) -> None:
+            """Kill the leader of etcd;
+            the API comes back.
+            Nothing is lost.
+            """
+
+        title = "Kill the leader of etcd; the API comes back."
+        assert (only_a_title.title, only_a_title.text) == (title, "")
+        assert (with_a_paragraph.title, with_a_paragraph.text) == (title, "Nothing is lost.")
+        assert with_text_right_below.title == title
+        assert with_text_right_below.text == "Nothing is lost."
+
     def test_without_a_docstring_it_has_no_title(self) -> None:
         @scenario()
         def silent(lab: Lab) -> None:
