@@ -42,7 +42,7 @@ def pod(name: str, node: str, *, app: str = "cart") -> dict[str, Any]:
 def test_nodes_and_members_are_down_only_if_they_are_seen_down(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for name in ("_AT_REST", "_RUNNING_ETCD"):
+    for name in ("_IDLE_INTERVAL", "_RUNNING_ETCD"):
         monkeypatch.setattr(node_watch, name, 0.02)
     monkeypatch.setattr(node_watch, "_CHANGING_ETCD", 0.2)
     monkeypatch.setattr(node_watch, "_SHARE_OF_CORE", 1000)
