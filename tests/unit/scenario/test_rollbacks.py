@@ -95,7 +95,7 @@ def api(world: World, monkeypatch: pytest.MonkeyPatch) -> Api:
     monkeypatch.setattr(Lab, "_record_faults", lambda *_: None)
     monkeypatch.setattr(
         rollbacks.node_files,
-        "filled",
+        "list_filled",
         lambda node, _: made.directories if node.role == "worker" else [],
     )
     return made
