@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import difflib
+import importlib
+import pkgutil
 import re
 import tomllib
 from collections.abc import Mapping, Sequence
@@ -172,9 +174,18 @@ def on_cluster(text: str, cluster: str) -> str:
     return _NODE.sub(lambda found: f"{cluster}-{found[1]}" if cluster else found[1], text)
 
 
+def _find_fault_class(name: str) -> type[Fault] | None:
+    """Search the modules of `kubedrill.faults` for the class that a lab names as `kind`."""
+    for module in pkgutil.walk_packages(faults.__path__, "kubedrill.faults."):
+        member = vars(importlib.import_module(module.name)).get(name)
+        if isinstance(member, type):
+            return member
+    return None
+
+
 def _fault(lab: str, data: Mapping[str, Any], cluster: str) -> Fault:
-    kind = getattr(faults, str(data.get("kind")), None)
-    if not isinstance(kind, type):
+    kind = _find_fault_class(str(data.get("kind")))
+    if kind is None:
         raise ValueError(f"{lab}: there is no fault '{data.get('kind')}'")
     given = {
         key: on_cluster(value, cluster) if isinstance(value, str) else value
