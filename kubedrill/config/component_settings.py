@@ -20,9 +20,7 @@ _Path = Annotated[str, Field(pattern=r"^/[^\x00\n]*$")]
 
 
 class ExtraVolume(Frozen):
-    """A path of a control-plane node that a component's pod mounts,
-    as in kubeadm's configuration.
-    """
+    """A path of a control-plane node that a component's pod mounts, as in kubeadm's files."""
 
     name: str
     host_path: _Path = Field(alias="hostPath")
@@ -35,7 +33,7 @@ ExtraVolumes = dict[str, Annotated[tuple[ExtraVolume, ...], OneOrMore, Field(str
 
 
 class Imported(Frozen):
-    """What `load` has made of the user's files. The content of files is never stored or reported.
+    """The result of adapting the user's files. The content of files is never stored or reported.
 
     Args:
         is_kubeadms: whether the configuration is a file of kubeadm, and so that of a real cluster.
@@ -74,20 +72,20 @@ class Imported(Frozen):
 
     def list_digests(self) -> dict[str, Any]:
         """Return short values that differ if the files, the hand edits or the Corefile differ."""
-        edits = {}
-        for node, of_node in self.edits.items():
-            values = [edit.model_dump(mode="json") for edit in of_node]
-            edits[node] = _digest(json.dumps(values, sort_keys=True))
+        edit_digests = {}
+        for node, node_edits in self.edits.items():
+            values = [edit.model_dump(mode="json") for edit in node_edits]
+            edit_digests[node] = _digest(json.dumps(values, sort_keys=True))
         corefile = _digest(self.corefile) if self.corefile else None
-        return {"files": self.files, "edits": edits, "corefile": corefile}
+        return {"files": self.files, "edits": edit_digests, "corefile": corefile}
 
     def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
-        """Return the same with further files and changes."""
-        contents = {**self.contents, **contents}
-        files = {path: _digest(contents[path]) for path in contents}
-        return self.model_copy(
-            update={"files": files, "contents": contents, "changes": (*self.changes, *changes)}
-        )
+        """Return a copy with further files and changes."""
+        all_contents = {**self.contents, **contents}
+        digests = {path: _digest(text) for path, text in all_contents.items()}
+        all_changes = (*self.changes, *changes)
+        update = {"files": digests, "contents": all_contents, "changes": all_changes}
+        return self.model_copy(update=update)
 
 
 def _digest(text: str) -> str:
@@ -95,13 +93,13 @@ def _digest(text: str) -> str:
 
 
 def find_on_node(volumes: Sequence[ExtraVolume], path: str) -> str:
-    """Return where the node has a path of a component's container.
+    """Return the node's path for a path in a component's container.
 
-    kubeadm's own volumes keep theirs.
+    kubeadm's own volumes have the same path on both sides.
     """
-    inside = PurePosixPath(node_paths.normal(path))
+    container_path = PurePosixPath(node_paths.normal(path))
     for volume in sorted(volumes, key=lambda volume: -len(volume.mount_path)):
         if node_paths.is_within(path, volume.mount_path):
-            below = inside.relative_to(node_paths.normal(volume.mount_path))
-            return node_paths.normal(str(volume.host_path / below))
-    return str(inside)
+            relative_path = container_path.relative_to(node_paths.normal(volume.mount_path))
+            return node_paths.normal(str(volume.host_path / relative_path))
+    return str(container_path)

@@ -1,6 +1,4 @@
-"""Read a configuration file: YAML in any Unicode encoding,
-whose values stay text as the user wrote them.
-"""
+"""Read a YAML configuration in any Unicode encoding. Values stay text, as the user wrote them."""
 
 from __future__ import annotations
 
@@ -17,14 +15,17 @@ from kubedrill.config import file_kinds
 from kubedrill.errors import InvalidSpec
 
 # Spaces that word processors, web pages and Chinese keyboards insert. YAML takes them for letters.
-_ODD = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
-# Quoted text, which is kept; else such spaces where YAML wants real ones: before a key, after ':',
-# and at the end of a line. PyYAML refuses tabs at the last two places, though YAML allows them.
+_ODD_SPACES = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
+_QUOTED = r'"(?:\\.|[^"\\\n])*"' + r"|'[^'\n]*'"
+# The three places where YAML wants real spaces. PyYAML also refuses tabs at the last two, though
+# YAML allows them.
+_ODD_INDENT = rf"^[ {_ODD_SPACES}]*[{_ODD_SPACES}][ {_ODD_SPACES}]*"
+_AFTER_SEPARATOR = rf"(?<=[-:,{{\[])[ \t{_ODD_SPACES}]+"
+_AT_LINE_END = rf"(?<![ \t{_ODD_SPACES}])[ \t{_ODD_SPACES}]+(?=[#\r]|$)"
 _SPACING = re.compile(
-    rf"""("(?:\\.|[^"\\\n])*"|'[^'\n]*')"""
-    rf"""|^[ {_ODD}]*[{_ODD}][ {_ODD}]*|(?<=[-:,{{\[])[ \t{_ODD}]+|(?<![ \t{_ODD}])[ \t{_ODD}]+(?=[#\r]|$)""",  # noqa: E501
-    re.MULTILINE,
+    f"(?P<quoted>{_QUOTED})|{_ODD_INDENT}|{_AFTER_SEPARATOR}|{_AT_LINE_END}", re.MULTILINE
 )
+# A key without a space after its colon, or with a Chinese colon.
 _NO_SPACE = re.compile(r"\s*([A-Za-z][\w-]*)(?::|\s*：\s*)([^\s/].*)")
 # The lines that enclose a block of code in Markdown, which people copy along.
 _FENCES = re.compile(r"\A```\w*|^```\s*\Z", re.MULTILINE)
@@ -35,7 +36,8 @@ _KUBEADM = re.compile(
 _KIND = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
 # The keys of a ConfigMap in which kubeadm keeps its documents.
 _IN_CONFIG_MAPS = ("ClusterConfiguration", "kubelet", "config.conf")
-_TAGS = ("tag:yaml.org,2002:null", "tag:yaml.org,2002:merge")
+_NULL_TAG = "tag:yaml.org,2002:null"
+_MERGE_TAG = "tag:yaml.org,2002:merge"
 
 
 class _Loader(yaml.SafeLoader):
@@ -62,22 +64,24 @@ class _Loader(yaml.SafeLoader):
         return text.strip() if isinstance(node, yaml.ScalarNode) and node.style is None else text
 
 
-_Loader.yaml_implicit_resolvers = {
-    first: [(tag, pattern) for tag, pattern in resolvers if tag in _TAGS]
-    for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
-}
+def _select_resolvers(is_wanted: Callable[[str], bool]) -> dict[Any, Any]:
+    """Return some of the rules by which PyYAML guesses the type (the tag) of a scalar."""
+    selected = {}
+    for first_character, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items():
+        selected[first_character] = [(tag, pattern) for tag, pattern in resolvers if is_wanted(tag)]
+    return selected
+
+
+_Loader.yaml_implicit_resolvers = _select_resolvers(lambda tag: tag in (_NULL_TAG, _MERGE_TAG))
 
 
 class _TypedLoader(_Loader):
     """YAML loader that knows numbers and truth values, which Kubernetes' own files need."""
 
 
-_TypedLoader.yaml_implicit_resolvers = {
-    first: [
-        (tag, pattern) for tag, pattern in resolvers if not tag.endswith(("timestamp", "value"))
-    ]
-    for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
-}
+_TypedLoader.yaml_implicit_resolvers = _select_resolvers(
+    lambda tag: not tag.endswith(("timestamp", "value"))
+)
 
 
 class ConfigFile:
@@ -94,7 +98,10 @@ class ConfigFile:
         *,
         is_kubeadms: bool = False,
     ) -> None:
-        self.name, self.content, self._root, self.is_kubeadms = name, content, root, is_kubeadms
+        self.name = name
+        self.content = content
+        self.is_kubeadms = is_kubeadms
+        self._root = root
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
         # kubedrill has written the file of a twin, and the user may never see it.
         self.is_twins = False
@@ -106,10 +113,10 @@ class ConfigFile:
 
         `origins` has the path of a new key in this file.
         """
-        other = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
-        other._origins = origins
-        other.is_twins = self.is_twins
-        return other
+        file = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
+        file._origins = origins
+        file.is_twins = self.is_twins
+        return file
 
     def locate(self, path: Sequence[object]) -> str:
         """Return 'FILE, line N' for a key. Reports keep it, so it lacks the file's directory."""
@@ -120,20 +127,29 @@ class ConfigFile:
         return text if self.is_twins else f"{self.locate(path)}: {text}"
 
     def line(self, path: Sequence[object]) -> int | None:
-        """Return the line of a key, or of the closest key above it;
-        None if the file has not even the first one.
+        """Return the line of a key, or else of the closest key above it.
+
+        Returns:
+            None if the file lacks even the first key of the path.
         """
-        for length in range(len(path), 0, -1):
-            if (origin := self._origins.get(tuple(path[:length]))) is not None:
-                path = (*origin, *path[length:])
+        line = None
+        node = self._root
+        for key in map(_normalize_key, self._find_original_path(path)):
+            children = {}
+            for child_key, child_line, child in _list_children(node):
+                children[_normalize_key(child_key)] = (child_line, child)
+            if key not in children:
                 break
-        line, node = None, self._root
-        for part in path:
-            below = {_plain(key): (where, value) for key, where, value in _children(node)}
-            if _plain(part) not in below:
-                break
-            line, node = below[_plain(part)]
+            line, node = children[key]
         return line
+
+    def _find_original_path(self, path: Sequence[object]) -> Sequence[object]:
+        """Return the path that a key had before the file was translated."""
+        for length in range(len(path), 0, -1):
+            origin = self._origins.get(tuple(path[:length]))
+            if origin is not None:
+                return (*origin, *path[length:])
+        return path
 
 
 def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
@@ -142,44 +158,58 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     Args:
         prepared: returns the text that is parsed, given that of the file. It has the same lines.
     """
-    name = "standard input" if str(config) == "-" else str(config)
+    is_stdin = str(config) == "-"
+    name = "standard input" if is_stdin else str(config)
     try:
-        data = sys.stdin.buffer.read() if str(config) == "-" else config.expanduser().read_bytes()
+        data = sys.stdin.buffer.read() if is_stdin else config.expanduser().read_bytes()
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
-    text = prepared(_FENCES.sub("", decoded(data, name)))
+    text = decoded(data, name)
+    text = prepared(_FENCES.sub("", text))
     file_kinds.require_no_cluster_api(name, text)
     is_kubeadms = bool(_KUBEADM.search(text)) and not _KIND.search(text)
     try:
-        spaced = _SPACING.sub(lambda found: found[1] or " " * len(found[0]), text)
-        loader = (_TypedLoader if is_kubeadms else _Loader)(spaced)
-        second = "a second configuration begins here; write it to a file of its own"
-        root = _join_by_kind(spaced) if is_kubeadms else only_document(loader, second)
-        content = None if root is None else loader.construct_document(root)
+        root, content = _parse(text, is_kubeadms=is_kubeadms)
     except (yaml.YAMLError, ValueError, RecursionError) as error:
-        # The last two: `!!int x`, and thousands of brackets.
+        # `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
         file_kinds.require_no_template(name, text)
         if not is_kubeadms:
             file_kinds.require_no_manifests(name, text)
-        evidence = _explained(error, text, is_secret=is_kubeadms)
+        evidence = _explain_syntax_error(error, text, is_secret=is_kubeadms)
         raise InvalidSpec(f"{name} is not YAML", evidence=evidence) from error
     if content is None:  # an empty file is valid: every key is optional
         return ConfigFile(name, {}, None)
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
+        hints = list(_find_missing_spaces(text.splitlines()))
         raise InvalidSpec(
             f"{name} does not contain keys and values",
-            evidence=[*_without_space(text.splitlines())]
-            or [f"its content is a YAML {type(content).__name__}"],
+            evidence=hints or [f"its content is a YAML {type(content).__name__}"],
             todo=["write lines such as 'workers: 3'; docs/configuration.md lists the keys"],
         )
     return ConfigFile(name, content, root, is_kubeadms=is_kubeadms)
+
+
+def _parse(text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
+    """Return the tree of a YAML text, which knows the lines, and its content."""
+    text = _SPACING.sub(lambda match: match["quoted"] or " " * len(match[0]), text)
+    root: yaml.Node | None
+    loader: _Loader
+    if is_kubeadms:
+        loader = _TypedLoader(text)
+        root = _join_by_kind(text)
+    else:
+        loader = _Loader(text)
+        problem = "a second configuration begins here; write it to a file of its own"
+        root = only_document(loader, problem)
+    content = None if root is None else loader.construct_document(root)
+    return root, content
 
 
 def _join_by_kind(text: str) -> yaml.MappingNode:
     """Return one mapping with each document of kubeadm's under its kind."""
     pairs = []
     for document in _unpack(yaml.compose_all(text, _TypedLoader)):
-        kinds = [value for key, _, value in _children(document) if key == "kind"]
+        kinds = [value for key, _, value in _list_children(document) if key == "kind"]
         if not kinds:
             raise yaml.composer.ComposerError(
                 None, None, "this document has no kind", document.start_mark
@@ -189,19 +219,19 @@ def _join_by_kind(text: str) -> yaml.MappingNode:
 
 
 def _unpack(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
-    """Yield documents, but in place of ConfigMaps and lists of them, those that they hold."""
+    """Yield documents. Replace ConfigMaps, and lists of them, with the documents that they hold."""
     for document in documents:
-        fields = {key: value for key, _, value in _children(document)}
+        fields = {key: value for key, _, value in _list_children(document)}
         kind = fields["kind"].value if "kind" in fields else ""
         if kind == "List" and isinstance(fields.get("items"), yaml.SequenceNode):
             yield from _unpack(fields["items"].value)
         elif kind == "ConfigMap":
-            for key, line, value in _children(fields.get("data")):
-                if key in _IN_CONFIG_MAPS:  # the empty lines give each field its line in the file
-                    yield from _unpack(
-                        yaml.compose_all("\n" * line + str(value.value), _TypedLoader)
-                    )
-        elif document.tag != _TAGS[0]:
+            for key, line, value in _list_children(fields.get("data")):
+                if key in _IN_CONFIG_MAPS:
+                    # The empty lines give each field its line in the file.
+                    text = "\n" * line + str(value.value)
+                    yield from _unpack(yaml.compose_all(text, _TypedLoader))
+        elif document.tag != _NULL_TAG:
             yield document
 
 
@@ -212,14 +242,14 @@ def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
         yaml.YAMLError: the text is not YAML, or has two documents; then `problem` says what the
             second one is.
     """
-    found = []
+    documents = []
     while loader.check_node():
         node = loader.get_node()
-        if node is not None and node.tag != _TAGS[0]:
-            found.append(node)
-    if len(found) > 1:
-        raise yaml.composer.ComposerError(None, None, problem, found[1].start_mark)
-    return found[0] if found else None
+        if node is not None and node.tag != _NULL_TAG:
+            documents.append(node)
+    if len(documents) > 1:
+        raise yaml.composer.ComposerError(None, None, problem, documents[1].start_mark)
+    return documents[0] if documents else None
 
 
 def decoded(data: bytes, name: str) -> str:
@@ -230,7 +260,8 @@ def decoded(data: bytes, name: str) -> str:
     try:
         return data.decode(encoding)
     except UnicodeDecodeError as error:
-        line = len(data[: error.start].decode(encoding, errors="replace").splitlines() or [""])
+        readable_text = data[: error.start].decode(encoding, errors="replace")
+        line = max(len(readable_text.splitlines()), 1)
         raise InvalidSpec(
             f"{name} is not YAML",
             evidence=[f"line {line}: this is not text in {encoding.removesuffix('-sig').upper()}"],
@@ -238,54 +269,53 @@ def decoded(data: bytes, name: str) -> str:
         ) from error
 
 
-def _explained(error: Exception, text: str, *, is_secret: bool = False) -> list[str]:
-    """Return where and why a text is no YAML.
+def _explain_syntax_error(error: Exception, text: str, *, is_secret: bool = False) -> list[str]:
+    """Return where and why a text is not YAML.
 
-    No line of a secret one is quoted: it may hold a token.
+    Args:
+        is_secret: quote no line, because the text may hold a token.
     """
     if isinstance(error, yaml.reader.ReaderError):
         line = text.count("\n", 0, error.position) + 1
         return [f"line {line}: the character U+{error.character:04X} is not allowed"]
     if not isinstance(error, yaml.MarkedYAMLError) or error.problem_mark is None:
         return str(error).splitlines()
-    lines, mark = text.splitlines(), error.problem_mark
-    first = error.context_mark.line if error.context_mark else mark.line
-    if not is_secret and (hints := [*_without_space(lines[: mark.line + 1], first)]):
+    lines = text.splitlines()
+    index = error.problem_mark.line
+    first_index = error.context_mark.line if error.context_mark else index
+    hints = list(_find_missing_spaces(lines[: index + 1], first_index))
+    if hints and not is_secret:
         return hints
-    written = lines[mark.line] if mark.line < len(lines) else ""
-    problem = (
-        "indent with spaces, not with a tab"
-        if written.strip(" ").startswith("\t")
-        else error.problem
-    )
-    return [
-        f"line {mark.line + 1}: {problem}"
-        + (f": {written.strip()}" if written.strip() and not is_secret else "")
-    ]
+    wrong_line = lines[index] if index < len(lines) else ""
+    is_tab_indented = wrong_line.strip(" ").startswith("\t")
+    problem = "indent with spaces, not with a tab" if is_tab_indented else error.problem
+    if is_secret or not wrong_line.strip():
+        return [f"line {index + 1}: {problem}"]
+    return [f"line {index + 1}: {problem}: {wrong_line.strip()}"]
 
 
-def _without_space(lines: Sequence[str], first: int = 0) -> Iterator[str]:
+def _find_missing_spaces(lines: Sequence[str], first: int = 0) -> Iterator[str]:
     """Yield an error for each line such as 'workers:3', in which YAML sees no key."""
     for number, line in enumerate(lines[first:], first + 1):
-        if found := _NO_SPACE.fullmatch(line):
-            yield f"line {number}: write a colon and a space: '{found[1]}: {found[2].strip()}'"
+        if match := _NO_SPACE.fullmatch(line):
+            key, value = match.groups()
+            yield f"line {number}: write a colon and a space: '{key}: {value.strip()}'"
 
 
-def _children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.Node]]:
+def _list_children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.Node]]:
+    """Yield the key, the line and the node of each value in a mapping or a list."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             yield key.value, key.start_mark.line + 1, value
     elif isinstance(node, yaml.SequenceNode):
-        for number, value in enumerate(node.value):
-            yield number, value.start_mark.line + 1, value
-            # kubeadm's flags are a list, in which each has a name.
-            yield from (
-                (name.value, line, value) for key, line, name in _children(value) if key == "name"
-            )
+        for index, item in enumerate(node.value):
+            yield index, item.start_mark.line + 1, item
+            # kubeadm's flags are a list, whose items can also be found by their names.
+            for field, line, field_value in _list_children(item):
+                if field == "name":
+                    yield field_value.value, line, item
 
 
-def _plain(key: object) -> str:
-    """Return a key without what differs between spellings of a setting: control_planes,
-    controlPlanes.
-    """
+def _normalize_key(key: object) -> str:
+    """Return the same text for all spellings of a key, such as control_planes and controlPlanes."""
     return re.sub(r"[-_\s]", "", str(key)).lower()

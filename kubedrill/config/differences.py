@@ -14,13 +14,13 @@ def describe_differences(now: Any, requested: Any, path: str = "") -> Iterator[s
         old = now or {}
         new = requested or {}
         for key in {**new, **old}:
-            inner = f"{path}.{key}" if path else key
-            yield from describe_differences(old.get(key), new.get(key), inner)
-    elif _write(now, path) != _write(requested, path):
-        yield f"{path}: {_write(now, path)} now, {_write(requested, path)} requested"
+            inner_path = f"{path}.{key}" if path else key
+            yield from describe_differences(old.get(key), new.get(key), inner_path)
+    elif _format_value(now, path) != _format_value(requested, path):
+        yield f"{path}: {_format_value(now, path)} now, {_format_value(requested, path)} requested"
 
 
-def _write(value: object, path: str) -> str:
+def _format_value(value: object, path: str) -> str:
     """Return a value as a configuration file has it."""
     if value in (None, (), []):
         return "not set"

@@ -27,7 +27,7 @@ LIKE_A_PATCH = (
     "a patch of kubeadm or a flag of a kubelet looks the same in the API, but survives; "
     "mark it `survives: true` in a saved twin"
 )
-_NAMES = {
+_NAME_PATTERNS = {
     "flag": r"\w[\w.-]*",
     "volume": r"/[^\x00\n]*",
     "resource": r"(requests|limits)\.[\w./-]+",
@@ -67,7 +67,7 @@ class Edit(Frozen):
     def _check(self) -> Edit:
         if (self.component == KUBELET) != (self.type == "field"):
             raise ValueError("the kubelet has fields; the others have flags, volumes and resources")
-        if not re.fullmatch(_NAMES[self.type], self.name):
+        if not re.fullmatch(_NAME_PATTERNS[self.type], self.name):
             raise ValueError(f"{self.name!r} is no name of a {self.type}")
         if self.value is None and self.survives:
             raise ValueError("only an edit with a value can survive")
@@ -81,7 +81,7 @@ class Edit(Frozen):
             return bool(values) and all(isinstance(as_text(value), str) for value in values)
         if self.type == "volume":
             path = self.value.get("hostPath") if isinstance(self.value, dict) else None
-            is_path = isinstance(path, str) and re.fullmatch(_NAMES["volume"], path)
+            is_path = isinstance(path, str) and re.fullmatch(_NAME_PATTERNS["volume"], path)
             return bool(is_path) and self.value.keys() <= {"hostPath", "readOnly", "pathType"}
         return self.type == "field" or quantities.is_quantity(self.value)
 
@@ -103,9 +103,8 @@ class Edit(Frozen):
     def why_left_out(self) -> str:
         """Return why no twin can have this edit; '' if it can."""
         if self.type in ("volume", "resource"):
-            return (
-                "only volumes with a hostPath are read" if self.value == production.WITHHELD else ""
-            )
+            is_withheld = self.value == production.WITHHELD
+            return "only volumes with a hostPath are read" if is_withheld else ""
         component = ARGUMENT_KEYS[self.component]
         name = self.name.partition(".")[0] if self.type == "field" else self.name
         for text in self.list_texts() or [""]:
@@ -122,7 +121,8 @@ class Edit(Frozen):
         if self.type == "volume" or self.value == production.WITHHELD:
             return f"{self.component} {name}"
         values = [redaction.value(self.name, text) for text in self.list_texts()]
-        return " ".join([self.component, *(f"{name}={value}" for value in values)])
+        assignments = [f"{name}={value}" for value in values]
+        return " ".join([self.component, *assignments])
 
 
 Edits = Annotated[tuple[Edit, ...], Field(strict=False)]
@@ -138,16 +138,19 @@ def describe_all(edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[st
     for node, edits in edits_by_node.items():
         for edit in edits:
             nodes_by_edit.setdefault(edit.describe(), []).append(node)
-    return [f"{edit} on {_name_nodes(found, nodes)}" for edit, found in nodes_by_edit.items()]
+    return [
+        f"{edit} on {_name_nodes(edited_nodes, nodes)}"
+        for edit, edited_nodes in nodes_by_edit.items()
+    ]
 
 
-def _name_nodes(found: Sequence[str], nodes: Sequence[str]) -> str:
+def _name_nodes(edited_nodes: Sequence[str], nodes: Sequence[str]) -> str:
     groups = {
         "all nodes": list(nodes),
         "all control planes": [node for node in nodes if node.startswith("control-plane")],
         "all workers": [node for node in nodes if node.startswith("worker")],
     }
     for name, members in groups.items():
-        if len(found) > 1 and set(found) == set(members):
+        if len(edited_nodes) > 1 and set(edited_nodes) == set(members):
             return name
-    return ", ".join(found)
+    return ", ".join(edited_nodes)

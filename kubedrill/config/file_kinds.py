@@ -14,7 +14,7 @@ _CLUSTER_API = re.compile(
     r"""^[\s"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M
 )
 _KIND = re.compile(r"^kind:\s*(\w+)", re.MULTILINE)
-_OF_KUBERNETES = re.compile(r"^metadata:", re.MULTILINE)
+_METADATA = re.compile(r"^metadata:", re.MULTILINE)
 
 
 def has_placeholder(text: str) -> bool:
@@ -50,8 +50,10 @@ def require_no_cluster_api(name: str, text: str) -> None:
 def require_no_manifests(name: str, text: str) -> None:
     """Raise InvalidSpec for a file with several objects of Kubernetes."""
     kinds = _KIND.findall(text)
-    if len(kinds) > 1 and _OF_KUBERNETES.search(text) and "Simple" not in kinds:
-        listed = ", ".join(list(dict.fromkeys(kinds))[:5])
+    is_for_k3d = "Simple" in kinds
+    if len(kinds) > 1 and _METADATA.search(text) and not is_for_k3d:
+        distinct_kinds = list(dict.fromkeys(kinds))
+        listed = ", ".join(distinct_kinds[:5])
         raise InvalidSpec(
             f"{name} holds manifests ({listed}), and not the settings of a cluster",
             todo=["to install them in a cluster: invoke up --apply FILE", USE_LIKE],

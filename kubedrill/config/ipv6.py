@@ -8,15 +8,18 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 # The defaults of kind, which manifests may rely on.
-PODS, SERVICES = "fd00:10:244::/56", "fd00:10:96::/112"
+PODS = "fd00:10:244::/56"
+SERVICES = "fd00:10:96::/112"
 # Unique local addresses (RFC 4193) that spell 'kdr'.
 _PREFIX = 0xFD6B6472
 
 
 def subnet(ipv4: str) -> IPv6Network:
     """Return the IPv6 subnet of nodes, given their /24 or an address in it."""
-    network = int(IPv4Address(ipv4.partition("/")[0])) & ~0xFF
-    return IPv6Network((_PREFIX << 96 | network << 64, 64))
+    ipv4_address = IPv4Address(ipv4.partition("/")[0])
+    ipv4_network = int(ipv4_address) & ~0xFF
+    # 32 bits of the prefix, then the 32 bits of the IPv4 network.
+    return IPv6Network((_PREFIX << 96 | ipv4_network << 64, 64))
 
 
 def address(ipv4: str) -> str:
@@ -24,13 +27,18 @@ def address(ipv4: str) -> str:
 
     Docker gives other containers the first addresses of the subnet.
     """
-    return str(
-        IPv6Address(int(subnet(ipv4).network_address) | 1 << 16 | int(ipv4.rpartition(".")[2], 16))
-    )
+    network = int(subnet(ipv4).network_address)
+    # Read as a hexadecimal number, the last part has the same digits in both addresses.
+    host = int(ipv4.rpartition(".")[2], 16)
+    return str(IPv6Address(network | 1 << 16 | host))
 
 
 def valid_subnet(text: str, shortest: int, longest: int, example: str) -> str:
-    """Return a subnet for pods or Services."""
+    """Return a subnet for pods or Services, or raise ValueError.
+
+    Args:
+        shortest, longest: the allowed lengths of the prefix.
+    """
     try:
         network = IPv6Network(text.strip())
     except ValueError as error:

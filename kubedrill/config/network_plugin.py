@@ -25,11 +25,13 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.system import redaction
 
 # pydantic puts these into the path of an error, where the user has written no such key.
-TAGS = ("<name>", "<plugin>")
+_NAME_TAG = "<name>"
+_PLUGIN_TAG = "<plugin>"
+TAGS = (_NAME_TAG, _PLUGIN_TAG)
 HOW_TO_INSTALL = "network: {chart: DIRECTORY, values: [FILE]}"
 _MOST_BYTES = 16 << 20
 _MOST_FILES = 5000
-_CORRECT = "nothing was created; correct the settings and run the command again"
+_HOW_TO_CORRECT = "nothing was created; correct the settings and run the command again"
 
 
 def _as_paths(given: object) -> object:
@@ -39,13 +41,13 @@ def _as_paths(given: object) -> object:
     return tuple(paths)
 
 
-def _valid_name(text: str) -> str:
+def _check_name(text: str) -> str:
     if text and not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,51}[a-z0-9])?", text):
         raise ValueError(f"write up to 53 lowercase letters, digits and hyphens, not {text!r}")
     return text
 
 
-def _without_login(text: str) -> str:
+def _check_no_login(text: str) -> str:
     if re.search(r"://([^/]*@|.*\?)", text):
         raise ValueError(
             "write no login and no query: `helm repo add` or `helm registry login` keeps it"
@@ -54,8 +56,8 @@ def _without_login(text: str) -> str:
 
 
 _Paths = Annotated[tuple[str, ...], BeforeValidator(_as_paths)]
-_Name = Annotated[str, AfterValidator(_valid_name)]
-_Source = Annotated[str, AfterValidator(_without_login)]
+_Name = Annotated[str, AfterValidator(_check_name)]
+_Source = Annotated[str, AfterValidator(_check_no_login)]
 
 
 class NetworkPlugin(Frozen):
@@ -77,9 +79,9 @@ class NetworkPlugin(Frozen):
     digest: str = ""
 
     @model_validator(mode="after")
-    def _has_one_source(self) -> NetworkPlugin:
-        of_chart = (self.chart, self.repository, self.version, self.values, self.release)
-        if self.manifests and (any(of_chart) or self.namespace):
+    def _check_one_source(self) -> NetworkPlugin:
+        chart_settings = (self.chart, self.repository, self.version, self.values, self.release)
+        if self.manifests and (any(chart_settings) or self.namespace):
             raise ValueError("give either manifests, or a chart with its settings")
         return self
 
@@ -93,9 +95,7 @@ class NetworkPlugin(Frozen):
         return self.chart.startswith("/")
 
     def without_places(self) -> NetworkPlugin:
-        """Return what a report may tell: the names of the chart and the files,
-        but not where they are.
-        """
+        """Return a copy for reports: the names of the chart and the files, without their places."""
         names = {
             "chart": Path(self.chart).name,
             "repository": "",
@@ -106,13 +106,13 @@ class NetworkPlugin(Frozen):
 
 
 def _choose_form(given: object) -> str:
-    return TAGS[1] if isinstance(given, Mapping | NetworkPlugin) else TAGS[0]
+    return _PLUGIN_TAG if isinstance(given, Mapping | NetworkPlugin) else _NAME_TAG
 
 
 # `none` leaves the pod network, and network policies, to a plugin that the user installs by hand.
 Network = Annotated[
-    Annotated[Literal["flannel", "none"], Word, Tag(TAGS[0])]
-    | Annotated[NetworkPlugin, Tag(TAGS[1])],
+    Annotated[Literal["flannel", "none"], Word, Tag(_NAME_TAG)]
+    | Annotated[NetworkPlugin, Tag(_PLUGIN_TAG)],
     Discriminator(_choose_form),
 ]
 
@@ -130,9 +130,10 @@ def anchor_paths(given: object, directory: Path) -> object:
     anchored = dict(given)
     for key in anchored.keys() & {"values", "manifests"}:
         paths = given[key]
-        anchored[key] = (
-            list(map(anchor, paths)) if isinstance(paths, list | tuple) else anchor(paths)
-        )
+        if isinstance(paths, list | tuple):
+            anchored[key] = [anchor(path) for path in paths]
+        else:
+            anchored[key] = anchor(paths)
     chart = given.get("chart")
     if isinstance(chart, str) and chart and not given.get("repository"):
         is_path = chart.startswith((".", "~")) or chart.endswith(".tgz") or "/" not in chart
@@ -142,8 +143,7 @@ def anchor_paths(given: object, directory: Path) -> object:
 
 
 def with_digest(plugin: NetworkPlugin) -> NetworkPlugin:
-    """Return a plugin with the digest of its files,
-    by which a cluster shows that they have changed.
+    """Return a plugin with the digest of its files, which later shows whether they have changed.
 
     Raises:
         InvalidSpec: a file is missing, or all together are too large.
@@ -155,11 +155,11 @@ def with_digest(plugin: NetworkPlugin) -> NetworkPlugin:
             size += file.stat().st_size
             if size > _MOST_BYTES or count > _MOST_FILES:
                 limits = f"{_MOST_BYTES >> 20} MiB in {_MOST_FILES} files"
-                raise InvalidSpec(f"the files of `network` exceed {limits}", todo=[_CORRECT])
+                raise InvalidSpec(f"the files of `network` exceed {limits}", todo=[_HOW_TO_CORRECT])
             digest.update(file.read_bytes())
     except OSError as error:
-        what = f"network: cannot read {error.filename}: {error.strerror}"
-        raise InvalidSpec(what, todo=[_CORRECT]) from error
+        message = f"network: cannot read {error.filename}: {error.strerror}"
+        raise InvalidSpec(message, todo=[_HOW_TO_CORRECT]) from error
     return plugin.model_copy(update={"digest": digest.hexdigest()[:8]})
 
 
@@ -176,8 +176,8 @@ def _list_files(plugin: NetworkPlugin) -> Iterator[Path]:
         elif path.is_dir() and name in plugin.manifests:
             yield from sorted(filter(Path.is_file, path.rglob("*.*")))
         else:
-            raise InvalidSpec(f"network: there is no file {name}", todo=[_CORRECT])
+            raise InvalidSpec(f"network: there is no file {name}", todo=[_HOW_TO_CORRECT])
     # A chart that wraps the plugin's own has the user's values inside.
-    own_values = Path(plugin.chart, "values.yaml")
-    if plugin.is_chart_local and own_values.is_file():
-        yield own_values
+    chart_values = Path(plugin.chart, "values.yaml")
+    if plugin.is_chart_local and chart_values.is_file():
+        yield chart_values

@@ -9,24 +9,28 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 # Names of the providers: Docker for containers, Vagrant for VMs, another cluster for pods.
-CONTAINERS, VMS, PODS = "docker", "vagrant", "kubernetes"
+CONTAINERS = "docker"
+VMS = "vagrant"
+PODS = "kubernetes"
 
 
 @dataclass(frozen=True)
 class NodeKind:
-    """Nodes of one provider.
+    """What the nodes of one provider are, and what they can do.
 
     Args:
-        plural: what these nodes are.
-        publishes_ports: on 127.0.0.1 of this host, which reaches other nodes at their own
-            addresses.
-        shares_kernel: with this host, and so its clock, processor counters and inotify limits.
-        virtual: has memory, a disk and processors of its own, and boots slowly.
-        elsewhere: on other hosts, which may take a node away with its disk.
-        external_etcd: can run etcd apart from control planes.
-        upgrades: to another Kubernetes version.
-        sizes: takes `cpus` and `memory`.
-        ipv6: can have IPv6 addresses.
+        plural: the word for these nodes in messages.
+        publishes_ports: their ports are published on 127.0.0.1 of this host. Other nodes are
+            reached at their own addresses.
+        shares_kernel: they use this host's kernel, and so its clock, processor counters and
+            inotify limits.
+        virtual: they have memory, a disk and processors of their own, and boot slowly.
+        elsewhere: they run on other hosts, which may take a node away with its disk.
+        external_etcd: they can run etcd apart from control planes.
+        upgrades: they can be upgraded to another Kubernetes version.
+        checkpoints: they can be saved and restored.
+        sizes: they take the settings `cpus` and `memory`.
+        ipv6: they can have IPv6 addresses.
     """
 
     plural: str

@@ -17,12 +17,17 @@ _SYSTEM = "the node's operating system"
 # A mount at one of these paths, or above it, hides what the node needs. The node would also write
 # its own files into the user's directory, and remove files there.
 _NEEDED = {
-    **dict.fromkeys(
-        ("/usr/bin", "/usr/sbin", "/usr/lib/systemd", "/usr/local/bin", "/usr/local/sbin"), _SYSTEM
-    ),
-    **dict.fromkeys(
-        ("/bin", "/sbin", "/lib", "/lib64", "/sys/fs/cgroup", "/etc/systemd/system"), _SYSTEM
-    ),
+    "/usr/bin": _SYSTEM,
+    "/usr/sbin": _SYSTEM,
+    "/usr/lib/systemd": _SYSTEM,
+    "/usr/local/bin": _SYSTEM,
+    "/usr/local/sbin": _SYSTEM,
+    "/bin": _SYSTEM,
+    "/sbin": _SYSTEM,
+    "/lib": _SYSTEM,
+    "/lib64": _SYSTEM,
+    "/sys/fs/cgroup": _SYSTEM,
+    "/etc/systemd/system": _SYSTEM,
     "/etc/machine-id": "the node's own ID",
     "/run/systemd": "the sockets of the node's services",
     "/run/containerd": "containerd's sockets",
@@ -44,31 +49,29 @@ _CLOSED = {
     "/etc/kubedrill": "kubedrill's own files",
     "/opt/kubedrill": "the image store",
 }
-_OF_FLANNEL = dict.fromkeys(("/opt/cni/bin", "/etc/cni/net.d", "/run/flannel"), "flannel's files")
+_NEEDED_BY_FLANNEL = dict.fromkeys(
+    ("/opt/cni/bin", "/etc/cni/net.d", "/run/flannel"), "flannel's files"
+)
 # Paths that may be mounted over, but only by the same kind of thing.
 _DIRECTORIES = {
-    *(
-        "/boot",
-        "/dev",
-        "/home",
-        "/media",
-        "/mnt",
-        "/root",
-        "/srv",
-        "/tmp",
-        "/usr/share",
-        "/usr/src",
-        "/etc/ssl",
-    ),
-    *(
-        "/etc/ssl/certs",
-        "/etc/containerd/certs.d",
-        "/lib/modules",
-        "/var/cache",
-        "/var/log",
-        "/var/tmp",
-        VOLUMES,
-    ),
+    "/boot",
+    "/dev",
+    "/home",
+    "/media",
+    "/mnt",
+    "/root",
+    "/srv",
+    "/tmp",
+    "/usr/share",
+    "/usr/src",
+    "/etc/ssl",
+    "/etc/ssl/certs",
+    "/etc/containerd/certs.d",
+    "/lib/modules",
+    "/var/cache",
+    "/var/log",
+    "/var/tmp",
+    VOLUMES,
 }
 _FILES = {
     "/etc/hosts",
@@ -80,17 +83,15 @@ _FILES = {
 
 
 def normal(path: str) -> str:
-    """Return the one spelling of a path in a node: without '..', repeated slashes,
-    and the link /var/run.
-    """
-    plain = PurePosixPath(posixpath.normpath(f"/{path.lstrip('/')}"))
-    return str(
-        "/run" / plain.relative_to("/var/run") if plain.is_relative_to("/var/run") else plain
-    )
+    """Return a path in a node without '..', repeated slashes, and the link /var/run."""
+    normalized = PurePosixPath(posixpath.normpath(f"/{path.lstrip('/')}"))
+    if normalized.is_relative_to("/var/run"):
+        normalized = "/run" / normalized.relative_to("/var/run")
+    return str(normalized)
 
 
 def is_within(path: str, directory: str) -> bool:
-    """Return whether a path in a node is a directory, or is below it."""
+    """Return whether a path in a node is the given directory, or is below it."""
     return PurePosixPath(normal(path)).is_relative_to(normal(directory))
 
 
@@ -101,15 +102,25 @@ def is_file_of_node(path: str) -> bool:
 
 def clash(path: str, *, flannel: bool = True) -> str:
     """Return why nothing can be mounted at a path in a node; '' if something can."""
-    for needed, what in {**_NEEDED, **_CLOSED, **(_OF_FLANNEL if flannel else {})}.items():
-        if is_within(needed, path) or (needed in _CLOSED and is_within(path, needed)):
-            return f"a mount at {path} would hide {what} ({needed})"
+    needed_paths = _NEEDED | _CLOSED
+    if flannel:
+        needed_paths |= _NEEDED_BY_FLANNEL
+    for needed, content in needed_paths.items():
+        is_hidden = is_within(needed, path)
+        is_entered = needed in _CLOSED and is_within(path, needed)
+        if is_hidden or is_entered:
+            return f"a mount at {path} would hide {content} ({needed})"
     return ""
 
 
 def mismatch(path: str, *, directory: bool) -> str:
-    """Return what a path is in every node, 'directory' or 'file', if the mount is the other kind;
-    '' otherwise.
+    """Return 'file' or 'directory' if nodes have that at a path, but the mount is the other kind.
+
+    Args:
+        directory: whether the mount is a directory.
+
+    Returns:
+        '' if the mount fits.
     """
     if directory:
         return "file" if normal(path) in _FILES else ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import (
@@ -20,7 +20,7 @@ from pydantic import (
 from kubedrill._renamed import moved_names
 from kubedrill.config import node_paths, versions
 from kubedrill.config.node_kinds import CONTAINERS as CONTAINERS
-from kubedrill.config.node_kinds import KINDS
+from kubedrill.config.node_kinds import KINDS, NodeKind
 from kubedrill.config.node_kinds import PODS as PODS
 from kubedrill.config.node_kinds import VMS as VMS
 from kubedrill.config.value_types import Cores, Mebibytes, Number, OneOrMore, Text, Truth, Word
@@ -35,16 +35,19 @@ SIZES: Mapping[str, tuple[int, int]] = {
 # The least memory (MiB) and cores of a container: what its own pods use and request, and a little
 # for others.
 SMALLEST: Mapping[str, tuple[int, float]] = {"control-plane": (1024, 1), "worker": (384, 0.5)}
-ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
+ZONE = "topology.kubernetes.io/zone"
+REGION = "topology.kubernetes.io/region"
 # Upstream allows a kubelet to be this many minor versions older than the API server, and never
 # newer.
 SKEW = 3
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # The taint that control planes have if there are workers.
 CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane:NoSchedule"
+# A mistake below `nodes`: the key of a role or a node, and the message.
+Problem = tuple[str, str]
 
 
-def _taint(text: str) -> str:
+def _check_taint(text: str) -> str:
     effect = text.rpartition(":")[2].removesuffix("-")
     if not re.fullmatch(r"[A-Za-z0-9][-A-Za-z0-9_./]*(=[-A-Za-z0-9_.]*)?:[A-Za-z]+-?", text):
         raise ValueError(f"{text!r} is not a taint: write key=value:Effect")
@@ -61,18 +64,19 @@ def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
     Args:
         taints: KEY=VALUE:EFFECT, or with a minus sign at the end if earlier ones do not apply.
     """
-    found = {}
-    for text in taints:
-        pair, _, effect = text.removesuffix("-").rpartition(":")
-        found[pair.partition("=")[0], effect] = text
-    return tuple(found.values())
+    latest = {}
+    for taint in taints:
+        key_and_value, _, effect = taint.removesuffix("-").rpartition(":")
+        key = key_and_value.partition("=")[0]
+        latest[key, effect] = taint
+    return tuple(latest.values())
 
 
 # A kubelet may set only some of the labels in Kubernetes' own domains on its node. With any other,
 # it exits at once.
 # Source: k8s.io/kubelet/pkg/apis/well_known_labels.go, cmd/kubelet/app/options/options.go
-_KUBERNETES = re.compile(r"(.*\.)?(kubernetes|k8s)\.io")
-_OF_KUBELETS = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io")
+_KUBERNETES_DOMAIN = re.compile(r"(.*\.)?(kubernetes|k8s)\.io")
+_KUBELET_DOMAIN = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io")
 _WELL_KNOWN = {
     "kubernetes.io/hostname",
     "kubernetes.io/os",
@@ -90,26 +94,22 @@ _LABEL = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 
 
-def _empty_values(labels: object) -> object:
+def _fill_empty_values(labels: object) -> object:
     """Return labels with '' for a label that has nothing after its colon."""
-    return (
-        {key: "" if value is None else value for key, value in labels.items()}
-        if isinstance(labels, dict)
-        else labels
-    )
+    if not isinstance(labels, dict):
+        return labels
+    return {key: "" if value is None else value for key, value in labels.items()}
 
 
 def may_set(label: str) -> bool:
     """Return whether a kubelet may set this label on its node."""
     prefix = label.rpartition("/")[0]
-    return (
-        not _KUBERNETES.fullmatch(prefix)
-        or bool(_OF_KUBELETS.fullmatch(prefix))
-        or label in _WELL_KNOWN
-    )
+    if not _KUBERNETES_DOMAIN.fullmatch(prefix):
+        return True
+    return bool(_KUBELET_DOMAIN.fullmatch(prefix)) or label in _WELL_KNOWN
 
 
-def _labels(labels: dict[str, str]) -> dict[str, str]:
+def _check_labels(labels: dict[str, str]) -> dict[str, str]:
     for key, value in labels.items():
         prefix, slash, name = key.rpartition("/")
         if not _LABEL.fullmatch(name) or (slash and not _PREFIX.fullmatch(prefix)):
@@ -129,15 +129,22 @@ def _labels(labels: dict[str, str]) -> dict[str, str]:
     return labels
 
 
-def _host_port(port: int) -> int:
+def _check_port(port: int) -> int:
     if not 1 <= port <= 65535:
         raise ValueError(f"{port} is not a port: use 1 to 65535")
     return port
 
 
-def _kubelet(version: str) -> str:
+def _parse_kubelet_version(version: str) -> str:
     # How old it may be depends on the cluster: see `skew_problems`.
     return version and versions.parse_wanted(version, oldest="1.0")
+
+
+_Labels = Annotated[
+    dict[str, Text], BeforeValidator(_fill_empty_values), AfterValidator(_check_labels)
+]
+_Taint = Annotated[str, AfterValidator(_check_taint)]
+_Taints = Annotated[tuple[_Taint, ...], OneOrMore, AfterValidator(unique_taints)]
 
 
 class Frozen(BaseModel):
@@ -170,8 +177,8 @@ class PortMapping(Frozen):
             unknown key.
     """
 
-    node_port: Annotated[Number, AfterValidator(_host_port)] = Field(alias="nodePort")
-    host_port: Annotated[Number, AfterValidator(_host_port)] = Field(alias="hostPort")
+    node_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="nodePort")
+    host_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="hostPort")
     protocol: Annotated[Literal["tcp", "udp"], Word] = "tcp"
     listen_address: Literal["", "127.0.0.1"] = Field(
         default="", alias="listenAddress", exclude=True
@@ -186,7 +193,7 @@ class Mount(Frozen):
     read_only: Truth = Field(default=False, alias="readOnly")
 
     @model_validator(mode="after")
-    def _absolute(self) -> Mount:
+    def _check_paths(self) -> Mount:
         for path in (self.host_path, self.node_path):
             if not path.startswith("/"):
                 raise ValueError(f"'{path}': mounts need absolute paths")
@@ -204,17 +211,13 @@ class NodeSettings(Frozen):
         kubernetes: the version of a worker's kubelet; '' for that of the cluster.
     """
 
-    labels: Annotated[dict[str, Text], BeforeValidator(_empty_values), AfterValidator(_labels)] = (
-        Field(default_factory=dict)
-    )
-    taints: Annotated[
-        tuple[Annotated[str, AfterValidator(_taint)], ...], OneOrMore, AfterValidator(unique_taints)
-    ] = Field(default=(), strict=False)
+    labels: _Labels = Field(default_factory=dict)
+    taints: _Taints = Field(default=(), strict=False)
     ports: Annotated[tuple[PortMapping, ...], OneOrMore] = Field(default=(), strict=False)
     mounts: Annotated[tuple[Mount, ...], OneOrMore] = Field(default=(), strict=False)
     cpus: Cores = 0
     memory: Mebibytes = 0
-    kubernetes: Annotated[str, AfterValidator(_kubelet)] = ""
+    kubernetes: Annotated[str, AfterValidator(_parse_kubelet_version)] = ""
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -225,28 +228,26 @@ class NodeSettings(Frozen):
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
     def over(self, base: NodeSettings) -> NodeSettings:
-        """Return these settings merged with those of the role: lists are joined,
-        and other values override.
-        """
-        return NodeSettings(
-            **{
-                name: _merged(getattr(base, name), getattr(self, name))
-                for name in NodeSettings.model_fields
-            }
-        )
+        """Return these settings on top of others: lists are joined, and other values override."""
+        merged = {}
+        for name in NodeSettings.model_fields:
+            merged[name] = _merge_value(getattr(base, name), getattr(self, name))
+        return NodeSettings(**merged)
 
 
 _NO_SETTINGS = NodeSettings()
 
 
-def _merged(base: Any, own: Any) -> Any:
-    if isinstance(own, Mapping):
-        return {**base, **own}
-    return (*base, *own) if isinstance(own, tuple) else own or base
+def _merge_value(base: Any, override: Any) -> Any:
+    if isinstance(override, Mapping):
+        return {**base, **override}
+    if isinstance(override, tuple):
+        return (*base, *override)
+    return override or base
 
 
 class HostSettings(Frozen):
-    """Cluster that runs a lab's nodes as pods.
+    """The host cluster, which runs the nodes as pods.
 
     Args:
         image: the image of nodes, as the cluster pulls it; '' for the name that `invoke build
@@ -279,109 +280,95 @@ class VmSettings(Frozen):
 def settings_of(nodes: Mapping[str, NodeSettings], key: str) -> NodeSettings:
     """Return the settings of the node control-plane-N or worker-N, including those of its role."""
     role = key.rpartition("-")[0]
-    of_role = nodes.get(role, _NO_SETTINGS)
-    return nodes[key].over(of_role) if key in nodes else of_role
+    role_settings = nodes.get(role, _NO_SETTINGS)
+    return nodes[key].over(role_settings) if key in nodes else role_settings
 
 
-def port_problems(
-    nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]
-) -> list[tuple[str, str]]:
+def port_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]) -> list[Problem]:
     """Return an error for each port of this machine that is published twice."""
     problems = []
-    published: dict[tuple[int, str], str] = {}
+    publishers: dict[tuple[int, str], str] = {}
     for key in keys:
         for port in settings_of(nodes, key).ports:
-            taken = (port.host_port, port.protocol)
-            if taken in published:
-                who = (
-                    "twice by " + key
-                    if published[taken] == key
-                    else f"by {published[taken]} and by {key}"
-                )
-                problems.append((key, f"host port {port.host_port} is published {who}"))
-            published.setdefault(taken, key)
+            host_port = (port.host_port, port.protocol)
+            if host_port not in publishers:
+                publishers[host_port] = key
+                continue
+            first_node = publishers[host_port]
+            by_whom = f"twice by {key}" if first_node == key else f"by {first_node} and by {key}"
+            problems.append((key, f"host port {port.host_port} is published {by_whom}"))
     return problems
 
 
 def mount_problems(
     nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, flannel: bool
-) -> list[tuple[str, str]]:
-    """Return an error for each mount that hides what a node needs,
-    or has the same nodePath as another one.
-    """
-    problems = [
-        (key, f"{key}: mounts: {why}; choose another nodePath, such as /mnt/data")
-        for key, settings in nodes.items()
-        for mount in settings.mounts
-        if (why := node_paths.clash(mount.node_path, flannel=flannel))
-    ]
+) -> list[Problem]:
+    """Return an error for each mount that hides what a node needs, or repeats a nodePath."""
+    problems = []
+    for key, settings in nodes.items():
+        for mount in settings.mounts:
+            if reason := node_paths.clash(mount.node_path, flannel=flannel):
+                advice = "choose another nodePath, such as /mnt/data"
+                problems.append((key, f"{key}: mounts: {reason}; {advice}"))
     for key in keys:
-        where = key if key in nodes and nodes[key].mounts else key.rpartition("-")[0]
-        taken: dict[str, str] = {}
+        has_own_mounts = key in nodes and nodes[key].mounts
+        key_in_file = key if has_own_mounts else key.rpartition("-")[0]
+        host_paths: dict[str, str] = {}
         for mount in settings_of(nodes, key).mounts:
             path = node_paths.normal(mount.node_path)
-            if path in taken:
-                problems.append(
-                    (
-                        where,
-                        f"{where}: mounts: {taken[path]} and {mount.host_path} are both at {path}",
-                    )
-                )
-            taken.setdefault(path, mount.host_path)
+            if path in host_paths:
+                reason = f"{host_paths[path]} and {mount.host_path} are both at {path}"
+                problems.append((key_in_file, f"{key_in_file}: mounts: {reason}"))
+            host_paths.setdefault(path, mount.host_path)
     return list(dict.fromkeys(problems))
 
 
-def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[str, str]]:
+def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
     """Return an error for each size that is too small, or that nodes of a provider cannot have."""
-    kind, problems = KINDS.get(provider), []
+    problems = []
     for key, settings in nodes.items():
-        role = next((role for role in SMALLEST if key.startswith(role)), "worker")
-        memory, cpus = SMALLEST[role]
-        if kind and not kind.sizes and (settings.cpus or settings.memory):
-            problems.append(
-                (key, f"{key}: {kind.plural} take no cpus and memory; their host cluster decides")
-            )
-        if 0 < settings.memory < memory:
-            problems.append(
-                (
-                    key,
-                    f"{key}: memory: {settings.memory}Mi is too little for a {role}; "
-                    f"use {memory}Mi or more",
-                )
-            )
-        if 0 < settings.cpus < cpus:
-            problems.append(
-                (
-                    key,
-                    f"{key}: cpus: {settings.cpus:g} is too little for a {role}; "
-                    f"use {cpus:g} or more",
-                )
-            )
-        elif kind and kind.virtual and settings.cpus % 1:
-            problems.append(
-                (key, f"{key}: cpus: {kind.plural} have whole cores, not {settings.cpus:g}")
-            )
+        role = "control-plane" if key.startswith("control-plane") else "worker"
+        for reason in _check_size(settings, role, KINDS.get(provider)):
+            problems.append((key, f"{key}: {reason}"))
     return problems
+
+
+def _check_size(settings: NodeSettings, role: str, kind: NodeKind | None) -> Iterator[str]:
+    least_memory, least_cpus = SMALLEST[role]
+    memory = settings.memory
+    cpus = settings.cpus
+    if kind and not kind.sizes and (cpus or memory):
+        yield f"{kind.plural} take no cpus and memory; their host cluster decides"
+    if 0 < memory < least_memory:
+        yield f"memory: {memory}Mi is too little for a {role}; use {least_memory}Mi or more"
+    if 0 < cpus < least_cpus:
+        yield f"cpus: {cpus:g} is too little for a {role}; use {least_cpus:g} or more"
+    elif kind and kind.virtual and cpus % 1:
+        yield f"cpus: {kind.plural} have whole cores, not {cpus:g}"
 
 
 def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
     """Return an error for each kubelet that a cluster of this version does not support."""
-
-    def minor(version: str) -> int:
-        return versions.number(versions.minor_of(versions.FIXED.get(version, version)))[1]
-
-    newest = minor(cluster)
-    oldest = max(newest - SKEW, minor(versions.OLDEST_MINOR))
-    return [
-        f"{key}: kubernetes: {settings.kubernetes}; "
-        f"Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
-        for key, settings in nodes.items()
-        if settings.kubernetes
-        and not oldest <= minor(versions.of_worker(settings.kubernetes, cluster)) <= newest
-    ]
+    newest = _minor_number(cluster)
+    oldest = max(newest - SKEW, _minor_number(versions.OLDEST_MINOR))
+    problems = []
+    for key, settings in nodes.items():
+        if not settings.kubernetes:
+            continue
+        kubelet = versions.of_worker(settings.kubernetes, cluster)
+        if not oldest <= _minor_number(kubelet) <= newest:
+            rule = f"Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
+            problems.append(f"{key}: kubernetes: {settings.kubernetes}; {rule}")
+    return problems
 
 
-def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[str, str]]:
+def _minor_number(version: str) -> int:
+    """Return 34 for '1.34.3'."""
+    minor = versions.minor_of(versions.FIXED.get(version, version))
+    return versions.number(minor)[1]
+
+
+def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
     """Return an error for each setting that only containers support."""
     if provider not in KINDS or KINDS[provider].publishes_ports:
         return []
@@ -389,17 +376,11 @@ def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[
     problems = []
     for key, settings in nodes.items():
         if settings.ports:
-            problems.append(
-                (
-                    key,
-                    f"{key}: ports: {kind} publish none, "
-                    "because this machine reaches all their ports",
-                )
-            )
+            reason = f"{kind} publish none, because this machine reaches all their ports"
+            problems.append((key, f"{key}: ports: {reason}"))
         if settings.mounts:
-            problems.append(
-                (key, f"{key}: mounts: {kind} cannot mount directories of this machine")
-            )
+            reason = f"{kind} cannot mount directories of this machine"
+            problems.append((key, f"{key}: mounts: {reason}"))
     return problems
 
 

@@ -8,22 +8,27 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-# Origins of a part: upstream's own release, a package of conda-forge or of Debian, compiled from Go
-# modules, or installed from the archive of the nodes' distribution.
-OFFICIAL, CONDA_FORGE, DEBIAN, COMPILED, DISTRIBUTION = (
-    "official",
-    "conda-forge",
-    "debian",
-    "compiled",
-    "distribution",
-)
+# Origins of a part.
+OFFICIAL = "official"  # upstream's own release
+CONDA_FORGE = "conda-forge"
+DEBIAN = "debian"
+COMPILED = "compiled"  # from Go modules
+DISTRIBUTION = "distribution"  # installed from the archive of the nodes' distribution
 
 # Names of parts. Except for BASE and KUBERNETES, each is a directory in images/components.
-BASE, RUNC, KUBERNETES = "base", "runc", "kubernetes"
-CONTAINERD, CRI_TOOLS, CNI, PROXY = "containerd", "cri-tools", "cni-plugins", "entrance"
-ETCD, COREDNS, FLANNEL = "etcd", "coredns", "flannel"
-# OWN has hello, the probe and the add-on manager.
-OWN, VOLUMES, POLICIES = "kubedrill", "local-path-provisioner", "network-policies"
+BASE = "base"
+RUNC = "runc"
+KUBERNETES = "kubernetes"
+CONTAINERD = "containerd"
+CRI_TOOLS = "cri-tools"
+CNI = "cni-plugins"
+PROXY = "entrance"
+ETCD = "etcd"
+COREDNS = "coredns"
+FLANNEL = "flannel"
+OWN = "kubedrill"  # hello, the probe and the add-on manager
+VOLUMES = "local-path-provisioner"
+POLICIES = "network-policies"
 
 
 @dataclass(frozen=True)
@@ -47,7 +52,8 @@ class NodePart:
 
     def words(self) -> str:
         """Describe the part: 'coredns 1.14.2 (compiled with changes)'."""
-        return f"{f'{self.name} {self.version}'.strip()} ({self.how()})"
+        name_and_version = f"{self.name} {self.version}".strip()
+        return f"{name_and_version} ({self.how()})"
 
     def how(self) -> str:
         """Return the origin, and whether the part differs from upstream's."""
@@ -69,13 +75,12 @@ def origin(parts: Iterable[NodePart], name: str) -> str:
 
 
 def fingerprint(parts: Iterable[NodePart]) -> str:
-    """Return eight hexadecimal digits that tell lists apart by versions and origins;
-    '' for an empty list.
+    """Return eight hexadecimal digits for the versions and origins of parts; '' if there are none.
 
     Digests do not count, so that an edit of kubedrill's own Go code does not start a new trend.
     """
-    words = sorted(part.words() for part in parts)
-    return hashlib.sha256("\n".join(words).encode()).hexdigest()[:8] if words else ""
+    descriptions = sorted(part.words() for part in parts)
+    return hashlib.sha256("\n".join(descriptions).encode()).hexdigest()[:8] if descriptions else ""
 
 
 def to_json(parts: Iterable[NodePart]) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 import yaml
@@ -20,23 +20,25 @@ USUAL_PATHS = "nodes keep kubeadm's usual paths"
 # A saved twin has this in place of each value that must not leave the user's cluster.
 WITHHELD = "<left out>"
 _PRIVATE = "it names a server outside the cluster, or holds a secret"
-_OF_THE_HOST = "nodes share the host's kernel, memory and disk"
-# By a pattern for the name of a flag or a field, in lower case and without dashes.
+_SHARED_HOST = "nodes share the host's kernel, memory and disk"
+# Why a flag or a field is left out, by a pattern for its name in lower case and without dashes.
 _REASONS = {
     "cloud.*|externalcloud.*|providerid|.*credentialprovider.*": "there is no cloud provider",
     "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": SERVERS,
     ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": ADDRESSES,
     "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": ADDRESSES,
     "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
-    ".*(cert|key|ca|crl)file|certdir|tlssni.*|kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,  # noqa: E501
+    ".*(cert|key|ca|crl)file|certdir|tlssni.*": CERTIFICATES,
+    "kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,
     "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
     "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": USUAL_PATHS,
     "tokenauthfile": SECRET,
-    ".*cgroup.*|.*reserved.*|enforcenodeallocatable|eviction(hard|soft|minimum).*|imagegc.*": _OF_THE_HOST,  # noqa: E501
-    ".*swap.*|protectkernel.*|(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _OF_THE_HOST,  # noqa: E501
+    ".*cgroup.*|.*reserved.*|enforcenodeallocatable": _SHARED_HOST,
+    "eviction(hard|soft|minimum).*|imagegc.*|.*swap.*|protectkernel.*": _SHARED_HOST,
+    "(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _SHARED_HOST,
 }
 # The files that kubeadm creates in each cluster. Those of another cluster are never copied.
-_OF_KUBEADM = re.compile(
+_CREATED_BY_KUBEADM = re.compile(
     r"/etc/kubernetes/((super-)?admin|kubelet|scheduler|controller-manager)\.conf"
     r"|/etc/kubernetes/pki/(ca|sa|front-proxy-(ca|client)|apiserver(-(kubelet|etcd)-client)?"
     r"|etcd/(ca|peer|server|healthcheck-client))\.(crt|key|pub)"
@@ -65,38 +67,38 @@ UNWANTED_ITEMS = {
 }
 # A document is invalid if one of these lists loses all its items.
 _NEEDED_LISTS = ("providers", "resources", "authorizers", "clusters", "egressSelections")
-_GONE: Any = object()
+# `_prune` returns this in place of a value that must go. None is a valid value.
+_REMOVED: Any = object()
 # Says whether a value of a document, given with its key, must go.
 IsUnwanted = Callable[[str, str], bool]
 
 
 def is_created_by_kubeadm(path: str) -> bool:
     """Return whether a path is that of a key, certificate or kubeconfig that each cluster gets."""
-    return bool(_OF_KUBEADM.fullmatch(path))
+    return bool(_CREATED_BY_KUBEADM.fullmatch(path))
 
 
 def why_left_out(component: str, name: str, value: str) -> str:
     """Return why a component does not get a flag or a field; '' if it does."""
-    plain, value = name.replace("-", "").lower(), value.strip('"')
-    is_local = (
-        component != "apiserver" and _LISTENING.fullmatch(plain) and _ONLY_LOCAL.fullmatch(value)
-    )
-    if is_local or is_created_by_kubeadm(value):
+    plain_name = name.replace("-", "").lower()
+    value = value.strip('"')
+    is_listen_address = component != "apiserver" and _LISTENING.fullmatch(plain_name)
+    if (is_listen_address and _ONLY_LOCAL.fullmatch(value)) or is_created_by_kubeadm(value):
         return ""
     for pattern, reason in _REASONS.items():
-        if re.fullmatch(pattern, plain):
+        if re.fullmatch(pattern, plain_name):
             return reason
     if WITHHELD in value:
         return _PRIVATE
     if redaction.holds_secret(name, value):
         return SECRET
-    if plain == "authentication" and not all(
-        map(is_created_by_kubeadm, re.findall(r'"(/[^"]*)"', value))
-    ):
-        return CERTIFICATES
-    foreign = _OWN_ISSUER.sub("", value)
-    has_host_name = plain in _LISTS_OF_NAMES and "." in foreign
-    return SERVERS if has_host_name or names_server(foreign) else ""
+    if plain_name == "authentication":
+        files = re.findall(r'"(/[^"]*)"', value)
+        if not all(is_created_by_kubeadm(file) for file in files):
+            return CERTIFICATES
+    without_own_issuer = _OWN_ISSUER.sub("", value)
+    has_host_name = plain_name in _LISTS_OF_NAMES and "." in without_own_issuer
+    return SERVERS if has_host_name or names_server(without_own_issuer) else ""
 
 
 def names_server(text: str) -> bool:
@@ -128,33 +130,55 @@ def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
     except yaml.YAMLError:
         documents = [text]
     if not all(isinstance(document, dict | list | None) for document in documents):
-        return None if "://" in text else text, []
+        # The file has no structure, so it stays or goes as a whole.
+        return (None, []) if "://" in text else (text, [])
     removed: list[str] = []
     kept = [_prune(document, (), is_unwanted, removed) for document in documents]
-    if any(document is _GONE for document in kept):
+    if any(document is _REMOVED for document in kept):
         return None, []
     if not removed:
         return text, []
-    return json.dumps(kept[0]) if text.lstrip()[0] in "[{" else yaml.safe_dump_all(kept), removed
+    is_json = text.lstrip()[0] in "[{"
+    pruned_text = json.dumps(kept[0]) if is_json else yaml.safe_dump_all(kept)
+    return pruned_text, removed
 
 
 def _prune(value: Any, path: tuple[str, ...], is_unwanted: IsUnwanted, removed: list[str]) -> Any:
+    """Return a value without its unwanted parts, or _REMOVED. Add their places to `removed`."""
+    if isinstance(value, dict):
+        return _prune_mapping(value, path, is_unwanted, removed)
+    if isinstance(value, list):
+        return _prune_list(value, path, is_unwanted, removed)
     key = path[-1] if path else ""
-    if not isinstance(value, dict | list):
-        return _GONE if isinstance(value, str) and is_unwanted(key, value) else value
+    return _REMOVED if isinstance(value, str) and is_unwanted(key, value) else value
+
+
+def _prune_mapping(
+    mapping: dict[Any, Any], path: tuple[str, ...], is_unwanted: IsUnwanted, removed: list[str]
+) -> Any:
+    """Remove the key `image` alone. Any other unwanted value takes the whole mapping with it."""
     kept = {}
-    children: Iterable[tuple[Any, Any]] = (
-        value.items() if isinstance(value, dict) else enumerate(value)
-    )
-    for name, item in children:
-        place = (*path, str(name))
-        item = _GONE if name == "image" else _prune(item, place, is_unwanted, removed)
-        if item is not _GONE:
-            kept[name] = item
-        elif isinstance(value, list) or name == "image":
+    for key, value in mapping.items():
+        place = (*path, str(key))
+        if key == "image":
+            removed.append(".".join(place))
+            continue
+        kept[key] = _prune(value, place, is_unwanted, removed)
+        if kept[key] is _REMOVED:
+            return _REMOVED
+    return kept
+
+
+def _prune_list(
+    items: list[Any], path: tuple[str, ...], is_unwanted: IsUnwanted, removed: list[str]
+) -> Any:
+    kept = []
+    for index, item in enumerate(items):
+        place = (*path, str(index))
+        pruned_item = _prune(item, place, is_unwanted, removed)
+        if pruned_item is _REMOVED:
             removed.append(".".join(place))
         else:
-            return _GONE
-    if isinstance(value, dict):
-        return kept
-    return _GONE if value and not kept and key in _NEEDED_LISTS else list(kept.values())
+            kept.append(pruned_item)
+    is_needed = bool(path) and path[-1] in _NEEDED_LISTS
+    return _REMOVED if is_needed and items and not kept else kept

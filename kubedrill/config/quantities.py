@@ -54,8 +54,6 @@ def is_duration(value: object) -> bool:
 
 
 def parse_duration(text: str, unit: str = "s") -> float:
-    """Return the seconds of '1m30s', or of a bare number in a unit;
-    0 for a text without numbers.
-    """
+    """Return the seconds of '1m30s'; 0 for a text without numbers. A bare number is in `unit`."""
     parts = re.findall(f"{_PART_OF_DURATION}?", text)
     return sum(float(number) * _SECONDS[own_unit or unit] for number, own_unit in parts)

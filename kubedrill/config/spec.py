@@ -35,6 +35,7 @@ from kubedrill.config.node_settings import (
     Mount,
     NodeSettings,
     PortMapping,
+    Problem,
     VmSettings,
     mount_problems,
     port_problems,
@@ -64,19 +65,20 @@ MAX_WORKERS = 99
 MAX_HOLLOW = 3000
 MAX_REBOOT_SECONDS = 900
 # Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
-PODS, MANY_PODS = "10.244.0.0/16", "10.240.0.0/12"
+PODS = "10.244.0.0/16"
+MANY_PODS = "10.240.0.0/12"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
 ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys
 # that they lack.
-_OF_IPV6 = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
-_NEWER = ("network", "zones", *_OF_IPV6, "extra_volumes", "imported", "reboot_seconds")
+_IPV6_FIELDS = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
+_NEWER_FIELDS = ("network", "zones", *_IPV6_FIELDS, "extra_volumes", "imported", "reboot_seconds")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # Validation context of a cluster that exists already.
-_THERE = "a cluster that is there"
+_EXISTING_CLUSTER = "an existing cluster"
 # Such a cluster can be opened even if kubedrill no longer builds its version.
-_ANY = "1.0"
+_ANY_VERSION = "1.0"
 COMPONENTS = (
     "apiserver",
     "controllerManager",
@@ -86,27 +88,31 @@ COMPONENTS = (
     "kubeProxy",
     "kubeletConfig",
 )
+_COMPONENTS_WITH_VOLUMES = ("apiserver", "controllerManager", "scheduler")
 
 DOMAIN = "cluster.local"
 ROLES = ("control-plane", "worker")
 
 _CHANGED_FILES = "network: the values or manifests have other content than the cluster got"
-_ROLE = r"(control-plane|worker)(-[1-9][0-9]*)?"
+_ROLE_OR_NODE = r"(control-plane|worker)(-[1-9][0-9]*)?"
+
+# Keys that show that the user has pasted a part of kubeadm's configuration.
+_KUBEADM_KEYS = ("controlPlaneEndpoint", "networking", "apiServer")
 
 
-class _Problems(ValueError):
+class _FieldProblems(ValueError):
     """Several errors in one field, each with the key below the field that it is about."""
 
-    def __init__(self, found: Sequence[tuple[str, str]]) -> None:
-        super().__init__("; ".join(text for _, text in found))
-        self.found = tuple(found)
+    def __init__(self, problems: Sequence[Problem]) -> None:
+        super().__init__("; ".join(message for _, message in problems))
+        self.problems = tuple(problems)
 
 
-def _control_planes(count: int, info: ValidationInfo) -> int:
+def _check_control_planes(count: int, info: ValidationInfo) -> int:
     if count in CONTROL_PLANE_COUNTS:
         return count
     # A cluster that is growing or shrinking has every number in between for a while.
-    if info.context == _THERE and 0 < count < max(CONTROL_PLANE_COUNTS):
+    if info.context == _EXISTING_CLUSTER and 0 < count < max(CONTROL_PLANE_COUNTS):
         return count
     if 0 < count < 6:
         raise ValueError(
@@ -128,23 +134,24 @@ def _at_most(most: int, unit: str) -> Callable[[int], int]:
     return check
 
 
-def _count(data: Mapping[str, Any]) -> int:
+def _count_kubernetes_nodes(data: Mapping[str, Any]) -> int:
     return sum(int(data.get(key, 0)) for key in ("control_planes", "workers", "hollow"))
 
 
-def _services(text: str, info: ValidationInfo) -> str:
+def _check_service_subnet(text: str, info: ValidationInfo) -> str:
     subnet = valid_subnet(text)
     # kubeadm and the API server refuse a larger subnet (ValidateServiceSubnetSize), but only after
     # the nodes were created. This check skips existing clusters, so that they can still be opened.
-    if info.context != _THERE and ipaddress.IPv4Network(subnet).prefixlen < 12:
+    if info.context != _EXISTING_CLUSTER and ipaddress.IPv4Network(subnet).prefixlen < 12:
         raise ValueError(
             f"{text!r} is too large: Kubernetes accepts a prefix from /12 to /22 for Services"
         )
     return subnet
 
 
-def _kubernetes(text: str, info: ValidationInfo) -> str:
-    return versions.parse_wanted(text, oldest=_ANY if info.context == _THERE else "")
+def _parse_kubernetes_version(text: str, info: ValidationInfo) -> str:
+    oldest = _ANY_VERSION if info.context == _EXISTING_CLUSTER else ""
+    return versions.parse_wanted(text, oldest=oldest)
 
 
 class ClusterSpec(Frozen):
@@ -154,12 +161,12 @@ class ClusterSpec(Frozen):
     """
 
     name: Annotated[str, AfterValidator(valid_name)] = "lab"
-    control_planes: Annotated[Number, AfterValidator(_control_planes)] = Field(
+    control_planes: Annotated[Number, AfterValidator(_check_control_planes)] = Field(
         default=1, alias="controlPlanes"
     )
     workers: Annotated[Number, AfterValidator(_at_most(MAX_WORKERS, "workers"))] = 2
     hollow: Annotated[Number, AfterValidator(_at_most(MAX_HOLLOW, "hollow nodes"))] = 0
-    kubernetes: Annotated[str, AfterValidator(_kubernetes)] = Field(
+    kubernetes: Annotated[str, AfterValidator(_parse_kubernetes_version)] = Field(
         default_factory=versions.newest_minor
     )
     provider: Annotated[Literal["docker", "vagrant", "kubernetes"], Word] = "docker"
@@ -169,7 +176,7 @@ class ClusterSpec(Frozen):
     pod_subnet: Annotated[str, AfterValidator(valid_subnet)] = Field(
         default=PODS, alias="podSubnet"
     )
-    service_subnet: Annotated[str, AfterValidator(_services)] = Field(
+    service_subnet: Annotated[str, AfterValidator(_check_service_subnet)] = Field(
         default="10.96.0.0/16", alias="serviceSubnet"
     )
     proxy_mode: Annotated[Literal["iptables", "nftables", "none"], Word] = Field(
@@ -200,53 +207,54 @@ class ClusterSpec(Frozen):
 
     @model_validator(mode="before")
     @classmethod
-    def _subnets_by_family(cls, given: Any) -> Any:
-        """Accept the subnets of both IP families in one key, with a comma,
-        as kubeadm and kind do.
-        """
+    def _split_subnets_by_family(cls, given: Any) -> Any:
+        """Accept 'IPV4_SUBNET,IPV6_SUBNET' in one key, as kubeadm and kind do."""
+        if not isinstance(given, Mapping):
+            return given
+        settings = dict(given)
         for key in ("podSubnet", "serviceSubnet"):
-            if isinstance(given, Mapping) and isinstance(given.get(key), str) and ":" in given[key]:
-                both = {
-                    f"{key}V6" if ":" in subnet else key: subnet.strip()
-                    for subnet in given[key].split(",")
-                }
-                given = {name: value for name, value in given.items() if name != key} | both
-        return given
+            subnets = settings.get(key)
+            if isinstance(subnets, str) and ":" in subnets:
+                del settings[key]
+                for subnet in subnets.split(","):
+                    key_of_family = f"{key}V6" if ":" in subnet else key
+                    settings[key_of_family] = subnet.strip()
+        return settings
 
     # Each field has its own validator. A validator of the whole model would run only if every field
     # is valid by itself, and so hide its own findings. A field that was refused is missing in
     # info.data.
     @field_validator("host_cluster")
     @classmethod
-    def _of_pods(cls, host: HostSettings, info: ValidationInfo) -> HostSettings:
-        elsewhere = KINDS[info.data.get("provider", CONTAINERS)].elsewhere
-        if elsewhere and not host.context:
+    def _check_host_cluster(cls, host: HostSettings, info: ValidationInfo) -> HostSettings:
+        needs_host_cluster = KINDS[info.data.get("provider", CONTAINERS)].elsewhere
+        if needs_host_cluster and not host.context:
             raise ValueError(
                 "name the context of the cluster that will run the nodes: --context CTX"
             )
-        if not elsewhere and (host.context or host.image):
+        if not needs_host_cluster and (host.context or host.image):
             raise ValueError(f"only nodes that are pods have one; add --provider {IN_PODS}")
         return host
 
     @field_validator("etcd")
     @classmethod
-    def _on_containers(cls, etcd: str, info: ValidationInfo) -> str:
+    def _check_etcd(cls, etcd: str, info: ValidationInfo) -> str:
         if etcd == "external" and not KINDS[info.data.get("provider", CONTAINERS)].external_etcd:
             raise ValueError("external needs the provider docker: VMs run etcd on control planes")
         return etcd
 
     @field_validator("pod_subnet")
     @classmethod
-    def _room(cls, pods: str, info: ValidationInfo) -> str:
-        nodes = _count(info.data)
-        room = 2 ** (24 - ipaddress.IPv4Network(pods).prefixlen)
-        if room < nodes:
-            raise ValueError(f"{pods} has room for {room} nodes (a /24 each), not {nodes}")
-        return pods
+    def _check_room_for_nodes(cls, subnet: str, info: ValidationInfo) -> str:
+        node_count = _count_kubernetes_nodes(info.data)
+        room = 2 ** (24 - ipaddress.IPv4Network(subnet).prefixlen)
+        if room < node_count:
+            raise ValueError(f"{subnet} has room for {room} nodes (a /24 each), not {node_count}")
+        return subnet
 
     @field_validator("service_subnet")
     @classmethod
-    def _apart(cls, services: str, info: ValidationInfo) -> str:
+    def _check_no_overlap(cls, services: str, info: ValidationInfo) -> str:
         pods = info.data.get("pod_subnet")
         if pods and ipaddress.IPv4Network(pods).overlaps(ipaddress.IPv4Network(services)):
             raise ValueError(f"{services} and podSubnet {pods} overlap")
@@ -254,7 +262,7 @@ class ClusterSpec(Frozen):
 
     @field_validator("network")
     @classmethod
-    def _routes_services(cls, network: Network, info: ValidationInfo) -> Network:
+    def _check_services_are_routed(cls, network: Network, info: ValidationInfo) -> Network:
         if network == "flannel" and info.data.get("proxy_mode") == "none":
             raise ValueError(
                 "flannel needs kube-proxy; with proxyMode: none, name a plugin that routes Services"
@@ -263,7 +271,7 @@ class ClusterSpec(Frozen):
 
     @field_validator("ip_family")
     @classmethod
-    def _can_have_ipv6(cls, family: str, info: ValidationInfo) -> str:
+    def _check_ip_family(cls, family: str, info: ValidationInfo) -> str:
         kind = KINDS[info.data.get("provider", CONTAINERS)]
         if family != "ipv4" and not kind.ipv6:
             raise ValueError(
@@ -275,82 +283,85 @@ class ClusterSpec(Frozen):
 
     @field_validator("pod_subnet_v6", "service_subnet_v6")
     @classmethod
-    def _ipv6_subnet(cls, text: str, info: ValidationInfo) -> str:
-        pods = info.field_name == "pod_subnet_v6"
+    def _check_ipv6_subnet(cls, text: str, info: ValidationInfo) -> str:
+        is_for_pods = info.field_name == "pod_subnet_v6"
+        has_ipv6 = info.data.get("ip_family") != "ipv4"
         # The limits are Kubernetes' own: each node gets a /64 of at most 65536, and Services have
         # at most 20 bits.
-        shortest, longest, usual = (48, 63, ipv6.PODS) if pods else (108, 120, ipv6.SERVICES)
-        subnet = ipaddress.IPv6Network(ipv6.valid_subnet(text, shortest, longest, usual))
-        if str(subnet) != usual and info.data.get("ip_family") == "ipv4":
+        if is_for_pods:
+            default = ipv6.PODS
+            valid_text = ipv6.valid_subnet(text, shortest=48, longest=63, example=default)
+        else:
+            default = ipv6.SERVICES
+            valid_text = ipv6.valid_subnet(text, shortest=108, longest=120, example=default)
+        subnet = ipaddress.IPv6Network(valid_text)
+        if str(subnet) != default and not has_ipv6:
             raise ValueError(f"{subnet} needs ipFamily: dual or ipv6")
-        if (
-            pods
-            and info.data.get("ip_family") != "ipv4"
-            and (room := 2 ** (64 - subnet.prefixlen)) < _count(info.data)
-        ):
-            raise ValueError(
-                f"{subnet} has room for {room} nodes (a /64 each), not {_count(info.data)}"
-            )
-        if (other := info.data.get("pod_subnet_v6")) and subnet.overlaps(
-            ipaddress.IPv6Network(other)
-        ):
-            raise ValueError(f"{subnet} and podSubnetV6 {other} overlap")
+        if is_for_pods and has_ipv6:
+            room = 2 ** (64 - subnet.prefixlen)
+            node_count = _count_kubernetes_nodes(info.data)
+            if room < node_count:
+                raise ValueError(
+                    f"{subnet} has room for {room} nodes (a /64 each), not {node_count}"
+                )
+        pod_subnet = info.data.get("pod_subnet_v6")
+        if pod_subnet and subnet.overlaps(ipaddress.IPv6Network(pod_subnet)):
+            raise ValueError(f"{subnet} and podSubnetV6 {pod_subnet} overlap")
         return str(subnet)
 
     @field_validator("extra_args", "extra_volumes")
     @classmethod
-    def _components(cls, args: dict[str, Any], info: ValidationInfo) -> dict[str, Any]:
-        known = COMPONENTS if info.field_name == "extra_args" else COMPONENTS[:3]
-        unknown = [component for component in args if component not in known]
-        if unknown:
-            raise _Problems(
-                [(word, f"no component '{word}'{nearest(word, known)}") for word in unknown]
-            )
-        return args
+    def _check_components(
+        cls, by_component: dict[str, Any], info: ValidationInfo
+    ) -> dict[str, Any]:
+        components = COMPONENTS if info.field_name == "extra_args" else _COMPONENTS_WITH_VOLUMES
+        problems = []
+        for name in by_component:
+            if name not in components:
+                problems.append((name, f"no component '{name}'{nearest(name, components)}"))
+        if problems:
+            raise _FieldProblems(problems)
+        return by_component
 
     @field_validator("nodes")
     @classmethod
-    def _there(
+    def _check_nodes(
         cls, nodes: dict[str, NodeSettings], info: ValidationInfo
     ) -> dict[str, NodeSettings]:
-        problems = [
-            (key, f"'{key}' is neither a role (control-plane, worker) nor one node (worker-2)")
-            for key in nodes
-            if not re.fullmatch(_ROLE, key)
-        ]
-        if {"control_planes", "workers"} <= info.data.keys():
-            keys = _node_keys(info.data["control_planes"], info.data["workers"])
-            single = [key for key in nodes if re.fullmatch(_ROLE, key) and key not in ROLES]
-            problems += [
-                (key, f"there is no '{key}' in this cluster") for key in single if key not in keys
-            ]
-            problems += port_problems(nodes, keys)
-            if info.context != _THERE:
-                problems += mount_problems(
-                    nodes, keys, flannel=info.data.get("network", "flannel") == "flannel"
+        problems = []
+        for key in nodes:
+            if not re.fullmatch(_ROLE_OR_NODE, key):
+                message = (
+                    f"'{key}' is neither a role (control-plane, worker) nor one node (worker-2)"
                 )
-        problems += unsupported(nodes, info.data.get("provider", ""))
-        problems += size_problems(nodes, info.data.get("provider", ""))
+                problems.append((key, message))
+        has_valid_counts = {"control_planes", "workers"} <= info.data.keys()
+        if has_valid_counts:
+            node_keys = _list_node_keys(info.data["control_planes"], info.data["workers"])
+            for key in nodes:
+                if re.fullmatch(_ROLE_OR_NODE, key) and key not in (*ROLES, *node_keys):
+                    problems.append((key, f"there is no '{key}' in this cluster"))
+            problems += port_problems(nodes, node_keys)
+            if info.context != _EXISTING_CLUSTER:
+                has_flannel = info.data.get("network", "flannel") == "flannel"
+                problems += mount_problems(nodes, node_keys, flannel=has_flannel)
+        provider = info.data.get("provider", "")
+        problems += unsupported(nodes, provider)
+        problems += size_problems(nodes, provider)
         for key, settings in nodes.items():
             if settings.kubernetes and not key.startswith("worker-"):
-                problems.append(
-                    (
-                        key,
-                        f"{key}: kubernetes: only a single worker, such as worker-2, "
-                        "may have its own",
-                    )
-                )
+                reason = "only a single worker, such as worker-2, may have its own"
+                problems.append((key, f"{key}: kubernetes: {reason}"))
             if settings.ports and info.data.get("ip_family") == "ipv6":
-                problems.append(
-                    (key, f"{key}: ports: Docker forwards them over IPv4; use ipFamily: dual")
-                )
+                reason = "Docker forwards them over IPv4; use ipFamily: dual"
+                problems.append((key, f"{key}: ports: {reason}"))
         if problems:
-            raise _Problems(problems)
+            raise _FieldProblems(problems)
         return nodes
 
     @property
     def kind(self) -> NodeKind:
-        """What the nodes are, and what they can."""
+        """The kind of the nodes (containers, VMs or pods), and its abilities."""
         return KINDS[self.provider]
 
     @property
@@ -369,8 +380,9 @@ class ClusterSpec(Frozen):
 
         The kubelets' setting decides it for CoreDNS and the API server, too.
         """
-        field = self.extra_args.get("kubeletConfig", {}).get("clusterDomain", DOMAIN)
-        return str(self.extra_args.get("kubelet", {}).get("cluster-domain", field)).strip("\"'.")
+        in_config = self.extra_args.get("kubeletConfig", {}).get("clusterDomain", DOMAIN)
+        domain = self.extra_args.get("kubelet", {}).get("cluster-domain", in_config)
+        return str(domain).strip("\"'.")
 
     def as_settings(self) -> dict[str, Any]:
         """Return the settings that the user gave, with the content of their files, for `load`."""
@@ -381,53 +393,42 @@ class ClusterSpec(Frozen):
         return settings
 
     def node_keys(self) -> tuple[str, ...]:
-        """Return the names of nodes without the cluster's name: control-plane-1, worker-1,
-        worker-2.
-        """
-        return _node_keys(self.control_planes, self.workers)
+        """Return the nodes' names without the cluster's name: control-plane-1, worker-1."""
+        return _list_node_keys(self.control_planes, self.workers)
 
     def etcd_keys(self) -> tuple[str, ...]:
         """Return the names of machines with external etcd: etcd-1, etcd-2, etcd-3.
 
         Empty if etcd is stacked.
         """
-        return tuple(
-            f"etcd-{number + 1}" for number in range(ETCD_MEMBERS if self.etcd == "external" else 0)
-        )
+        if self.etcd != "external":
+            return ()
+        return tuple(f"etcd-{number + 1}" for number in range(ETCD_MEMBERS))
 
     def count_nodes(self) -> int:
-        """Return the number of nodes, machines of etcd,
-        and the load balancer of several control planes.
-        """
-        return len(self.node_keys()) + len(self.etcd_keys()) + (self.control_planes > 1)
+        """Return the number of nodes, including those of etcd and the load balancer."""
+        load_balancers = 1 if self.control_planes > 1 else 0
+        return len(self.node_keys()) + len(self.etcd_keys()) + load_balancers
 
     def settings(self, key: str) -> NodeSettings:
-        """Return the settings of the node control-plane-N or worker-N,
-        including those of its role and zone.
-        """
+        """Return the settings of a node, such as worker-2, with those of its role and zone."""
+        settings = settings_of(self.nodes, key)
         number = key.rpartition("-")[2]
         if not self.zones or not number.isdecimal():
-            return settings_of(self.nodes, key)
+            return settings
         # Nodes are numbered without gaps, so taking the zones in turn keeps each role balanced as
         # it grows and shrinks.
-        zone = NodeSettings(
-            labels={REGION: "kubedrill", ZONE: ZONES[(int(number) - 1) % self.zones]}
-        )
-        return settings_of(self.nodes, key).over(zone)
+        zone = ZONES[(int(number) - 1) % self.zones]
+        return settings.over(NodeSettings(labels={REGION: "kubedrill", ZONE: zone}))
 
     def zone_of(self, node: str) -> str:
-        """Return the zone of a node, given with or without the cluster's name;
-        '' if it has none.
-        """
-        known = node in (*self.node_keys(), *self.etcd_keys())
-        return self.settings(node if known else node.removeprefix(f"{self.name}-")).labels.get(
-            ZONE, ""
-        )
+        """Return the zone of a node, given by its name or its key; '' if it has none."""
+        is_key = node in (*self.node_keys(), *self.etcd_keys())
+        key = node if is_key else node.removeprefix(f"{self.name}-")
+        return self.settings(key).labels.get(ZONE, "")
 
     def in_families(self, ipv4: str, of_ipv6: str) -> tuple[str, ...]:
-        """Return those of two values that belong to the cluster's IP families,
-        that of the primary family first.
-        """
+        """Return the value for each IP family of the cluster, the primary family first."""
         return {"ipv4": (ipv4,), "dual": (ipv4, of_ipv6), "ipv6": (of_ipv6,)}[self.ip_family]
 
     def pod_subnets(self) -> tuple[str, ...]:
@@ -447,20 +448,23 @@ class ClusterSpec(Frozen):
         return versions.kubernetes_version(self.kubernetes)
 
     def wanted_kubernetes(self) -> str:
-        """Return the Kubernetes version that the user wants. DEFAULT if he named none."""
+        """Return the Kubernetes version that the user wants. DEFAULT if none was named."""
         return self.kubernetes if "kubernetes" in self.model_fields_set else versions.DEFAULT
 
     def with_version(self, version: str) -> ClusterSpec:
         """Return the same configuration with an exact Kubernetes version, such as v1.34.3."""
-        return self.model_copy(update={"kubernetes": versions.parse(version, oldest=_ANY)})
+        return self.model_copy(update={"kubernetes": versions.parse(version, oldest=_ANY_VERSION)})
 
     def to_json(self) -> str:
         """Return the configuration as one line that `from_json` can read."""
         # The cluster itself tells whether it has a load balancer for Services.
-        unknown = {"load_balancer"} if self.kind.elsewhere else {"load_balancer", "host_cluster"}
-        given, usual = self.model_dump(), ClusterSpec.model_construct().model_dump()
-        unknown |= {name for name in _NEWER if given[name] == usual[name]}
-        return self.model_dump_json(by_alias=True, exclude=unknown)
+        omitted = {"load_balancer"}
+        if not self.kind.elsewhere:
+            omitted.add("host_cluster")
+        values = self.model_dump()
+        defaults = ClusterSpec.model_construct().model_dump()
+        omitted |= {name for name in _NEWER_FIELDS if values[name] == defaults[name]}
+        return self.model_dump_json(by_alias=True, exclude=omitted)
 
     @classmethod
     def from_json(cls, text: str) -> ClusterSpec:
@@ -477,37 +481,46 @@ class ClusterSpec(Frozen):
             raise InvalidSpec(f"cannot read {source}", evidence=[str(error), text]) from error
         if not isinstance(given, dict):
             raise InvalidSpec(f"cannot read {source}", evidence=[text])
-        return load_mapping(given, source=source, context=_THERE)
+        return load_mapping(given, source=source, context=_EXISTING_CLUSTER)
 
     @classmethod
     def of_metadata(cls, metadata: Mapping[str, str]) -> ClusterSpec:
-        """Return the configuration of an existing cluster,
-        as the metadata of its network has it.
-        """
-        spec, version = cls.from_json(metadata["spec"]), metadata.get("version")
+        """Return the configuration of an existing cluster, from the metadata of its network."""
+        spec = cls.from_json(metadata["spec"])
+        version = metadata.get("version")
         return spec.with_version(version) if version else spec
 
     def differences(self, other: ClusterSpec) -> list[str]:
         """Compare with the configuration of an existing cluster: 'workers: 2 now, 3 requested'."""
-        mine, theirs = self.model_dump(by_alias=True), other.model_dump(by_alias=True)
-        wanted = self.wanted_kubernetes()
-        has_substitute = (
-            bool(self.imported.kubernetes) and self.imported.kubernetes == other.imported.kubernetes
-        )
-        if wanted in versions.FIXED or has_substitute or versions.covers(wanted, other.version()):
-            mine["kubernetes"] = theirs["kubernetes"]
+        requested = self.model_dump(by_alias=True)
+        existing = other.model_dump(by_alias=True)
+        # Copy from the existing cluster each value that is no difference to the user.
+        if self._accepts_version_of(other):
+            requested["kubernetes"] = existing["kubernetes"]
         for key in self.nodes.keys() & other.nodes.keys():
-            asked, there = self.nodes[key].kubernetes, other.nodes[key].kubernetes
+            requested_kubelet = self.nodes[key].kubernetes
+            existing_kubelet = other.nodes[key].kubernetes
+            if not requested_kubelet:
+                continue
             # Earlier releases stored 1.37.2 as 1.37.
-            if asked and versions.parse(asked, oldest=_ANY) == there:
-                mine["nodes"][key]["kubernetes"] = there
-        mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
-        mine["imported"], theirs["imported"] = (
-            self.imported.list_digests(),
-            other.imported.list_digests(),
-        )
-        lines = list(describe_differences(theirs, mine))
+            if versions.parse(requested_kubelet, oldest=_ANY_VERSION) == existing_kubelet:
+                requested["nodes"][key]["kubernetes"] = existing_kubelet
+        for key in (*self.open_subnets(), "loadBalancer"):
+            requested[key] = existing[key]
+
+        requested["imported"] = self.imported.list_digests()
+        existing["imported"] = other.imported.list_digests()
+        lines = describe_differences(existing, requested)
         return [_CHANGED_FILES if line.startswith("network.digest:") else line for line in lines]
+
+    def _accepts_version_of(self, existing: ClusterSpec) -> bool:
+        wanted = self.wanted_kubernetes()
+        if wanted in versions.FIXED:
+            return True
+        # The cluster may run a substitute for the version in a file of kubeadm.
+        if self.imported.kubernetes and self.imported.kubernetes == existing.imported.kubernetes:
+            return True
+        return versions.covers(wanted, existing.version())
 
     def has_several_zones(self) -> bool:
         """Return whether the nodes are in more than one zone, by `zones` or by their labels."""
@@ -520,16 +533,13 @@ class ClusterSpec(Frozen):
         `up` replaces them if this host uses them.
         """
         subnets = {"podSubnet": self.pod_subnet, "serviceSubnet": self.service_subnet}
-        # Those in a file of kubeadm were chosen for another network.
-        given = (
-            set()
-            if self.imported.is_kubeadms
-            else {key_of(field) for field in self.model_fields_set}
-        )
+        if self.imported.is_kubeadms:  # the subnets in such a file were chosen for another network
+            return subnets
+        chosen_keys = {key_of(field) for field in self.model_fields_set}
         return {
             key: subnet
             for key, subnet in subnets.items()
-            if key not in given or subnet == MANY_PODS
+            if key not in chosen_keys or subnet == MANY_PODS
         }
 
     # Name of earlier releases.
@@ -543,8 +553,12 @@ def load_mapping(
     context: str = "",
     line: Callable[[Sequence[object]], int | None] = lambda _: None,
 ) -> ClusterSpec:
-    """Create a configuration from keys and values;
-    `context` is _THERE for a cluster that exists and may change.
+    """Create a configuration from keys and values.
+
+    Args:
+        source: where the settings come from, for the error.
+        context: _EXISTING_CLUSTER skips the checks that only a new cluster must pass.
+        line: returns the line of a key in the user's file.
     """
     hollow = as_number(given.get("hollow"))
     if isinstance(hollow, int) and hollow > 100 and given.get("podSubnet") is None:
@@ -552,87 +566,85 @@ def load_mapping(
     try:
         return ClusterSpec.model_validate(dict(given), context=context)
     except ValidationError as error:
-        reasons = [
-            (line(path), reason) for problem in error.errors() for path, reason in _explain(problem)
-        ]
+        evidence = []
+        has_wrong_version_in_file = False
+        for problem in error.errors():
+            for path, reason in _explain(problem):
+                line_number = line(path)
+                evidence.append(f"line {line_number}: {reason}" if line_number else reason)
+                if line_number and reason.startswith("kubernetes:"):
+                    has_wrong_version_in_file = True
         todo = ["nothing was created; correct the settings and run the command again"]
-        if any(number and reason.startswith("kubernetes:") for number, reason in reasons):
-            todo.append(
-                f"or override the version in the file: --kubernetes {versions.newest_minor()}"
-            )
-        raise InvalidSpec(
-            f"invalid cluster configuration ({source})",
-            evidence=[
-                f"line {number}: {reason}" if number else reason for number, reason in reasons
-            ],
-            todo=todo,
-        ) from None
+        if has_wrong_version_in_file:
+            newest = versions.newest_minor()
+            todo.append(f"or override the version in the file: --kubernetes {newest}")
+        message = f"invalid cluster configuration ({source})"
+        raise InvalidSpec(message, evidence=evidence, todo=todo) from None
 
 
-def _node_keys(control_planes: int, workers: int) -> tuple[str, ...]:
-    counts = {"control-plane": control_planes, "worker": workers}
-    return tuple(f"{role}-{number + 1}" for role in ROLES for number in range(counts[role]))
+def _list_node_keys(control_planes: int, workers: int) -> tuple[str, ...]:
+    control_plane_keys = [f"control-plane-{number + 1}" for number in range(control_planes)]
+    worker_keys = [f"worker-{number + 1}" for number in range(workers)]
+    return (*control_plane_keys, *worker_keys)
 
 
 def key_of(name: str) -> str:
-    """Return the key of a setting that may be written as a flag or in Python: control-planes,
-    control_planes.
-    """
+    """Return the key in a file for a flag or a field: 'control-planes' gives 'controlPlanes'."""
     field = ClusterSpec.model_fields.get(name.replace("-", "_"))
     return field.alias if field is not None and field.alias else name
 
 
 def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
-    """Yield each reason with the path of its key."""
+    """Yield the messages for one error of pydantic, each after the path of its key."""
     first, *rest = [part for part in problem["loc"] if part not in network_plugin.TAGS] or [""]
-    path, got = (key_of(str(first)), *rest), problem["input"]
+    path = (key_of(str(first)), *rest)
     location = ".".join(str(part) for part in path)
-    if problem["type"] == "extra_forbidden" and location in (
-        "controlPlaneEndpoint",
-        "networking",
-        "apiServer",
-    ):
-        yield (
-            path,
-            f"{location} is a key of kubeadm; "
-            "give --config its whole file, with apiVersion and kind",
-        )
-    elif problem["type"] == "extra_forbidden":
-        yield path, f"unknown key '{location}'{nearest(str(path[-1]), _known_keys(path[:-1]))}"
+    if problem["type"] == "extra_forbidden":
+        yield path, _describe_unknown_key(path, location)
     elif problem["type"] == "value_error":
         error = problem["ctx"]["error"]
-        for below, text in error.found if isinstance(error, _Problems) else [("", str(error))]:
-            yield (*path, below), f"{location}: {text}"
-    elif location == "kubernetes" and isinstance(got, int | float):
-        yield path, f'kubernetes: write it in quotes, else it is a number: kubernetes: "{got}"'
-    elif location == "network":
-        yield (
-            path,
-            f"network: write flannel, none, or {{chart: DIRECTORY, values: [FILE]}}, not {got!r}",
-        )
-    elif problem["type"] in ("dict_type", "model_type"):
-        given = "a list" if isinstance(got, list) else repr(got)
-        yield path, f"{location}: write keys and values below it, not {given}"
+        details = error.problems if isinstance(error, _FieldProblems) else [("", str(error))]
+        for inner_key, message in details:
+            yield (*path, inner_key), f"{location}: {message}"
     else:
-        yield path, f"{location}: {problem['msg'][0].lower()}{problem['msg'][1:]}, not {got!r}"
+        yield path, f"{location}: {_describe_wrong_type(problem, location)}"
 
 
-def _known_keys(parents: tuple[Any, ...]) -> list[str]:
-    model: type[BaseModel] = ClusterSpec
-    if parents and parents[0] == "nodes":
-        model = NodeSettings
-        if "ports" in parents:
-            model = PortMapping
-        elif "mounts" in parents:
-            model = Mount
-    if parents and parents[0] == "extraVolumes":
-        model = ExtraVolume
-    if parents and parents[0] == "vm":
-        model = VmSettings
-    if parents and parents[0] == "hostCluster":
-        model = HostSettings
-    if parents and parents[0] == "network":
-        model = NetworkPlugin
+def _describe_unknown_key(path: tuple[Any, ...], location: str) -> str:
+    if location in _KUBEADM_KEYS:
+        advice = "give --config its whole file, with apiVersion and kind"
+        return f"{location} is a key of kubeadm; {advice}"
+    suggestion = nearest(str(path[-1]), _list_known_keys(path[:-1]))
+    return f"unknown key '{location}'{suggestion}"
+
+
+def _describe_wrong_type(problem: Any, location: str) -> str:
+    value = problem["input"]
+    if location == "kubernetes" and isinstance(value, int | float):
+        return f'write it in quotes, else it is a number: kubernetes: "{value}"'
+    if location == "network":
+        return f"write flannel, none, or {{chart: DIRECTORY, values: [FILE]}}, not {value!r}"
+    if problem["type"] in ("dict_type", "model_type"):
+        description = "a list" if isinstance(value, list) else repr(value)
+        return f"write keys and values below it, not {description}"
+    message = problem["msg"]
+    return f"{message[0].lower()}{message[1:]}, not {value!r}"
+
+
+def _list_known_keys(parents: tuple[Any, ...]) -> list[str]:
+    """Return the keys that a user may write below a path."""
+    models: dict[str, type[BaseModel]] = {
+        "nodes": NodeSettings,
+        "extraVolumes": ExtraVolume,
+        "vm": VmSettings,
+        "hostCluster": HostSettings,
+        "network": NetworkPlugin,
+    }
+    model = models.get(parents[0], ClusterSpec) if parents else ClusterSpec
+    if model is NodeSettings and "ports" in parents:
+        model = PortMapping
+    elif model is NodeSettings and "mounts" in parents:
+        model = Mount
     return [
         field.alias or name
         for name, field in model.model_fields.items()

@@ -18,9 +18,7 @@ _TRUTHS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "
 
 
 def valid_name(name: str) -> str:
-    """Return the name of a cluster if it is a DNS label (RFC 1123) and short enough to name
-    nodes after it.
-    """
+    """Return the name of a cluster, if it is a DNS label (RFC 1123) that is short enough."""
     if not _DNS_LABEL.fullmatch(name) or len(name) > MAX_NAME:
         raise ValueError(
             f"{name!r} is not a valid cluster name: "
@@ -43,24 +41,22 @@ def valid_subnet(text: str) -> str:
 
 def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
     """Return '; did you mean X?', or the list of known words if none is similar."""
-    close = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
-    return f"; did you mean '{close[0]}'?" if close else f"; known: {', '.join(known)}"
+    similar_words = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
+    return (
+        f"; did you mean '{similar_words[0]}'?" if similar_words else f"; known: {', '.join(known)}"
+    )
 
 
-def _typed(text: str) -> str:
-    """Return the text without spaces around it,
-    and with letters and digits of Chinese keyboards made plain.
-    """
+def _normalize(text: str) -> str:
+    """Strip a text, and make the wide letters and digits of Chinese keyboards plain."""
     return unicodedata.normalize("NFKC", text).strip()
 
 
 def as_number(value: object) -> object:
     """Return the number that a text such as '2' means; anything else unchanged."""
-    return (
-        int(_typed(value))
-        if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,9}", _typed(value))
-        else value
-    )
+    if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,9}", _normalize(value)):
+        return int(_normalize(value))
+    return value
 
 
 def as_mebibytes(value: object) -> int:
@@ -68,49 +64,50 @@ def as_mebibytes(value: object) -> int:
 
     All units are powers of 1024, as in Docker.
     """
-    found = re.fullmatch(
-        r"([0-9]{1,6}(?:\.[0-9]{1,6})?) ?(?:([mg])i?b?)?", _typed(str(value)).lower()
-    )
-    if not found:
+    text = _normalize(str(value)).lower()
+    size = re.fullmatch(r"(?P<number>[0-9]{1,6}(?:\.[0-9]{1,6})?) ?(?:(?P<unit>[mg])i?b?)?", text)
+    if not size:
         raise ValueError(f"{value!r} is not a size: write 2Gi or 1536Mi")
-    return round(float(found[1]) * (1024 if found[2] == "g" else 1))
+    factor = 1024 if size["unit"] == "g" else 1
+    return round(float(size["number"]) * factor)
 
 
 def as_cores(value: object) -> float:
     """Return the cores that '2', '0.5' or '500m' means."""
-    found = re.fullmatch(r"([0-9]{1,3}(?:\.[0-9]{1,3})?)|([0-9]{1,6})m", _typed(str(value)))
-    if not found:
-        raise ValueError(f"{value!r} is not a number of cores: write 2, 0.5 or 500m")
-    return float(found[1]) if found[1] else int(found[2]) / 1000
+    text = _normalize(str(value))
+    if re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,3})?", text):
+        return float(text)
+    if re.fullmatch(r"[0-9]{1,6}m", text):
+        return int(text.removesuffix("m")) / 1000
+    raise ValueError(f"{value!r} is not a number of cores: write 2, 0.5 or 500m")
 
 
-def _truth(value: object) -> object:
-    return _TRUTHS.get(_typed(value).lower(), value) if isinstance(value, str) else value
+def _as_truth(value: object) -> object:
+    return _TRUTHS.get(_normalize(value).lower(), value) if isinstance(value, str) else value
 
 
-def _word(value: object) -> object:
-    return _typed(value).lower() if isinstance(value, str) else value
+def _as_word(value: object) -> object:
+    return _normalize(value).lower() if isinstance(value, str) else value
 
 
 def as_text(value: object) -> object:
-    """Return a number or a truth value as Kubernetes writes it in a flag or label;
-    anything else unchanged.
-    """
+    """Return a number or a boolean as Kubernetes writes it in a flag; anything else unchanged."""
     if isinstance(value, bool):
         return str(value).lower()
     return str(value) if isinstance(value, int | float) else value
 
 
-def _one_or_more(value: object) -> object:
+def _as_list(value: object) -> object:
     return [value] if isinstance(value, str | Mapping) else value
 
 
-def _argument(value: object) -> object:
-    """Raise one error for an invalid argument.
+def _as_argument(value: object) -> object:
+    """Return a flag's value as a text, or a list of texts.
 
-    pydantic would raise one for each of the two types.
+    This raises one error for an invalid value. pydantic would raise one for each of the two types.
     """
-    texts = [as_text(item) for item in (value if isinstance(value, list) else [value])]
+    items = value if isinstance(value, list) else [value]
+    texts = [as_text(item) for item in items]
     if texts and all(isinstance(text, str) for text in texts):
         return texts if isinstance(value, list) else texts[0]
     raise ValueError(f"write a string, or a list of strings to repeat the flag, not {value!r}")
@@ -125,7 +122,7 @@ def as_arguments(given: object) -> object:
         return {str(name).lstrip("-"): value for name, value in given.items()}
     if not isinstance(given, list):
         return given or {}
-    found: dict[str, list[object]] = {}
+    flags: dict[str, list[object]] = {}
     for item in given:
         if isinstance(item, Mapping) and item.keys() == {"name", "value"}:
             name, value = str(item["name"]), item["value"]
@@ -134,11 +131,11 @@ def as_arguments(given: object) -> object:
             value = value if equals else "true"
         else:
             raise ValueError(f"write a flag and its value, such as 'v: 4', not {item!r}")
-        found.setdefault(name.lstrip("-"), []).append(value)
-    return {name: values if len(values) > 1 else values[0] for name, values in found.items()}
+        flags.setdefault(name.lstrip("-"), []).append(value)
+    return {name: values if len(values) > 1 else values[0] for name, values in flags.items()}
 
 
-def _gates(given: object) -> object:
+def _as_gates(given: object) -> object:
     """Return feature gates by name.
 
     Accept the text of the flag --feature-gates, too: 'A=true,B=false'.
@@ -153,11 +150,11 @@ def _gates(given: object) -> object:
 Number = Annotated[int, BeforeValidator(as_number)]
 Mebibytes = Annotated[int, BeforeValidator(as_mebibytes)]
 Cores = Annotated[float, BeforeValidator(as_cores)]
-Truth = Annotated[bool, BeforeValidator(_truth)]
+Truth = Annotated[bool, BeforeValidator(_as_truth)]
 Text = Annotated[str, BeforeValidator(as_text)]
-Word = BeforeValidator(_word)
-OneOrMore = BeforeValidator(_one_or_more)
-Gates = Annotated[dict[str, Truth], BeforeValidator(_gates)]
+Word = BeforeValidator(_as_word)
+OneOrMore = BeforeValidator(_as_list)
+Gates = Annotated[dict[str, Truth], BeforeValidator(_as_gates)]
 # Value of a component's flag. If the flag is given several times, the value is a list.
-Argument = Annotated[str | list[str], BeforeValidator(_argument)]
+Argument = Annotated[str | list[str], BeforeValidator(_as_argument)]
 Arguments = Annotated[dict[str, Argument], BeforeValidator(as_arguments)]

@@ -26,9 +26,10 @@ OFFICIAL = ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
 PREFIX = "kubernetes-"
 # The oldest Kubernetes version that kubedrill can run.
 OLDEST_MINOR = "1.32"
-DEFAULT, PREVIOUS = "default", "previous"
-# The versions whose packages images/pinned.toml has. They stand for DEFAULT and PREVIOUS only if a
-# source has none that suits among the minor versions in images/components.
+DEFAULT = "default"
+PREVIOUS = "previous"
+# The versions whose packages images/pinned.toml has. DEFAULT and PREVIOUS fall back to them if a
+# source has no suitable version among the minor versions in images/components.
 FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
 # The last day on which each minor version gets patches: https://kubernetes.io/releases/
 END_OF_SUPPORT = {
@@ -53,8 +54,8 @@ def components_dir() -> Path:
 
 def kubernetes_minors() -> tuple[str, ...]:
     """Return the available Kubernetes minor versions, oldest first: ('1.36', '1.37')."""
-    found = [path.name.removeprefix(PREFIX) for path in components_dir().glob(f"{PREFIX}*")]
-    return tuple(sorted(found, key=lambda minor: [int(part) for part in minor.split(".")]))
+    minors = [path.name.removeprefix(PREFIX) for path in components_dir().glob(f"{PREFIX}*")]
+    return tuple(sorted(minors, key=number))
 
 
 def previous_minors() -> tuple[str, ...]:
@@ -98,23 +99,24 @@ def parse(written: str, *, oldest: str = "") -> str:
 
 
 def parse_wanted(written: str, *, oldest: str = "") -> str:
-    """Return the Kubernetes version that a user asks for: 'v1.34.3' gives '1.34.3',
-    'latest' the newest minor version.
+    """Return the Kubernetes version that a user asks for: 'v1.34.3' gives '1.34.3'.
+
+    'latest' gives the newest minor version.
 
     Args:
-        oldest: minor version that is not too old; OLDEST_MINOR by default.
+        oldest: the oldest minor version that is accepted; OLDEST_MINOR by default.
     """
     word = written.strip()
     if word.lower() in _NEWEST:
         return newest_minor()
     if word in (DEFAULT, PREVIOUS):
         return word
-    found = _WRITTEN.fullmatch(word)
-    if not found:
+    match = _WRITTEN.fullmatch(word)
+    if not match:
         raise ValueError(
             f"{written!r} is not a Kubernetes version; write it like 1.34, 1.34.3 or latest"
         )
-    about, minor, patch = found[1], found[2], found[3] or ""
+    about, minor, patch = match.groups("")
     if number(minor) < number(oldest or OLDEST_MINOR):
         raise ValueError(
             f"Kubernetes {minor}{patch} is too old: kubedrill runs {OLDEST_MINOR} and newer"
@@ -123,16 +125,12 @@ def parse_wanted(written: str, *, oldest: str = "") -> str:
 
 
 def exact(version: str) -> str:
-    """Return the version of a cluster or a build in the form that asks for no other:
-    '1.37' gives '1.37.2'.
-    """
+    """Return the exact version of a cluster or a build, without 'v': '1.37' gives '1.37.2'."""
     return kubernetes_version(version).removeprefix("v")
 
 
 def fits(wanted: str, version: str) -> bool:
-    """Return whether a build of an exact version, such as '1.34.3',
-    serves a user who wants this one.
-    """
+    """Return whether a build of an exact version, such as '1.34.3', gives what the user wants."""
     if wanted == DEFAULT and minor_of(version) in kubernetes_minors():
         return True
     if wanted == PREVIOUS and minor_of(version) in previous_minors():
@@ -184,16 +182,16 @@ def warn_if_untested(version: str) -> list[str]:
 
 
 def etcd_serves(etcd: str, kubernetes: str) -> bool:
-    """Return whether an etcd, such as '3.5.30' or '3.6.5-0',
-    starts with the flags of a version of kubeadm.
+    """Return whether an etcd, such as '3.6.5-0', starts with the flags of a version of kubeadm.
 
     From 1.36 on, kubeadm always sets flags that etcd got with 3.6 (kubernetes/kubernetes pull
     135701). Before 1.34 it sets experimental flags that etcd 3.7 has dropped.
     """
-    of_etcd, of_kubeadm = number(minor_of(etcd)), number(minor_of(kubernetes))
-    return not (of_etcd < (3, 6) and of_kubeadm >= (1, 36)) and not (
-        of_etcd >= (3, 7) and of_kubeadm < (1, 34)
-    )
+    etcd_minor = number(minor_of(etcd))
+    kubeadm_minor = number(minor_of(kubernetes))
+    is_too_old = etcd_minor < (3, 6) and kubeadm_minor >= (1, 36)
+    is_too_new = etcd_minor >= (3, 7) and kubeadm_minor < (1, 34)
+    return not (is_too_old or is_too_new)
 
 
 def number(version: str) -> tuple[int, ...]:
@@ -205,7 +203,8 @@ def covers(wanted: str, version: str) -> bool:
     """Return whether a version is a wanted one: '1.34' and '~1.34.0' cover '1.34' and '1.34.3'."""
     if wanted.startswith(ABOUT):
         wanted = minor_of(wanted)
-    return number(wanted) == number(version)[: len(number(wanted))]
+    wanted_numbers = number(wanted)
+    return number(version)[: len(wanted_numbers)] == wanted_numbers
 
 
 def of_worker(wanted: str, cluster: str) -> str:
@@ -236,12 +235,12 @@ def component_version(component: str, module: str) -> str:
 def required_version(go_mod: Path, module: str) -> str:
     """Return the version of a module that a go.mod requires."""
     pattern = rf"^(?:require)?\s*{re.escape(module)} (v\S+)"
-    found = re.search(pattern, go_mod.read_text(), flags=re.MULTILINE)
-    if not found:
+    match = re.search(pattern, go_mod.read_text(), flags=re.MULTILINE)
+    if not match:
         raise KubedrillError(
             f"{go_mod} does not require {module}", todo=["restore the file: git checkout images"]
         )
-    return found.group(1)
+    return match.group(1)
 
 
 def minor_of(version: str) -> str:

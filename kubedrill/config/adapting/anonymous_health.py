@@ -14,50 +14,41 @@ from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 
-_HEALTH = ("/livez", "/readyz", "/healthz")
-_OFF, _CONFIG = "anonymous-auth", "authentication-config"
-_PATH = "/etc/kubernetes/kubedrill-authentication.yaml"
-_EMPTY = {"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "AuthenticationConfiguration"}
+_HEALTH_PATHS = ("/livez", "/readyz", "/healthz")
+_ANONYMOUS_FLAG = "anonymous-auth"
+_CONFIG_FLAG = "authentication-config"
+_OWN_CONFIG_FILE = "/etc/kubernetes/kubedrill-authentication.yaml"
+_EMPTY_CONFIG = {
+    "apiVersion": "apiserver.config.k8s.io/v1beta1",
+    "kind": "AuthenticationConfiguration",
+}
 
 
 def allow(spec: ClusterSpec) -> ClusterSpec:
     """Return a configuration whose health checks work, or raise InvalidSpec if there is none."""
-    flags, volumes = (
-        dict(spec.extra_args.get("apiserver", {})),
-        spec.extra_volumes.get("apiserver", ()),
-    )
-    is_off = str(flags.get(_OFF)).lower() in ("false", "f", "0")
-    path = find_on_node(volumes, str(flags.get(_CONFIG, _PATH)))
-    config = _parse(spec.imported.contents.get(path, ""))
-    anonymous = {"enabled": False} if is_off else config.get("anonymous")
+    flags = dict(spec.extra_args.get("apiserver", {}))
+    volumes = spec.extra_volumes.get("apiserver", ())
+    config_path = find_on_node(volumes, str(flags.get(_CONFIG_FLAG, _OWN_CONFIG_FILE)))
+    config = _parse(spec.imported.contents.get(config_path, ""))
+
+    is_off_by_flag = str(flags.get(_ANONYMOUS_FLAG)).lower() in ("false", "f", "0")
+    anonymous = {"enabled": False} if is_off_by_flag else config.get("anonymous")
     if not isinstance(anonymous, dict):
         return spec
     allowed = list(anonymous.get("conditions") or ()) if anonymous.get("enabled") else []
-    missing = [{"path": health} for health in _HEALTH if {"path": health} not in allowed]
-    if not missing or (anonymous.get("enabled") and not allowed):
+    allows_everything = anonymous.get("enabled") and not allowed
+    missing = [{"path": path} for path in _HEALTH_PATHS if {"path": path} not in allowed]
+    if allows_everything or not missing:
         return spec
-    if (_CONFIG in flags and not config) or any(flag.startswith("oidc-") for flag in flags):
-        raise InvalidSpec(
-            f"with {_OFF}: false, the kubelet would kill the API server, "
-            "whose probes have no login",
-            todo=[
-                f"in place of that flag, allow {', '.join(_HEALTH)} under `anonymous` in "
-                f"your {_CONFIG}"
-            ],
-        )
-    if _CONFIG not in flags:
-        flags[_CONFIG], config = _PATH, dict(_EMPTY)
-        volume = {
-            "name": "kubedrill-authentication",
-            "hostPath": _PATH,
-            "mountPath": _PATH,
-            "pathType": "File",
-        }
-        volumes = (*volumes, ExtraVolume.model_validate(volume))
-    flags.pop(_OFF, None)
-    text = yaml.safe_dump(
-        {**config, "anonymous": {"enabled": True, "conditions": allowed + missing}}
-    )
+
+    _require_editable_config(flags, config)
+    if _CONFIG_FLAG not in flags:
+        flags[_CONFIG_FLAG] = _OWN_CONFIG_FILE
+        config = dict(_EMPTY_CONFIG)
+        volumes = (*volumes, _make_config_volume())
+    flags.pop(_ANONYMOUS_FLAG, None)
+    config["anonymous"] = {"enabled": True, "conditions": allowed + missing}
+
     paths = ", ".join(condition["path"] for condition in missing)
     change = (
         f"anonymous requests may read {paths}: "
@@ -66,9 +57,33 @@ def allow(spec: ClusterSpec) -> ClusterSpec:
     update = {
         "extra_args": {**spec.extra_args, "apiserver": flags},
         "extra_volumes": {**spec.extra_volumes, "apiserver": volumes},
-        "imported": spec.imported.with_files({path: text}, [change]),
+        "imported": spec.imported.with_files({config_path: yaml.safe_dump(config)}, [change]),
     }
     return spec.model_copy(update=update)
+
+
+def _require_editable_config(flags: dict[str, Any], config: dict[str, Any]) -> None:
+    """Raise if kubedrill cannot write the API server's AuthenticationConfiguration."""
+    is_unreadable = _CONFIG_FLAG in flags and not config
+    # The API server refuses these flags beside such a file.
+    has_oidc_flags = any(flag.startswith("oidc-") for flag in flags)
+    if is_unreadable or has_oidc_flags:
+        paths = ", ".join(_HEALTH_PATHS)
+        raise InvalidSpec(
+            f"with {_ANONYMOUS_FLAG}: false, the kubelet would kill the API server, "
+            "whose probes have no login",
+            todo=[f"in place of that flag, allow {paths} under `anonymous` in your {_CONFIG_FLAG}"],
+        )
+
+
+def _make_config_volume() -> ExtraVolume:
+    volume = {
+        "name": "kubedrill-authentication",
+        "hostPath": _OWN_CONFIG_FILE,
+        "mountPath": _OWN_CONFIG_FILE,
+        "pathType": "File",
+    }
+    return ExtraVolume.model_validate(volume)
 
 
 def _parse(text: str) -> dict[str, Any]:

@@ -23,4 +23,5 @@ def add_warnings(spec: ClusterSpec) -> ClusterSpec:
     is_too_long = any(parse_duration(str(period)) > _LOGIND_SECONDS for period in periods)
     if not is_too_long or _SHUTDOWN_WARNING in spec.imported.changes:
         return spec
-    return spec.model_copy(update={"imported": spec.imported.with_files({}, [_SHUTDOWN_WARNING])})
+    imported = spec.imported.with_files({}, changes=[_SHUTDOWN_WARNING])
+    return spec.model_copy(update={"imported": imported})

@@ -1,6 +1,4 @@
-"""Bring along the files that components need,
-without anything that reaches the user's real cluster.
-"""
+"""Add the files that components need to a configuration. None may reach the user's real cluster."""
 
 from __future__ import annotations
 
@@ -24,9 +22,9 @@ def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> Cluster
         for name in list(flags):
             collector.check_flag(component, name)
     imported = twin_edits.check(spec, collector)
-    volumes = {
-        component: tuple(collector.adapt_volumes(component)) for component in spec.extra_volumes
-    }
+    volumes = {}
+    for component in spec.extra_volumes:
+        volumes[component] = tuple(collector.adapt_volumes(component))
     if collector.problems:
         raise InvalidSpec(
             f"files that {file.name} needs cannot be used",
@@ -35,10 +33,10 @@ def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> Cluster
                 f"nothing was created; put them beside the configuration, in {directory.absolute()}"
             ],
         )
-    imported = imported.with_files(collector.contents, list(dict.fromkeys(collector.changes)))
-    return spec.model_copy(
-        update={"extra_args": collector.flags, "extra_volumes": volumes, "imported": imported}
-    )
+    distinct_changes = list(dict.fromkeys(collector.changes))
+    imported = imported.with_files(collector.contents, distinct_changes)
+    update = {"extra_args": collector.flags, "extra_volumes": volumes, "imported": imported}
+    return spec.model_copy(update=update)
 
 
 def _with_lines(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
@@ -47,4 +45,5 @@ def _with_lines(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
     for component in ("kubeletConfig", "kubeProxy"):
         for field in spec.extra_args.get(component, {}):
             lines[field] = file.locate(("extraArgs", component, field))
-    return spec.model_copy(update={"imported": spec.imported.model_copy(update={"lines": lines})})
+    imported = spec.imported.model_copy(update={"lines": lines})
+    return spec.model_copy(update={"imported": imported})

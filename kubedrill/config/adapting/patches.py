@@ -11,10 +11,11 @@ import yaml
 
 from kubedrill.system import redaction
 
-_VARIABLES = "variables may hold proxies and credentials"
-_CONTAINERS = "nodes have no image for a further container"
+_WHY_NO_VARIABLES = "variables may hold proxies and credentials"
+_WHY_NO_CONTAINERS = "nodes have no image for a further container"
 _ANONYMOUS_OFF = re.compile(r"--anonymous-auth=(false|f|0)", re.IGNORECASE)
-_GONE: Any = object()
+# Stands in place of a value that must go. None is a valid value.
+_REMOVED: Any = object()
 _Place = tuple[str, ...]
 
 
@@ -24,7 +25,7 @@ class CleanPatch:
 
     Args:
         container: the name of the pod's own container.
-        removed: what was removed, with the reason.
+        removed: each part that was removed, with the reason.
         turns_anonymous_off: the patch had that flag, which needs the cure of anonymous_health.py.
     """
 
@@ -47,46 +48,47 @@ class CleanPatch:
         if not isinstance(document, list):
             return self._clean(document, ())
         operations = [self._clean_operation(operation) for operation in document]
-        return [operation for operation in operations if operation is not _GONE]
+        return [operation for operation in operations if operation is not _REMOVED]
 
     def _clean_operation(self, operation: Any) -> Any:
         """Clean one operation of a JSON patch, as if its value stood at its path."""
         if not isinstance(operation, dict) or "value" not in operation:
             return operation
         place = tuple(str(operation.get("path")).strip("/").split("/"))
-        for keys in zip(place, place[1:], place[2:], strict=False):
-            if keys[0] == "env":  # the operation does not say which variable it changes
-                return self._remove("a variable", _VARIABLES)
-            if keys[0] == "initContainers" or (keys[0] == "containers" and keys[1] != "0"):
-                return self._remove("a change of a further container", _CONTAINERS)
+        # Look for a path that leads into an item of a list: LIST/INDEX/FIELD.
+        for list_name, index, _ in zip(place, place[1:], place[2:], strict=False):
+            if list_name == "env":  # the operation does not say which variable it changes
+                return self._remove("a variable", _WHY_NO_VARIABLES)
+            if list_name == "initContainers" or (list_name == "containers" and index != "0"):
+                return self._remove("a change of a further container", _WHY_NO_CONTAINERS)
         value = self._clean(operation["value"], place)
-        return _GONE if value is _GONE else {**operation, "value": value}
+        return _REMOVED if value is _REMOVED else {**operation, "value": value}
 
     def _clean(self, value: Any, place: _Place) -> Any:
         parent = place[-2] if len(place) > 1 else ""
         name = str(value.get("name")) if isinstance(value, dict) else ""
         if parent == "env" and not redaction.is_harmless_variable(name):
-            return self._remove(f"the variable {name}", _VARIABLES)
+            return self._remove(f"the variable {name}", _WHY_NO_VARIABLES)
         if parent == "envFrom":
-            return self._remove("envFrom", _VARIABLES)
+            return self._remove("envFrom", _WHY_NO_VARIABLES)
         if parent == "initContainers" or (parent == "containers" and name != self.container):
-            return self._remove(f"the container {name}", _CONTAINERS)
+            return self._remove(f"the container {name}", _WHY_NO_CONTAINERS)
         if isinstance(value, str) and _ANONYMOUS_OFF.fullmatch(value):
             self.turns_anonymous_off = True
-            return _GONE
+            return _REMOVED
         if isinstance(value, list):
             items = [self._clean(item, (*place, str(number))) for number, item in enumerate(value)]
-            kept = [item for item in items if item is not _GONE]
+            kept = [item for item in items if item is not _REMOVED]
             # In a merge patch, an empty list would delete kubeadm's own items.
-            return _GONE if value and not kept else kept
+            return _REMOVED if value and not kept else kept
         if isinstance(value, dict):
             fields = {key: self._clean(item, (*place, str(key))) for key, item in value.items()}
-            return {key: item for key, item in fields.items() if item is not _GONE}
+            return {key: item for key, item in fields.items() if item is not _REMOVED}
         return value
 
-    def _remove(self, what: str, reason: str) -> Any:
-        self.removed.append((what, reason))
-        return _GONE
+    def _remove(self, part: str, reason: str) -> Any:
+        self.removed.append((part, reason))
+        return _REMOVED
 
 
 def merge_fields(base: Any, patch: Any) -> Any:
@@ -94,5 +96,7 @@ def merge_fields(base: Any, patch: Any) -> Any:
     if not isinstance(patch, dict):
         return patch
     base = base if isinstance(base, dict) else {}
-    merged = {**base, **{key: merge_fields(base.get(key), item) for key, item in patch.items()}}
+    merged = dict(base)
+    for key, item in patch.items():
+        merged[key] = merge_fields(base.get(key), item)
     return {key: item for key, item in merged.items() if item is not None}

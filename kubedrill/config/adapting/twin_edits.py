@@ -18,21 +18,23 @@ _NEEDS_LOGIN = "the kubelet's probes have no login; kubedrill allows for that on
 def check(spec: ClusterSpec, collector: FileCollector) -> Imported:
     """Return a twin with the edits that it can have. The collector gets their files."""
     kept: dict[str, tuple[Edit, ...]] = {}
+    # By the reason, and then by the node.
     left_out: dict[str, dict[str, list[Edit]]] = {}
-    for node, of_node in spec.imported.edits.items():
+    for node, node_edits in spec.imported.edits.items():
         # Volumes come last, because each is adapted to the files that flags have brought along.
-        for edit in sorted(of_node, key=lambda edit: edit.type == "volume"):
-            adapted, reason = _adapt(edit, of_node, spec, collector)
+        for edit in sorted(node_edits, key=lambda edit: edit.type == "volume"):
+            adapted, reason = _adapt(edit, node_edits, spec, collector)
             if not reason:
                 kept[node] = (*kept.get(node, ()), adapted)
             elif not edit.is_default:  # otherwise the twin has the default, too
-                left_out.setdefault(reason, {}).setdefault(node, []).append(edit)
+                edits_by_node = left_out.setdefault(reason, {})
+                edits_by_node.setdefault(node, []).append(edit)
 
     untried = []
-    for reason, by_node in left_out.items():
-        for line in edits.describe_all(by_node, spec.node_keys()):
-            collector.tell(f"left out the hand edit {line}: {reason}")
-        fragile = {node: _list_fragile(of_node) for node, of_node in by_node.items()}
+    for reason, edits_by_node in left_out.items():
+        for line in edits.describe_all(edits_by_node, spec.node_keys()):
+            collector.note_change(f"left out the hand edit {line}: {reason}")
+        fragile = {node: _list_fragile(node_edits) for node, node_edits in edits_by_node.items()}
         untried += edits.describe_all(fragile, spec.node_keys())
     return spec.imported.model_copy(update={"edits": kept, "untried": tuple(untried)})
 
@@ -46,13 +48,13 @@ def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, A
 
     kept = {}
     overridden = []
-    for key, of_node in imported.edits.items():
-        kept[key] = tuple(edit for edit in of_node if not is_overridden(edit))
-        overridden += [edit.describe() for edit in of_node if is_overridden(edit)]
+    for key, node_edits in imported.edits.items():
+        kept[key] = tuple(edit for edit in node_edits if not is_overridden(edit))
+        overridden += [edit.describe() for edit in node_edits if is_overridden(edit)]
     reason = "--setting or the drill gives it a value"
     changes = [f"left out the hand edit {edit}: {reason}" for edit in dict.fromkeys(overridden)]
     update = {
-        "edits": {key: of_node for key, of_node in kept.items() if of_node},
+        "edits": {key: node_edits for key, node_edits in kept.items() if node_edits},
         "changes": (*imported.changes, *changes),
     }
     return imported.model_copy(update=update)
@@ -61,8 +63,8 @@ def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, A
 def describe(imported: Imported, nodes: Sequence[str]) -> list[str]:
     """Return the lines that list a twin's hand edits, and those in which control planes differ."""
     groups: dict[str, dict[str, list[Edit]]] = {}
-    for key, of_node in imported.edits.items():
-        for edit in of_node:
+    for key, node_edits in imported.edits.items():
+        for edit in node_edits:
             groups.setdefault(_classify(edit), {}).setdefault(key, []).append(edit)
     lines = []
     for title in sorted(groups):
@@ -81,34 +83,40 @@ def _classify(edit: Edit) -> str:
 
 
 def _list_uneven_settings(imported: Imported, nodes: Sequence[str]) -> list[str]:
-    values = []
+    """Name the settings in which the control planes differ from each other."""
+    values_by_node = []
     for node in nodes:
         if node.startswith("control-plane"):
-            values.append({edit.key: edit.value for edit in imported.edits.get(node, ())})
+            values_by_node.append({edit.key: edit.value for edit in imported.edits.get(node, ())})
     uneven = []
-    for key in sorted(set().union(*values)):
-        if any(key not in of_node or of_node[key] != values[0].get(key) for of_node in values):
+    for key in sorted(set().union(*values_by_node)):
+        first_value = values_by_node[0].get(key)
+        is_even = all(key in values and values[key] == first_value for values in values_by_node)
+        if not is_even:
             uneven.append(f"{key.name} of {key.component}")
     return uneven
 
 
-def _list_fragile(of_node: Sequence[Edit]) -> list[Edit]:
-    return [edit for edit in of_node if not edit.survives]
+def _list_fragile(node_edits: Sequence[Edit]) -> list[Edit]:
+    """Return the edits that an upgrade would drop."""
+    return [edit for edit in node_edits if not edit.survives]
 
 
 def _adapt(
-    edit: Edit, of_node: Sequence[Edit], spec: ClusterSpec, collector: FileCollector
+    edit: Edit, node_edits: Sequence[Edit], spec: ClusterSpec, collector: FileCollector
 ) -> tuple[Edit, str]:
     """Return an edit as the twin gets it, and why it is left out instead; '' if it is not."""
     reason = edit.why_left_out()
     if reason or edit.value is None or edit.type in ("resource", "field"):
         return edit, reason
     component = edits.ARGUMENT_KEYS[edit.component]
-    others = [other for other in of_node if other.component == edit.component]
-    others = [other for other in others if other.value is not None and not other.why_left_out()]
+    siblings = [sibling for sibling in node_edits if sibling.component == edit.component]
+    siblings = [
+        sibling for sibling in siblings if sibling.value is not None and not sibling.why_left_out()
+    ]
 
     if edit.type == "volume":
-        edited_flags = {other.name: other.value for other in others}
+        edited_flags = {sibling.name: sibling.value for sibling in siblings}
         flags = collector.flags.get(component, {}) | edited_flags
         volume = collector.adapt_volume(_as_volume(edit), flags)
         if volume is None:
@@ -118,11 +126,12 @@ def _adapt(
     texts = edit.list_texts()
     if edit.name == "anonymous-auth" and texts[-1].lower() in ("false", "f", "0"):
         return edit, _NEEDS_LOGIN
-    volumes = [_as_volume(other) for other in others if other.type == "volume"]
+    volumes = [_as_volume(sibling) for sibling in siblings if sibling.type == "volume"]
     volumes += spec.extra_volumes.get(component, ())
     reason = collector.copy_file_of(component, edit.name, texts, volumes)
-    kept = collector.drop_unwanted_items(component, edit.name, texts)
-    return edit.model_copy(update={"value": kept if len(kept) > 1 else kept[0]}), reason
+    kept_texts = collector.drop_unwanted_items(component, edit.name, texts)
+    value = kept_texts if len(kept_texts) > 1 else kept_texts[0]
+    return edit.model_copy(update={"value": value}), reason
 
 
 def _as_volume(edit: Edit) -> ExtraVolume:

@@ -19,8 +19,8 @@ _MINIKUBE = {
     "cpus",
     "disk-size",
 }
-# More of the latter. They could be slips in a file of kubedrill, and count only if it has no other
-# keys.
+# Further keys of `minikube config set`. They could be slips in a file of kubedrill, so they count
+# only if the file has no other keys.
 _MINIKUBE_SETTINGS = _MINIKUBE | {
     "driver",
     "memory",
@@ -40,7 +40,7 @@ def expanded(text: str) -> str:
     """
     if not _K3D.search(text):
         return text
-    return _VARIABLE.sub(lambda found: os.environ.get(found[1] or found[2], ""), text)
+    return _VARIABLE.sub(lambda variable: os.environ.get(variable[1] or variable[2], ""), text)
 
 
 def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
@@ -49,7 +49,7 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     Args:
         say: gets a line for each setting that has no counterpart.
     """
-    tool = _tool(file)
+    tool = _detect_tool(file)
     if not tool:
         return file
     # The translations are imported late, since most files need none.
@@ -59,13 +59,12 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     if not file.is_twins:
         say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
-    {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}[tool].translate(
-        translation
-    )
+    translators = {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}
+    translators[tool].translate(translation)
     return translation.result()
 
 
-def _tool(file: ConfigFile) -> str:
+def _detect_tool(file: ConfigFile) -> str:
     """Return the name of the tool that the file is for; '' for kubedrill."""
     if file.is_kubeadms:
         return "kubeadm"

@@ -1,7 +1,7 @@
-"""Translate kubeadm's documents:
-https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/.
+"""Translate kubeadm's documents.
 
 Flags and files are taken as they are here. `file_collector.py` then removes what must not run.
+Reference: https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 
 from kubedrill.config import file_kinds, production, versions
 from kubedrill.config.foreign import kind
-from kubedrill.config.foreign.translation import Part, Translation, dotted, ipv4
+from kubedrill.config.foreign.translation import Keys, Part, Translation, dotted, ipv4
 from kubedrill.config.value_types import nearest
 from kubedrill.errors import InvalidSpec
 
@@ -21,11 +21,15 @@ _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
 # The first kubeadm that refuses v1beta3 (cmd/kubeadm/app/util/config/common.go).
 _WITHOUT_V1BETA3 = (1, 37)
 _KINDS = {
-    "kubeadm.k8s.io": " ".join(
-        f"{name}Configuration" for name in ("Cluster", "Init", "Join", "Reset", "Upgrade")
+    "kubeadm.k8s.io": (
+        "ClusterConfiguration",
+        "InitConfiguration",
+        "JoinConfiguration",
+        "ResetConfiguration",
+        "UpgradeConfiguration",
     ),
-    "kubelet.config.k8s.io": "KubeletConfiguration CredentialProviderConfig",
-    "kubeproxy.config.k8s.io": "KubeProxyConfiguration",
+    "kubelet.config.k8s.io": ("KubeletConfiguration", "CredentialProviderConfig"),
+    "kubeproxy.config.k8s.io": ("KubeProxyConfiguration",),
 }
 # By IP version, the prefixes that spec.py accepts, and that have room for the five nodes of a
 # drill.
@@ -37,31 +41,51 @@ _PREFIXES = {
 }
 _OWN_WAY = "kubedrill installs and joins nodes its own way"
 _ADD_ONS = "the cluster gets kube-proxy, CoreDNS and flannel"
-# kubeadm's fields without a counterpart, by the reason.
-_FIELDS = {
-    "controlPlaneEndpoint certSANs serverCertSANs peerCertSANs "
+# Why each of kubeadm's fields without a counterpart is left out.
+_REASONS = {
+    "controlPlaneEndpoint": production.ADDRESSES,
+    "certSANs": production.ADDRESSES,
+    "serverCertSANs": production.ADDRESSES,
+    "peerCertSANs": production.ADDRESSES,
     "localAPIEndpoint": production.ADDRESSES,
     "name": "kubedrill names the nodes",
-    "imageRepository imageTag imagePullPolicy imagePullSerial": production.IMAGES,
-    "certificatesDir encryptionAlgorithm certificateValidityPeriod": production.CERTIFICATES,
-    "caCertificateValidityPeriod caCertPath bootstrapTokens "
-    "certificateKey discovery": production.CERTIFICATES,
-    "timeouts timeoutForControlPlane ignorePreflightErrors dryRun featureGates "
+    "imageRepository": production.IMAGES,
+    "imageTag": production.IMAGES,
+    "imagePullPolicy": production.IMAGES,
+    "imagePullSerial": production.IMAGES,
+    "certificatesDir": production.CERTIFICATES,
+    "encryptionAlgorithm": production.CERTIFICATES,
+    "certificateValidityPeriod": production.CERTIFICATES,
+    "caCertificateValidityPeriod": production.CERTIFICATES,
+    "caCertPath": production.CERTIFICATES,
+    "bootstrapTokens": production.CERTIFICATES,
+    "certificateKey": production.CERTIFICATES,
+    "discovery": production.CERTIFICATES,
+    "timeouts": _OWN_WAY,
+    "timeoutForControlPlane": _OWN_WAY,
+    "ignorePreflightErrors": _OWN_WAY,
+    "dryRun": _OWN_WAY,
+    "featureGates": _OWN_WAY,
     "controlPlane": _OWN_WAY,
-    "skipPhases disabled": _ADD_ONS,
+    "skipPhases": _ADD_ONS,
+    "disabled": _ADD_ONS,
     "criSocket": "nodes run containerd",
     "dataDir": production.USUAL_PATHS,
     "extraEnvs": "variables may hold proxies and credentials",
     "clusterName": "--name names the cluster",
 }
-_REASONS = {field: reason for fields, reason in _FIELDS.items() for field in fields.split()}
-_TRANSLATED = (
-    "networking podSubnet serviceSubnet dnsDomain kubernetesVersion etcd local external extraArgs"
-)
-_KNOWN = [
+_KNOWN_FIELDS = [
     *_REASONS,
     *kind.COMPONENTS,
-    *_TRANSLATED.split(),
+    "networking",
+    "podSubnet",
+    "serviceSubnet",
+    "dnsDomain",
+    "kubernetesVersion",
+    "etcd",
+    "local",
+    "external",
+    "extraArgs",
     "extraVolumes",
     "nodeRegistration",
     "kubeletExtraArgs",
@@ -79,133 +103,139 @@ USUAL = {
 }
 
 
-def translate(to: Translation) -> None:
+def translate(translation: Translation) -> None:
     """Translate all documents. The file's content has them by their kinds."""
-    documents = {name: to.top.part(name) for name in list(to.top.left)}
+    documents = {name: translation.top.part(name) for name in list(translation.top.remaining)}
     for document in documents.values():
-        _require_version(to, document)
-    empty = to.top.part("")
-    registrations: list[kind.Flags] = []
-    for name, role in (("InitConfiguration", "control-plane"), ("JoinConfiguration", "worker")):
-        registrations.append(_translate_node(to, documents.pop(name, empty), role))
-    # Nodes of both roles get the same flags. Those that only one role has are no less the user's.
-    for flag, (value, origin) in {
-        key: item for flags in registrations for key, item in flags.items()
-    }.items():
-        to.put(("extraArgs", "kubelet", flag), value, origin)
-    _translate_fields(to, documents.pop("KubeletConfiguration", empty), "kubeletConfig")
-    _translate_proxy(to, documents.pop("KubeProxyConfiguration", empty))
-    _translate_cluster(to, documents.pop("ClusterConfiguration", empty))
+        _require_version(translation, document)
+    empty = translation.top.part("")
+    # Nodes of both roles get the same flags, also those that the file has for only one role.
+    kubelet_flags = _translate_node(
+        translation, documents.pop("InitConfiguration", empty), "control-plane"
+    )
+    kubelet_flags |= _translate_node(
+        translation, documents.pop("JoinConfiguration", empty), "worker"
+    )
+    for flag, (value, origin) in kubelet_flags.items():
+        translation.put(("extraArgs", "kubelet", flag), value, origin)
+    _translate_fields(translation, documents.pop("KubeletConfiguration", empty), "kubeletConfig")
+    _translate_proxy(translation, documents.pop("KubeProxyConfiguration", empty))
+    _translate_cluster(translation, documents.pop("ClusterConfiguration", empty))
     for name in documents:
-        to.leave_out((name,), "it is no part of a new cluster")
+        translation.leave_out((name,), "it is no part of a new cluster")
 
 
-def _require_version(to: Translation, document: Part) -> None:
-    version, origin = document.text("apiVersion"), (*document.path, "apiVersion")
-    name, known = document.text("kind"), _KINDS.get(version.partition("/")[0], "").split()
+def _require_version(translation: Translation, document: Part) -> None:
+    """Raise unless kubedrill reads the document's apiVersion, and that version has its kind."""
+    version = document.text("apiVersion")
+    name = document.text("kind")
     document.take("metadata")
+    origin = (*document.path, "apiVersion")
     if version.startswith("kubeadm.k8s.io/") and version not in _VERSIONS:
         raise InvalidSpec(
-            f"{to.file.name} is a file of kubeadm, but kubedrill reads only v1beta3 and v1beta4",
-            evidence=[f"line {to.file.line(origin)}: apiVersion: {version}"],
+            f"{translation.file.name} is a file of kubeadm, "
+            "but kubedrill reads only v1beta3 and v1beta4",
+            evidence=[f"line {translation.file.line(origin)}: apiVersion: {version}"],
             todo=["convert it: kubeadm config migrate", file_kinds.USE_LIKE],
         )
-    for group, kinds in _KINDS.items():
-        if known and name not in known and name in kinds.split():
-            raise InvalidSpec(
-                f"{to.file.locate(origin)}: {name} belongs to {group}, not to {version}"
-            )
-    if known and name not in known:
-        raise InvalidSpec(
-            f"{to.file.locate(origin)}: {version} has no kind {name}{nearest(name, known)}"
-        )
-    _check_form_of_flags(to, document.left, document.path, version)
+    valid_kinds = _KINDS.get(version.partition("/")[0])
+    if valid_kinds and name not in valid_kinds:
+        place = translation.file.locate(origin)
+        for group, kinds in _KINDS.items():
+            if name in kinds:
+                raise InvalidSpec(f"{place}: {name} belongs to {group}, not to {version}")
+        raise InvalidSpec(f"{place}: {version} has no kind {name}{nearest(name, valid_kinds)}")
+    _check_form_of_flags(translation, document.remaining, document.path, version)
 
 
 def _check_form_of_flags(
-    to: Translation, fields: dict[str, Any], path: tuple[object, ...], version: str
+    translation: Translation, fields: dict[str, Any], path: Keys, version: str
 ) -> None:
     """Say if flags have the form of kubeadm's other version. kubedrill reads both."""
-    form = "map" if version.endswith("v1beta3") else "list"
+    valid_form = "map" if version.endswith("v1beta3") else "list"
     for key, value in fields.items():
-        if (
-            key in ("extraArgs", "kubeletExtraArgs")
-            and value
-            and isinstance(value, dict) != (form == "map")
-        ):
-            to.tell(
-                (*path, key), f"kubeadm itself would refuse this: in {version}, {key} is a {form}"
-            )
+        form = "map" if isinstance(value, dict) else "list"
+        if key in ("extraArgs", "kubeletExtraArgs") and value and form != valid_form:
+            remark = f"kubeadm itself would refuse this: in {version}, {key} is a {valid_form}"
+            translation.tell((*path, key), remark)
         elif isinstance(value, dict):
-            _check_form_of_flags(to, value, (*path, key), version)
+            _check_form_of_flags(translation, value, (*path, key), version)
 
 
-def _translate_node(to: Translation, document: Part, role: str) -> kind.Flags:
+def _translate_node(translation: Translation, document: Part, role: str) -> kind.Flags:
+    """Translate an InitConfiguration or a JoinConfiguration, and return the kubelet's flags."""
     role = "control-plane" if document.has("controlPlane") else role
-    registration, patches = document.part("nodeRegistration"), document.part("patches")
+    registration = document.part("nodeRegistration")
+    patches = document.part("patches")
     flags: dict[str, kind.Flags] = {role: {}}
-    kind.register(to, registration, [role], flags)
-    _translate_patches(to, patches)
-    _finish(to, registration, patches, document)
+    kind.translate_registration(translation, registration, [role], flags)
+    _translate_patches(translation, patches)
+    _report_remaining_fields(translation, registration, patches, document)
     return flags[role]
 
 
-def _translate_patches(to: Translation, patches: Part) -> None:
+def _translate_patches(translation: Translation, patches: Part) -> None:
     """Take the patches of the first control plane, or else those of joining nodes."""
     directory = patches.text("directory")
-    earlier = to.get("patches")
+    earlier = translation.get("patches")
     if directory and not earlier:
-        to.put(("patches",), directory, patches.path)
+        translation.put(("patches",), directory, patches.path)
     elif directory and directory.rstrip("/") != earlier.rstrip("/"):
-        to.leave_out(patches.path, f"all nodes get the patches in {earlier}; move these there")
+        translation.leave_out(
+            patches.path, f"all nodes get the patches in {earlier}; move these there"
+        )
 
 
-def _translate_cluster(to: Translation, cluster: Part) -> None:
-    _translate_version(to, cluster.text("kubernetesVersion"), (*cluster.path, "kubernetesVersion"))
-    networking, etcd = cluster.part("networking"), cluster.part("etcd")
+def _translate_cluster(translation: Translation, cluster: Part) -> None:
+    _translate_version(
+        translation, cluster.text("kubernetesVersion"), (*cluster.path, "kubernetesVersion")
+    )
+    networking = cluster.part("networking")
+    etcd = cluster.part("etcd")
+    _translate_networking(translation, networking)
+    if etcd.take("external"):
+        origin = (*etcd.path, "external")
+        translation.put(("etcd",), "external", origin)
+        translation.tell(origin, "three new nodes of this cluster replace the external etcd")
+    components = {component: cluster.part(key) for key, component in kind.COMPONENTS.items()}
+    components["etcd"] = etcd.part("local")
+    for component, part in components.items():
+        _translate_component(translation, part, component)
+    add_ons = (cluster.part("dns"), cluster.part("proxy"))
+    _report_remaining_fields(translation, networking, etcd, *components.values(), *add_ons, cluster)
+
+
+def _translate_networking(translation: Translation, networking: Part) -> None:
     for key in ("podSubnet", "serviceSubnet"):
         if subnets := networking.text(key):
-            _translate_subnets(to, key, subnets, (*networking.path, key))
+            _translate_subnets(translation, key, subnets, (*networking.path, key))
     if domain := networking.text("dnsDomain"):
-        to.put(
-            ("extraArgs", "kubeletConfig", "clusterDomain"),
-            json.dumps(domain),
-            (*networking.path, "dnsDomain"),
-        )
-    if etcd.take("external"):
-        to.put(("etcd",), "external", (*etcd.path, "external"))
-        to.tell(
-            (*etcd.path, "external"), "three new nodes of this cluster replace the external etcd"
-        )
-    parts = {component: cluster.part(key) for key, component in kind.COMPONENTS.items()} | {
-        "etcd": etcd.part("local")
-    }
-    for component, part in parts.items():
-        for flag, value in part.flags("extraArgs").items():
-            to.put(
-                ("extraArgs", component, flag),
-                "" if value is None else value,
-                (*part.path, "extraArgs", flag),
-            )
-        if component != "etcd" and (volumes := part.take("extraVolumes")):
-            to.put(("extraVolumes", component), volumes, (*part.path, "extraVolumes"))
-    _finish(
-        to, networking, etcd, *parts.values(), cluster.part("dns"), cluster.part("proxy"), cluster
-    )
+        setting = ("extraArgs", "kubeletConfig", "clusterDomain")
+        translation.put(setting, json.dumps(domain), (*networking.path, "dnsDomain"))
 
 
-def _translate_subnets(to: Translation, key: str, subnets: str, origin: tuple[object, ...]) -> None:
+def _translate_component(translation: Translation, part: Part, component: str) -> None:
+    for flag, value in part.flags("extraArgs").items():
+        origin = (*part.path, "extraArgs", flag)
+        translation.put(("extraArgs", component, flag), "" if value is None else value, origin)
+    if component == "etcd":  # kubeadm has no extraVolumes for etcd
+        return
+    if volumes := part.take("extraVolumes"):
+        translation.put(("extraVolumes", component), volumes, (*part.path, "extraVolumes"))
+
+
+def _translate_subnets(translation: Translation, key: str, subnets: str, origin: Keys) -> None:
     if _is_usable(key, subnets):
-        to.subnets(key, subnets, origin)
+        translation.put_subnets(key, subnets, origin)
     elif _is_usable(key, ipv4(subnets)):
-        to.subnets(key, ipv4(subnets), origin)
-        to.tell(
+        translation.put_subnets(key, ipv4(subnets), origin)
+        translation.tell(
             origin,
             f"of {key}, only {ipv4(subnets)} stays: "
             "kubedrill's nodes need another size of IPv6 subnet",
         )
     else:
-        to.leave_out(origin, f"{subnets} is no subnet with room for all nodes")
+        translation.leave_out(origin, f"{subnets} is no subnet with room for all nodes")
 
 
 def _is_usable(key: str, subnets: str) -> bool:
@@ -216,74 +246,77 @@ def _is_usable(key: str, subnets: str) -> bool:
     return all(network.prefixlen in _PREFIXES[key, network.version] for network in networks)
 
 
-def _translate_version(to: Translation, written: str, origin: tuple[object, ...]) -> None:
-    found = re.search(r"1\.\d+(\.\d+)?", written)
-    if not found:
+def _translate_version(translation: Translation, written: str, origin: Keys) -> None:
+    match = re.search(r"1\.\d+(\.\d+)?", written)
+    if not match:
         if written:
-            to.leave_out(origin, "it names no version; choose one with --kubernetes")
+            translation.leave_out(origin, "it names no version; choose one with --kubernetes")
         return
-    version = found[0]
-    to.put(("imported", "kubernetes"), version, origin)
+    version = match[0]
+    translation.put(("imported", "kubernetes"), version, origin)
     if versions.number(version) < versions.number(versions.OLDEST_MINOR):
-        to.put(("kubernetes",), versions.OLDEST_MINOR, origin)
-        to.tell(
+        translation.put(("kubernetes",), versions.OLDEST_MINOR, origin)
+        translation.tell(
             origin,
             f"kubedrill cannot run Kubernetes {version}; "
             f"the nearest version is {versions.OLDEST_MINOR}",
         )
     else:
-        to.kubernetes(version, origin)
+        translation.put_version(version, origin)
     if versions.number(version) >= _WITHOUT_V1BETA3:
-        _warn_of_v1beta3(to, version)
+        _warn_of_v1beta3(translation, version)
 
 
-def _warn_of_v1beta3(to: Translation, version: str) -> None:
+def _warn_of_v1beta3(translation: Translation, version: str) -> None:
     remark = (
         f"kubeadm {version} itself would refuse v1beta3; with an older one, run: "
         "kubeadm config migrate"
     )
-    for name, document in to.file.content.items():
+    for name, document in translation.file.content.items():
         if document.get("apiVersion") == _VERSIONS[0]:
-            to.tell((name, "apiVersion"), remark)
+            translation.tell((name, "apiVersion"), remark)
 
 
-def _translate_proxy(to: Translation, proxy: Part) -> None:
-    mode, origin = proxy.text("mode"), (*proxy.path, "mode")
+def _translate_proxy(translation: Translation, proxy: Part) -> None:
+    mode = proxy.text("mode")
+    origin = (*proxy.path, "mode")
     if mode in ("iptables", "nftables"):
-        to.put(("proxyMode",), mode, origin)
+        translation.put(("proxyMode",), mode, origin)
     elif mode:
-        to.leave_out(origin, "kube-proxy runs with iptables or nftables")
-    _translate_fields(to, proxy, "kubeProxy")
+        translation.leave_out(origin, "kube-proxy runs with iptables or nftables")
+    _translate_fields(translation, proxy, "kubeProxy")
 
 
-def _translate_fields(to: Translation, document: Part, component: str) -> None:
-    """kubeadm itself checks these fields, in the first node.
+def _translate_fields(translation: Translation, document: Part, component: str) -> None:
+    """Pass on the fields of the kubelet or of kube-proxy. kubeadm checks them in the first node.
 
-    Printed ones hold zeros for defaults.
+    A configuration that kubeadm has printed holds zeros in place of defaults.
     """
-    for field, value in document.left.items():
+    for field, value in document.remaining.items():
         if value not in ("", "0s"):
-            to.put(("extraArgs", component, field), json.dumps(value), (*document.path, field))
+            translation.put(
+                ("extraArgs", component, field), json.dumps(value), (*document.path, field)
+            )
 
 
-def _finish(to: Translation, *parts: Part) -> None:
+def _report_remaining_fields(translation: Translation, *parts: Part) -> None:
     """Report the fields without a counterpart, and refuse those that kubeadm does not have."""
     for part in parts:
-        for field in part.left.keys() - _REASONS.keys():
+        for field in part.remaining.keys() - _REASONS.keys():
             origin = (*part.path, field)
             raise InvalidSpec(
-                f"invalid cluster configuration ({to.file.name})",
+                f"invalid cluster configuration ({translation.file.name})",
                 evidence=[
-                    f"line {to.file.line(origin)}: "
+                    f"line {translation.file.line(origin)}: "
                     f"kubeadm has no field {dotted(origin)}{_suggest(field)}"
                 ],
                 todo=["nothing was created; correct the file and run the command again"],
             )
-        to.leave_out_rest(part, _REASONS, USUAL)
+        translation.leave_out_rest(part, _REASONS, USUAL)
 
 
 def _suggest(field: str) -> str:
-    if field in _KNOWN:
+    if field in _KNOWN_FIELDS:
         return "; it belongs at another place"
-    hint = nearest(field, _KNOWN)
+    hint = nearest(field, _KNOWN_FIELDS)
     return hint if hint.endswith("?") else ""

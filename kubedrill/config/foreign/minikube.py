@@ -1,11 +1,13 @@
-"""Translate a profile of minikube (~/.minikube/profiles/NAME/config.json),
-or what `minikube config set` wrote.
+"""Translate a profile of minikube, or what `minikube config set` wrote.
+
+A profile is the file ~/.minikube/profiles/NAME/config.json.
 """
 
 from __future__ import annotations
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config.foreign.mounts import KEEP_VOLUMES
-from kubedrill.config.foreign.translation import Translation
+from kubedrill.config.foreign.translation import Part, Translation
 
 # Components in minikube's ExtraOptions.
 _COMPONENTS = {
@@ -40,6 +42,7 @@ _REASONS = {
     "vm-driver": "nodes are containers; for VMs: --provider vagrant",
     "GPUs": "nodes get no GPUs",
 }
+# minikube's defaults, in lower case. Nobody chose them, so they are not reported.
 _USUAL = {
     "ContainerRuntime": "containerd",
     "container-runtime": "containerd",
@@ -51,50 +54,62 @@ _USUAL = {
 }
 
 
-def translate(to: Translation) -> None:
+@old_parameters(to="translation")
+def translate(translation: Translation) -> None:
     """Translate the whole file."""
-    top = to.top
+    top = translation.top
     config = top.part("KubernetesConfig")
-    name = "Name" if "Name" in top.left else "profile"
-    if written := top.text(name):
-        to.put(("name",), written, (name,))
-    nodes = top.parts("Nodes")
-    planes = sum(
-        node.text("ControlPlane", "true" if len(nodes) == 1 else "false").lower() == "true"
-        for node in nodes
-    )
-    to.put(("controlPlanes",), planes or 1, ("Nodes",))
-    to.put(("workers",), max(len(nodes) - planes, 0), ("Nodes",))
-    to.open_control_planes(("Nodes",))
-    for key in ("Memory", "memory", "CPUs", "cpus"):
-        written = top.text(key)
-        for role in ("control-plane", "worker"):
-            to.size(role, key.lower(), written, (key,))
-    if "ContainerVolumeMounts" in top.left:
+    name_key = "Name" if "Name" in top.remaining else "profile"
+    if name := top.text(name_key):
+        translation.put(("name",), name, (name_key,))
+    _translate_nodes(translation, top)
+    if "ContainerVolumeMounts" in top.remaining:
         top.take("MountString")  # the same directory
-    for part, version, gates in (
-        (config, "KubernetesVersion", "FeatureGates"),
-        (top, "kubernetes-version", "feature-gates"),
-    ):
-        if written := part.text(version):
-            to.kubernetes(written, (*part.path, version))
-        if written := part.text(gates):
-            to.put(("featureGates",), written, (*part.path, gates))
+    _translate_version_and_gates(translation, config, "KubernetesVersion", "FeatureGates")
+    _translate_version_and_gates(translation, top, "kubernetes-version", "feature-gates")
     if subnet := config.text("ServiceCIDR"):
-        to.put(("serviceSubnet",), subnet, (*config.path, "ServiceCIDR"))
-    if config.left.get("CNI") == "false":
-        to.put(("network",), "none", (*config.path, "CNI"))
+        translation.put(("serviceSubnet",), subnet, (*config.path, "ServiceCIDR"))
+    if config.remaining.get("CNI") == "false":
+        translation.put(("network",), "none", (*config.path, "CNI"))
     for option in config.parts("ExtraOptions"):
-        component, key = option.text("Component"), option.text("Key")
-        if component in _COMPONENTS:
-            to.add_flag(_COMPONENTS[component], key, option.text("Value"), option.path)
-        elif (component, key) == ("kubeadm", "pod-network-cidr"):
-            to.put(("podSubnet",), option.text("Value"), option.path)
-        else:
-            to.leave_out(option.path, f"{component}.{key} has no counterpart")
-    addons = [addon for addon, on in top.pairs("Addons").items() if on == "true"]
-    if set(addons) - {"default-storageclass", "storage-provisioner"}:
-        to.leave_out(("Addons",), _REASONS["Addons"])
+        _translate_extra_option(translation, option)
+    addons = {addon for addon, is_enabled in top.pairs("Addons").items() if is_enabled == "true"}
+    if addons - {"default-storageclass", "storage-provisioner"}:
+        translation.leave_out(("Addons",), _REASONS["Addons"])
     for part in (config, top):
-        part.left = {key: value for key, value in part.left.items() if key in _REASONS}
-        to.leave_out_rest(part, _REASONS, _USUAL)
+        part.remaining = {key: value for key, value in part.remaining.items() if key in _REASONS}
+        translation.leave_out_rest(part, _REASONS, _USUAL)
+
+
+def _translate_nodes(translation: Translation, top: Part) -> None:
+    """Set the numbers and the sizes of nodes."""
+    nodes = top.parts("Nodes")
+    default = "true" if len(nodes) == 1 else "false"
+    control_planes = sum(node.text("ControlPlane", default).lower() == "true" for node in nodes)
+    translation.put(("controlPlanes",), control_planes or 1, ("Nodes",))
+    translation.put(("workers",), max(len(nodes) - control_planes, 0), ("Nodes",))
+    translation.open_control_planes(("Nodes",))
+    for key in ("Memory", "memory", "CPUs", "cpus"):
+        size = top.text(key)
+        for role in ("control-plane", "worker"):
+            translation.put_size(role, key.lower(), size, (key,))
+
+
+def _translate_version_and_gates(
+    translation: Translation, part: Part, version_key: str, gates_key: str
+) -> None:
+    if version := part.text(version_key):
+        translation.put_version(version, (*part.path, version_key))
+    if gates := part.text(gates_key):
+        translation.put(("featureGates",), gates, (*part.path, gates_key))
+
+
+def _translate_extra_option(translation: Translation, option: Part) -> None:
+    component = option.text("Component")
+    flag = option.text("Key")
+    if component in _COMPONENTS:
+        translation.add_flag(_COMPONENTS[component], flag, option.text("Value"), option.path)
+    elif component == "kubeadm" and flag == "pod-network-cidr":
+        translation.put(("podSubnet",), option.text("Value"), option.path)
+    else:
+        translation.leave_out(option.path, f"{component}.{flag} has no counterpart")

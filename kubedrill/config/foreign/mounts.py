@@ -43,7 +43,7 @@ _READ_BY_K3S = {
 # Directories that only the other tool's node knows. A flag or a pod may still name a file there.
 _UNKNOWN_HERE = ("/var/lib/rancher", "/etc/rancher", "/kind")
 # k3d's names for paths: K3sPathShortcuts in its pkg/types/k3s/paths.go.
-_SHORT = {
+_K3D_SHORTCUTS = {
     "k3s-storage": f"{_K3S}/storage",
     "k3s-manifests": f"{_K3S}/server/manifests",
     "k3s-manifests-custom": f"{_K3S}/server/manifests/custom",
@@ -53,10 +53,10 @@ _SHORT = {
 }
 
 
-def of_k3d(target: str) -> str:
+def expand_k3d_shortcut(target: str) -> str:
     """Return a path in a node of k3d, without the short name with which it may begin."""
     first, slash, rest = target.partition("/")
-    return _SHORT.get(first, first) + slash + rest
+    return _K3D_SHORTCUTS.get(first, first) + slash + rest
 
 
 def holds_volumes(target: str, storage: Collection[str] = ()) -> bool:
@@ -65,7 +65,7 @@ def holds_volumes(target: str, storage: Collection[str] = ()) -> bool:
 
 
 def translate(
-    to: Translation,
+    translation: Translation,
     node: str,
     host: str,
     target: str,
@@ -74,45 +74,45 @@ def translate(
     read_only: bool,
     storage: Collection[str] = (),
 ) -> None:
-    """Mount a path of the host where it has the same effect as in the other tool,
-    or report that it is left out.
+    """Mount a host path where it has the same effect as in the other tool, or else report it.
 
     Args:
         storage: further directories in which the file tells the other tool to keep
             PersistentVolumes.
     """
     if not target.startswith("/"):  # a mistake, which the spec reports
-        to.mount(node, host, target, origin, read_only=read_only)
+        translation.mount(node, host, target, origin, read_only=read_only)
         return
-    if why := _why_not(host, target, flannel=to.has_flannel()):
-        to.leave_out(origin, f"{why}; {KEEP_VOLUMES}" if holds_volumes(target, storage) else why)
+    if reason := _explain_refusal(host, target, flannel=translation.has_flannel()):
+        if holds_volumes(target, storage):
+            reason += f"; {KEEP_VOLUMES}"
+        translation.leave_out(origin, reason)
         return
-    # By the translation of an earlier mount.
-    if to.is_mounted(node, node_paths.normal(target), host):
+    node_path = node_paths.normal(target)
+    if translation.is_mounted(node, node_path, host):  # by the translation of an earlier mount
         return
     # The path stays, too: a PersistentVolume or a hostPath in the user's manifests may name it.
-    to.mount(node, host, target, origin, read_only=read_only)
-    if node_paths.normal(target) in map(node_paths.normal, (*_STORAGE, *storage)):
-        if to.is_mounted(node, VOLUMES):
-            to.tell(
-                origin,
-                f"PersistentVolumes go to the directory that is mounted at {VOLUMES}, "
-                f"not at {target}",
-            )
-        else:
-            to.mount(node, host, VOLUMES, origin, read_only=read_only)
-            to.tell(
-                origin,
-                f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes",
-            )
-    elif holds_volumes(target, storage) and node_paths.normal(target) != "/tmp":
-        to.tell(origin, f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}")
+    translation.mount(node, host, target, origin, read_only=read_only)
+
+    is_storage = node_path in map(node_paths.normal, (*_STORAGE, *storage))
+    if is_storage and translation.is_mounted(node, VOLUMES):
+        remark = (
+            f"PersistentVolumes go to the directory that is mounted at {VOLUMES}, not at {target}"
+        )
+    elif is_storage:
+        translation.mount(node, host, VOLUMES, origin, read_only=read_only)
+        remark = f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes"
+    elif holds_volumes(target, storage) and node_path != "/tmp":
+        remark = f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}"
     elif any(node_paths.is_within(target, prefix) for prefix in _UNKNOWN_HERE):
-        to.tell(origin, f"{target} is mounted, but has no meaning in a node of kubedrill")
+        remark = f"{target} is mounted, but has no meaning in a node of kubedrill"
+    else:
+        return
+    translation.tell(origin, remark)
 
 
-def _why_not(host: str, target: str, *, flannel: bool) -> str:
-    for path, why in _READ_BY_K3S.items():
+def _explain_refusal(host: str, target: str, *, flannel: bool) -> str:
+    for path, reason in _READ_BY_K3S.items():
         if node_paths.is_within(target, path):
-            return why.format(host=shlex.quote(host))
+            return reason.format(host=shlex.quote(host))
     return node_paths.clash(target, flannel=flannel)

@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill._renamed import OldName
 from kubedrill.config import node_paths
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, SMALLEST
@@ -16,27 +17,35 @@ from kubedrill.config.value_types import as_arguments, as_cores, as_mebibytes, a
 from kubedrill.config.versions import ABOUT
 from kubedrill.errors import InvalidSpec
 
+# The path of a key in a file: ("nodes", 0, "image").
 Keys = tuple[object, ...]
 _LOOPBACK = ("127.0.0.1", "localhost", "::1")
 IPV4_FIRST = "IPv4 is the primary family of a dual-stack cluster, whatever the order"
 
 
 class Part:
-    """Keys at one place of the file. A translation takes those that it knows."""
+    """One mapping in the other tool's file.
+
+    Most methods take a key: they return its value, and remove it from `remaining`. So at the end,
+    `remaining` has the keys that were not translated.
+    """
 
     def __init__(self, file: ConfigFile, given: object, path: Keys) -> None:
-        self.path, self._file = path, file
-        keys = self._keys(given, path)
-        self._given = {key for key, value in keys.items() if value is not None}
-        self.left = {key: value for key, value in keys.items() if value not in (None, [], {})}
+        self.path = path
+        self._file = file
+        mapping = self._as_mapping(given, path)
+        self._given_keys = {key for key, value in mapping.items() if value is not None}
+        self.remaining = {
+            key: value for key, value in mapping.items() if value not in (None, [], {})
+        }
 
     def has(self, key: str) -> bool:
-        """Return whether the file has a key, be it with an empty list."""
-        return key in self._given
+        """Return whether the file has a key, even if its value is an empty list."""
+        return key in self._given_keys
 
     def take(self, key: str, default: Any = None) -> Any:
-        """Return a value, which is no longer left."""
-        return self.left.pop(key, default)
+        """Return the value of a key, and remove the key from `remaining`."""
+        return self.remaining.pop(key, default)
 
     def text(self, key: str, default: str = "") -> str:
         """Take a value as text."""
@@ -44,19 +53,16 @@ class Part:
 
     def pairs(self, key: str) -> dict[str, Any]:
         """Take keys that the user chose, such as labels. Some may have no value."""
-        path = (*self.path, key)
-        return {
-            name: "" if value is None else value
-            for name, value in self._keys(self.take(key, {}), path).items()
-        }
+        mapping = self._as_mapping(self.take(key, {}), (*self.path, key))
+        return {name: "" if value is None else value for name, value in mapping.items()}
 
     def flags(self, key: str) -> dict[str, Any]:
         """Take the flags of a component, in either form that kubeadm has had."""
         path = (*self.path, key)
         try:
-            return self._keys(as_arguments(self.take(key)), path)
+            return self._as_mapping(as_arguments(self.take(key)), path)
         except ValueError as error:
-            raise self._invalid(path, str(error)) from None
+            raise self._make_error(path, str(error)) from None
 
     def part(self, key: str) -> Part:
         """Take the keys below a key."""
@@ -64,66 +70,69 @@ class Part:
 
     def parts(self, key: str) -> list[Part]:
         """Take a list whose items have keys."""
-        items = self.take(key, [])
-        items = items if isinstance(items, list) else [items]
-        return [
-            Part(self._file, item, (*self.path, key, number)) for number, item in enumerate(items)
-        ]
+        parts = []
+        for index, item in enumerate(self._take_list(key)):
+            parts.append(Part(self._file, item, (*self.path, key, index)))
+        return parts
 
     def documents(self, key: str) -> list[Part]:
         """Take a list of texts that are YAML themselves."""
-        found = []
-        items = self.take(key, [])
-        for number, text in enumerate(items if isinstance(items, list) else [items]):
-            path = (*self.path, key, number)
+        parts = []
+        for index, text in enumerate(self._take_list(key)):
+            path = (*self.path, key, index)
             try:
-                found += [
-                    Part(self._file, document, path)
-                    for document in yaml.safe_load_all(str(text))
-                    if document
-                ]
+                for document in yaml.safe_load_all(str(text)):
+                    if document:
+                        parts.append(Part(self._file, document, path))
             except yaml.YAMLError as error:
-                raise self._invalid(path, "; ".join(str(error).splitlines())) from error
-        return found
+                raise self._make_error(path, "; ".join(str(error).splitlines())) from error
+        return parts
 
-    def _keys(self, given: object, path: Keys) -> dict[str, Any]:
+    def _take_list(self, key: str) -> list[Any]:
+        value = self.take(key, [])
+        return value if isinstance(value, list) else [value]
+
+    def _as_mapping(self, given: object, path: Keys) -> dict[str, Any]:
         if not isinstance(given, Mapping):
-            raise self._invalid(
-                path,
-                "write keys and values below it, "
-                f"not {'a list' if isinstance(given, list) else repr(given)}",
-            )
+            description = "a list" if isinstance(given, list) else repr(given)
+            raise self._make_error(path, f"write keys and values below it, not {description}")
         return {str(key): value for key, value in given.items()}
 
-    def _invalid(self, path: Keys, why: str) -> InvalidSpec:
+    def _make_error(self, path: Keys, reason: str) -> InvalidSpec:
         return InvalidSpec(
             f"invalid cluster configuration ({self._file.name})",
-            evidence=[f"line {self._file.line(path)}: {dotted(path)}: {why}"],
+            evidence=[f"line {self._file.line(path)}: {dotted(path)}: {reason}"],
             todo=["nothing was created; correct the file and run the command again"],
         )
 
+    # Name of earlier releases.
+    left = OldName("remaining")
+
 
 class Translation:
-    """Settings for kubedrill, with the place in the file where each comes from."""
+    """The settings for kubedrill that a translator has gathered so far.
+
+    Each method takes an `origin`: the path in the other tool's file from which a setting comes. It
+    gives messages their line numbers.
+    """
 
     def __init__(self, file: ConfigFile, say: Callable[[str], None]) -> None:
         self.top = Part(file, file.content, ())
-        self.file, self._say = file, say
+        self.file = file
+        self._say = say
         self._settings: dict[str, Any] = {}
         self._origins: dict[Keys, Keys] = {}
+        # The line and the message of each difference, by a text that is equal for repetitions.
         self._differences: dict[str, tuple[int, str]] = {}
 
     def put(self, path: Sequence[str], value: object, origin: Keys) -> None:
         """Set a value. `path` is the key, and the keys above it."""
-        place = self._settings
-        for key in path[:-1]:
-            place = place.setdefault(key, {})
-        earlier = self._origins.get(tuple(path))
-        if earlier and place[path[-1]] != value and path[0] != "nodes":
-            self.tell(
-                earlier, f"{dotted(tuple(path))} is replaced by line {self.file.line(origin)}"
-            )
-        place[path[-1]] = value
+        parent = self._find_parent(path)
+        earlier_origin = self._origins.get(tuple(path))
+        if earlier_origin and parent[path[-1]] != value and path[0] != "nodes":
+            line = self.file.line(origin)
+            self.tell(earlier_origin, f"{dotted(tuple(path))} is replaced by line {line}")
+        parent[path[-1]] = value
         self._origins[tuple(path)] = origin
 
     def put_default(self, key: str, value: object, origin: Keys) -> None:
@@ -140,7 +149,7 @@ class Translation:
             flags[flag] = [*values, value] if values else value
         self._origins["extraArgs", component, flag] = origin
 
-    def subnets(self, key: str, written: str, origin: Keys) -> None:
+    def put_subnets(self, key: str, written: str, origin: Keys) -> None:
         """Set one or two subnets, separated by a comma, and the IP families that they imply."""
         self.put((key,), written, origin)
         if ":" not in written:
@@ -151,11 +160,16 @@ class Translation:
 
     def add(self, path: Sequence[str], value: object, origin: Keys) -> None:
         """Append a value to the list at a key."""
-        place = self._settings
+        items = self._find_parent(path).setdefault(path[-1], [])
+        self._origins[(*path, len(items))] = origin
+        items.append(value)
+
+    def _find_parent(self, path: Sequence[str]) -> dict[str, Any]:
+        """Return the mapping that holds the last key of a path. Create it if it is missing."""
+        parent = self._settings
         for key in path[:-1]:
-            place = place.setdefault(key, {})
-        place.setdefault(path[-1], []).append(value)
-        self._origins[(*path, len(place[path[-1]]) - 1)] = origin
+            parent = parent.setdefault(key, {})
+        return parent
 
     def mount(self, node: str, host: str, target: str, origin: Keys, *, read_only: bool) -> None:
         """Mount a directory of this host into a node.
@@ -170,14 +184,14 @@ class Translation:
         self.add(("nodes", node, "mounts"), mount, origin)
 
     def is_mounted(self, node: str, target: str, host: str = "") -> bool:
-        """Return whether a node has a mount at a path already: any,
-        or that of a given host path.
-        """
+        """Return whether a node has a mount at a path. With `host`, only that host path counts."""
         mounts = self._settings.get("nodes", {}).get(node, {}).get("mounts", ())
-        there = [
+        host_paths = [
             mount["hostPath"] for mount in mounts if node_paths.normal(mount["nodePath"]) == target
         ]
-        return str(Path(host).absolute()) in there if host else bool(there)
+        if host:
+            return str(Path(host).absolute()) in host_paths
+        return bool(host_paths)
 
     def get(self, key: str) -> Any:
         """Return a setting, as far as the file is translated; None if it is not set."""
@@ -191,70 +205,70 @@ class Translation:
         """Return whether the cluster lacks IPv4, as far as the file is translated."""
         return self._settings.get("ipFamily") == "ipv6"
 
-    def size(self, role: str, key: str, written: str, origin: Keys) -> None:
+    def put_size(self, role: str, key: str, written: str, origin: Keys) -> None:
         """Set `cpus` or `memory` of a role.
 
-        Both tools write 0, 'max' or 'no-limit' for the size of the host.
+        k3d and minikube write 0, 'max' or 'no-limit' for the size of the host.
         """
         if written.lower() in ("", "0", "max", "no-limit"):
             return
-        memory, cpus = SMALLEST[role]
+        least_memory, least_cpus = SMALLEST[role]
         try:
-            small = as_mebibytes(written) < memory if key == "memory" else as_cores(written) < cpus
+            if key == "memory":
+                is_too_small = as_mebibytes(written) < least_memory
+            else:
+                is_too_small = as_cores(written) < least_cpus
         except ValueError as error:
             self.leave_out(origin, str(error))
             return
-        if small:
-            self.leave_out(
-                origin, f"a {role} needs at least {memory}Mi of memory and {cpus:g} cpus"
-            )
+        if is_too_small:
+            reason = f"a {role} needs at least {least_memory}Mi of memory and {least_cpus:g} cpus"
+            self.leave_out(origin, reason)
         else:
             self.put(("nodes", role, key), written, origin)
 
-    def kubernetes(self, written: str, origin: Keys) -> None:
+    def put_version(self, written: str, origin: Keys) -> None:
         """Set the Kubernetes version from text that contains it, such as the name of an image."""
-        found = find_version(written)
-        if not found:
+        version = find_version(written)
+        if not version:
             self.leave_out(origin, "kubedrill builds its own nodes")
             return
-        self.put(("kubernetes",), f"{ABOUT}{found}", origin)
+        self.put(("kubernetes",), f"{ABOUT}{version}", origin)
 
     def leave_out(self, origin: Keys, why: str) -> None:
         """Report a setting that has no counterpart.
 
-        The same one of several nodes is reported once.
+        If several nodes have the same setting, it is reported once.
         """
         key = dotted(origin) if self.file.is_kubeadms else origin[-1]
-        self._differences.setdefault(
-            f"{key} {why}", self._at(origin, f"left out {dotted(origin)}: {why}")
-        )
+        difference = self._locate(origin, f"left out {dotted(origin)}: {why}")
+        self._differences.setdefault(f"{key} {why}", difference)
 
     def leave_out_rest(
         self, part: Part, reasons: Mapping[str, str], usual: Mapping[str, str]
     ) -> None:
-        """Report all keys that nobody took, but for those with their usual value."""
-        for key, value in part.left.items():
+        """Report the remaining keys of a part as left out, unless they have their usual value."""
+        for key, value in part.remaining.items():
             if str(as_text(value)).lower() not in ("", "false", usual.get(key)):
                 self.leave_out((*part.path, key), reasons.get(key, "kubedrill has no such setting"))
 
     def result(self) -> ConfigFile:
-        """Say how the cluster differs from the file,
-        and return the settings as a file of kubedrill.
-        """
-        differences = [difference for _, difference in sorted(self._differences.values())]
-        if self.file.is_kubeadms:  # `load` says them, with those that concern flags and files
+        """Return the settings as a file of kubedrill, and say how they differ from the original."""
+        differences = [message for _, message in sorted(self._differences.values())]
+        if self.file.is_kubeadms:
+            # `load` says these differences later, with those that concern flags and files.
             self._settings.setdefault("imported", {}).update(kubeadm=True, changes=differences)
-        for difference in [] if self.file.is_kubeadms else differences:
-            self._say(difference)
+        else:
+            for difference in differences:
+                self._say(difference)
         return self.file.translated(self._settings, self._origins)
 
     def tell(self, origin: Keys, what: str) -> None:
         """Report how the cluster differs from the file. The same sentence is reported once."""
-        self._differences.setdefault(what, self._at(origin, what))
+        self._differences.setdefault(what, self._locate(origin, what))
 
-    def published(self, address: str, origin: Keys) -> None:
-        """Report that other hosts do not reach a port, unless the file has it on this host alone,
-        too.
+    def warn_if_public(self, address: str, origin: Keys) -> None:
+        """Report that other hosts do not reach a port, if they would with the other tool.
 
         Args:
             address: the address in the file; '' if it has none. The other tools then take all
@@ -267,7 +281,9 @@ class Translation:
                 "other hosts do not reach published ports (127.0.0.1)",
             )
 
-    def port(self, node: str, mapping: Mapping[str, str], address: str, origin: Keys) -> None:
+    def publish_port(
+        self, node: str, mapping: Mapping[str, str], address: str, origin: Keys
+    ) -> None:
         """Publish a port of a node.
 
         If the file keeps it on the loopback address, it stays there on any host.
@@ -277,24 +293,29 @@ class Translation:
             return
         listen = {"listenAddress": _LOOPBACK[0]} if address in _LOOPBACK else {}
         self.add(("nodes", node, "ports"), {**mapping, **listen}, origin)
-        self.published(address, origin)
+        self.warn_if_public(address, origin)
 
     def open_control_planes(self, origin: Keys) -> None:
         """Let control planes run pods beside workers."""
         self.add(("nodes", "control-plane", "taints"), f"{CONTROL_PLANE_TAINT}-", origin)
 
-    def _at(self, origin: Keys, what: str) -> tuple[int, str]:
+    def _locate(self, origin: Keys, message: str) -> tuple[int, str]:
+        """Return the line of a key, and a message that begins with its place."""
         line = self.file.line(origin) or 1
         if self.file.is_kubeadms:
-            return line, self.file.remark(origin, what)
-        return line, f"{self.file.name}, line {line}: {what}"
+            return line, self.file.remark(origin, message)
+        return line, f"{self.file.name}, line {line}: {message}"
+
+    # Names of earlier releases.
+    kubernetes = OldName("put_version")
+    published = OldName("warn_if_public")
 
 
 def find_version(written: str) -> str:
     """Return the Kubernetes version in the name of an image; '' if there is none."""
     # A registry before the last slash has a port, which is no version.
-    found = re.search(r"(?:^|:)v?(\d+\.\d+(?:\.\d+)?)", written.rpartition("/")[2])
-    return found[1] if found else ""
+    match = re.search(r"(?:^|:)v?(\d+\.\d+(?:\.\d+)?)", written.rpartition("/")[2])
+    return match[1] if match else ""
 
 
 def dotted(path: Keys) -> str:
@@ -306,11 +327,9 @@ def joined(value: object) -> str:
     """Return a value as a flag has it: 'a=1,b=2' for keys and values, 'a,b' for a list."""
     if isinstance(value, Mapping):
         return ",".join(f"{key}={as_text(item)}" for key, item in value.items())
-    return (
-        ",".join(str(as_text(item)) for item in value)
-        if isinstance(value, list)
-        else str(as_text(value))
-    )
+    if isinstance(value, list):
+        return ",".join(str(as_text(item)) for item in value)
+    return str(as_text(value))
 
 
 def ipv4(subnets: str) -> str:

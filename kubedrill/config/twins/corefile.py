@@ -10,20 +10,35 @@ from kubedrill.errors import InvalidSpec
 
 # These plugins need no file, name no host, and are in every build of CoreDNS.
 _HARMLESS = {
-    *("autopath", "bufsize", "cache", "cancel", "errors", "forward", "health", "kubernetes"),
-    *("loadbalance", "log", "loop", "minimal", "prometheus", "ready", "reload"),
+    "autopath",
+    "bufsize",
+    "cache",
+    "cancel",
+    "errors",
+    "forward",
+    "health",
+    "kubernetes",
+    "loadbalance",
+    "log",
+    "loop",
+    "minimal",
+    "prometheus",
+    "ready",
+    "reload",
 }
 _UNWANTED_OPTIONS = {"endpoint", "except", "kubeconfig", "tls", "tls_servername"}
-_ROOT = re.compile(r"(dns://)?\.(:53)?")
+_ROOT_ZONE = re.compile(r"(dns://)?\.(:53)?")
 _UPSTREAM = ["forward", ".", "/etc/resolv.conf"]
 _WORD = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S+')
-_DEEPEST = 8
-_CORRECT = "correct that file in the directory of the twin, or remove it"
+_MOST_DEPTH = 8
+_HOW_TO_CORRECT = "correct that file in the directory of the twin, or remove it"
 _PRIVATE = "it may name your hosts or files"
 
 
 @dataclass
 class _Directive:
+    """One line of a Corefile, with the lines in its braces."""
+
     words: list[str]
     block: list[_Directive] = field(default_factory=list)
 
@@ -39,20 +54,20 @@ def clean(text: str) -> tuple[str, list[str]]:
     changes = []
     root = None
     for server in _parse(text):
-        if root is None and any(_ROOT.fullmatch(word) for word in server.words):
+        if root is None and any(_ROOT_ZONE.fullmatch(word) for word in server.words):
             root = server
         else:
             changes.append("left out the Corefile's blocks for other zones: they name your servers")
-    plugins = [_clean_plugin(plugin, changes) for plugin in (root.block if root else [])]
-    kept = [plugin for plugin in plugins if plugin]
-    if not any(plugin.words[0] == "kubernetes" for plugin in kept):
+    plugins = root.block if root else []
+    clean_plugins = [_clean_plugin(plugin, changes) for plugin in plugins]
+    kept = [plugin for plugin in clean_plugins if plugin]
+    kept_names = {plugin.words[0] for plugin in kept}
+    if "kubernetes" not in kept_names:
         return "", ["left out the Corefile: its block for all zones lacks the plugin kubernetes"]
-    for plugin in ("health", "ready"):
-        if not any(other.words[0] == plugin for other in kept):
-            kept.append(_Directive([plugin]))
-            changes.append(
-                f"added {plugin} to the Corefile: the probes of kubeadm's CoreDNS need it"
-            )
+    for name in ("health", "ready"):
+        if name not in kept_names:
+            kept.append(_Directive([name]))
+            changes.append(f"added {name} to the Corefile: the probes of kubeadm's CoreDNS need it")
     return _write(_Directive([".:53"], kept)), list(dict.fromkeys(changes))
 
 
@@ -77,8 +92,8 @@ def _clean_options(plugin: _Directive, changes: list[str]) -> list[_Directive]:
     options = []
     for option in plugin.block:
         if option.words[0] in _UNWANTED_OPTIONS or option.block or _names_host(option):
-            what = f"{option.words[0]} of {plugin.words[0]}"
-            changes.append(f"left out {what} in the Corefile: {_PRIVATE}")
+            option_name = f"{option.words[0]} of {plugin.words[0]}"
+            changes.append(f"left out {option_name} in the Corefile: {_PRIVATE}")
         else:
             options.append(option)
     return options
@@ -89,30 +104,30 @@ def _names_host(directive: _Directive) -> bool:
 
 
 def _parse(text: str) -> list[_Directive]:
-    blocks: list[list[_Directive]] = [[]]
+    open_blocks: list[list[_Directive]] = [[]]
     for number, line in enumerate(text.splitlines(), 1):
         directive = None
         for word in _WORD.findall(line):
             if word.startswith("#"):
                 break
-            if word == "{" and blocks[-1] and len(blocks) < _DEEPEST:
-                blocks.append(blocks[-1][-1].block)
+            if word == "{" and open_blocks[-1] and len(open_blocks) < _MOST_DEPTH:
+                open_blocks.append(open_blocks[-1][-1].block)
                 directive = None
-            elif word == "}" and len(blocks) > 1:
-                blocks.pop()
+            elif word == "}" and len(open_blocks) > 1:
+                open_blocks.pop()
                 directive = None
             elif word in ("{", "}"):
                 raise InvalidSpec(
-                    f"the Corefile has a brace too many in line {number}", todo=[_CORRECT]
+                    f"the Corefile has a brace too many in line {number}", todo=[_HOW_TO_CORRECT]
                 )
             elif directive:
                 directive.words.append(word)
             else:
                 directive = _Directive([word])
-                blocks[-1].append(directive)
-    if len(blocks) > 1:
-        raise InvalidSpec("the Corefile lacks a closing brace", todo=[_CORRECT])
-    return blocks[0]
+                open_blocks[-1].append(directive)
+    if len(open_blocks) > 1:
+        raise InvalidSpec("the Corefile lacks a closing brace", todo=[_HOW_TO_CORRECT])
+    return open_blocks[0]
 
 
 def _write(directive: _Directive, depth: int = 0) -> str:

@@ -16,14 +16,16 @@ from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec, KubedrillError
 
-TWIN, KUBEADM, COREFILE = "twin.yaml", "kubeadm.yaml", "Corefile"
+TWIN = "twin.yaml"
+KUBEADM = "kubeadm.yaml"
+COREFILE = "Corefile"
 FILES = (TWIN, KUBEADM, COREFILE)
 # Only the temporary directory of `--like` has this file: a saved twin holds no address.
 ADDRESSES = "addresses.json"
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
 _MOST_BYTES = 2**20
-_CORRECT = "nothing was created; correct the file and run the command again"
+_HOW_TO_CORRECT = "nothing was created; correct the file and run the command again"
 _HEADER = """\
 # The nodes of a running cluster. To create its twin: kubedrill up --config THIS_DIRECTORY
 # kubeadm.yaml has the ConfigMaps. The edits below are in none of them, so an upgrade drops them.
@@ -89,7 +91,7 @@ def read(directory: Path) -> Twin:
     except (yaml.YAMLError, RecursionError) as error:
         evidence = [line.strip() for line in str(error).splitlines()]
         raise InvalidSpec(
-            f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_CORRECT]
+            f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_HOW_TO_CORRECT]
         ) from error
     except ValidationError as error:
         # pydantic also calls a list too short if it has refused the items.
@@ -97,7 +99,7 @@ def read(directory: Path) -> Twin:
         raise InvalidSpec(
             f"invalid twin ({directory / TWIN})",
             evidence=[_explain(problem) for problem in problems or error.errors()],
-            todo=[_CORRECT],
+            todo=[_HOW_TO_CORRECT],
         ) from None
 
 
@@ -107,9 +109,7 @@ def read_corefile(directory: Path) -> str:
 
 
 def read_addresses(directory: Path) -> dict[str, str]:
-    """Return the placeholder for each address of a cluster that was just read;
-    none for a saved twin.
-    """
+    """Return the placeholder for each address of the source cluster. A saved twin has none."""
     if not (directory / ADDRESSES).is_file():
         return {}
     try:
@@ -150,10 +150,12 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
 def _read_text(file: Path) -> str:
     try:
         if not file.is_file() or file.stat().st_size > _MOST_BYTES:
-            raise InvalidSpec(f"{file} is no file of at most 1 MiB", todo=[_CORRECT])
+            raise InvalidSpec(f"{file} is no file of at most 1 MiB", todo=[_HOW_TO_CORRECT])
         return config_file.decoded(file.read_bytes(), str(file))
     except OSError as error:
-        raise InvalidSpec(f"cannot read {file}", evidence=[str(error)], todo=[_CORRECT]) from error
+        raise InvalidSpec(
+            f"cannot read {file}", evidence=[str(error)], todo=[_HOW_TO_CORRECT]
+        ) from error
 
 
 def _explain(problem: Mapping[str, object]) -> str:
@@ -165,4 +167,6 @@ def _explain(problem: Mapping[str, object]) -> str:
         return f"unknown key '{'.'.join(keys)}'"
     if keys == ["format"]:
         return "format: this kubedrill reads format 1; a newer one may have saved the twin"
-    return f"{'.'.join(keys) or 'the file'}: {str(problem['msg']).removeprefix('Value error, ')}"
+    place = ".".join(keys) or "the file"
+    message = str(problem["msg"]).removeprefix("Value error, ")
+    return f"{place}: {message}"

@@ -8,13 +8,12 @@ from typing import Any
 
 from kubedrill.config import config_file, foreign
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
+from kubedrill.config.spec import MAX_WORKERS
 from kubedrill.config.twins import corefile, twin_directory
 from kubedrill.config.twins.twin_directory import Twin, TwinNode
 from kubedrill.config.value_types import as_number
 from kubedrill.errors import InvalidSpec
 
-# As MAX_WORKERS in spec.py, which imports this module.
-_MOST_NODES = 99
 _TEST_YOUR_OWN = "to test yours: invoke scenario endpoint-failover --endpoint DIRECTORY"
 
 
@@ -45,34 +44,33 @@ def count_nodes(twin: Twin) -> dict[str, int]:
 
 
 def _combine(
-    of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Mapping[str, Any]
+    kubeadm_settings: Mapping[str, Any], twin: Twin, corefile_text: str, flags: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the settings that the ConfigMaps gave, with the twin's nodes, edits and Corefile."""
     counts = count_nodes(twin)
     for key in counts.keys() & flags.keys():
         count = as_number(flags[key])
-        if isinstance(count, int) and 0 <= count <= _MOST_NODES:  # `load` refuses any other
+        if isinstance(count, int) and 0 <= count <= MAX_WORKERS:  # `load` refuses any other
             counts[key] = count
     nodes = {
-        **_assign("control-plane", twin.control_planes, counts["controlPlanes"]),
-        **_assign("worker", twin.workers, counts["workers"]),
+        **_assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"]),
+        **_assign_nodes("worker", twin.workers, counts["workers"]),
     }
-    clean_corefile, dns_changes = corefile.clean(dns) if dns else ("", [])
+    clean_corefile, dns_changes = corefile.clean(corefile_text) if corefile_text else ("", [])
     network = _choose_network(twin, flags)
-    has_flannel = {**network, **flags}.get("network", "flannel") == "flannel"
+    overridden = {**network, **flags}
+    has_flannel = overridden.get("network", "flannel") == "flannel"
     changes = [
-        *_describe_network(
-            twin, has_flannel=has_flannel, proxy_mode={**network, **flags}.get("proxyMode")
-        ),
+        *_describe_network(twin, has_flannel=has_flannel, proxy_mode=overridden.get("proxyMode")),
         *_describe_endpoint(twin, counts["controlPlanes"]),
         *_describe_counts(twin, counts),
         *(f"not read: {part}" for part in twin.unread),
         *twin.changes,
         *dns_changes,
-        *of_config_maps["imported"]["changes"],
+        *kubeadm_settings["imported"]["changes"],
     ]
     imported = {
-        **of_config_maps["imported"],
+        **kubeadm_settings["imported"],
         "like": twin.source,
         "missingPlugin": twin.plugin if has_flannel and twin.plugin != "flannel" else "",
         "unread": twin.unread,
@@ -80,14 +78,14 @@ def _combine(
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
         "corefile": clean_corefile,
     }
-    settings = dict(of_config_maps.get("nodes", {}))
+    node_settings = dict(kubeadm_settings.get("nodes", {}))
     for key, node in nodes.items():
-        if placement := _place(key, node):
-            settings[key] = placement
-    return {**of_config_maps, **counts, **network, "nodes": settings, "imported": imported}
+        if placement := _make_placement(key, node):
+            node_settings[key] = placement
+    return {**kubeadm_settings, **counts, **network, "nodes": node_settings, "imported": imported}
 
 
-def _assign(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
+def _assign_nodes(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
     """Return the nodes of a role by their keys: one of each kind, and then those that are added."""
     nodes = list(kinds[:count])
     models = [kind for kind in kinds if role == "control-plane" or not kind.taints]
@@ -108,7 +106,7 @@ def _make_added_node(models: Sequence[TwinNode], index: int) -> TwinNode:
     return TwinNode(zone=models[index % len(models)].zone, taints=taints, edits=edits)
 
 
-def _place(key: str, node: TwinNode) -> dict[str, Any]:
+def _make_placement(key: str, node: TwinNode) -> dict[str, Any]:
     """Return a node's zone and taints, as keys of `nodes` in a configuration."""
     taints = [taint for taint in node.taints if taint != CONTROL_PLANE_TAINT]
     if key.startswith("control-plane") and CONTROL_PLANE_TAINT not in node.taints:
@@ -145,11 +143,10 @@ def _describe_network(twin: Twin, *, has_flannel: bool, proxy_mode: str | None) 
 
 def _advise_on(plugin: str) -> str:
     """Say how a twin gets the plugin of its source."""
-    keys = (
-        {"manifests": "calico.yaml"}
-        if plugin == "Calico"
-        else {"chart": "CHART", "values": "values.yaml"}
-    )
+    if plugin == "Calico":
+        keys = {"manifests": "calico.yaml"}
+    else:
+        keys = {"chart": "CHART", "values": "values.yaml"}
     flags = " ".join(f"--setting network.{key}={value}" for key, value in keys.items())
     in_file = ", ".join(f"{key}: {value}" for key, value in keys.items())
     return (
@@ -172,8 +169,10 @@ def _describe_endpoint(twin: Twin, control_planes: int) -> list[str]:
 def _describe_counts(twin: Twin, counts: Mapping[str, int]) -> list[str]:
     lines = []
     if counts["controlPlanes"] != len(twin.control_planes):
-        yours = len(twin.control_planes)
-        lines.append(f"control planes: the twin has {counts['controlPlanes']} instead of {yours}")
+        source_count = len(twin.control_planes)
+        lines.append(
+            f"control planes: the twin has {counts['controlPlanes']} instead of {source_count}"
+        )
     if counts["workers"] < len(twin.workers):
         missing = [f"worker-{number + 1}" for number in range(counts["workers"], len(twin.workers))]
         lines.append(f"workers: the twin lacks {', '.join(missing)}, since you asked for fewer")
