@@ -103,8 +103,10 @@ class PodWatch:
 
     def list_stopping(self) -> set[str]:
         """Return the UIDs of the pods that are deleted, and have not ended yet."""
-        deleted = [seen for seen in self.list_seen() if seen.deleted is not None]
-        return {seen.pod["metadata"]["uid"] for seen in deleted if seen.gone == math.inf}
+        deleted = [seen_pod for seen_pod in self.list_seen() if seen_pod.deleted is not None]
+        return {
+            seen_pod.pod["metadata"]["uid"] for seen_pod in deleted if seen_pod.gone == math.inf
+        }
 
     def list_unwatched(self, now: float) -> list[Window]:
         """Return the times whose changes are lost."""
@@ -146,21 +148,21 @@ class PodWatch:
 
     def _record_pod(self, pod: Object, now: float, *, is_gone: bool) -> None:
         with self._lock:
-            seen = self._seen.setdefault(pod["metadata"]["uid"], SeenPod(pod))
-            seen.pod = pod
-            if seen.deleted is None and (is_deleting(pod) or is_gone):
-                seen.deleted = now
+            seen_pod = self._seen.setdefault(pod["metadata"]["uid"], SeenPod(pod))
+            seen_pod.pod = pod
+            if seen_pod.deleted is None and (is_deleting(pod) or is_gone):
+                seen_pod.deleted = now
             has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
-            if is_gone or (has_ended and seen.deleted is not None):
-                seen.gone = min(seen.gone, now)
-            is_serving = objects.is_ready(pod) and seen.deleted is None
-            was_serving = bool(seen.ready) and seen.ready[-1][1] == math.inf
+            if is_gone or (has_ended and seen_pod.deleted is not None):
+                seen_pod.gone = min(seen_pod.gone, now)
+            is_serving = objects.is_ready(pod) and seen_pod.deleted is None
+            was_serving = bool(seen_pod.ready) and seen_pod.ready[-1][1] == math.inf
             if is_serving and not was_serving:
-                seen.ready.append((now, math.inf))
+                seen_pod.ready.append((now, math.inf))
             elif was_serving and not is_serving:
-                seen.ready[-1] = (seen.ready[-1][0], now)
+                seen_pod.ready[-1] = (seen_pod.ready[-1][0], now)
             for end in _list_terminations(pod, now):
-                seen.ends.setdefault(end.status.get("containerID") or end.container, end)
+                seen_pod.ends.setdefault(end.status.get("containerID") or end.container, end)
 
 
 def _list_terminations(pod: Object, now: float) -> Iterator[Termination]:

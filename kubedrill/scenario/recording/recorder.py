@@ -173,14 +173,16 @@ class HistoryRecorder:
 
     def _list_pods(self, until: float) -> tuple[ObservedPod, ...]:
         pods = {}
-        for seen in chain.from_iterable(watch.list_seen() for watch in self._pod_watches):
-            probes = tuple(service.probe for service in self.services if service.selects(seen.pod))
+        for seen_pod in chain.from_iterable(watch.list_seen() for watch in self._pod_watches):
+            probes = tuple(
+                service.probe for service in self.services if service.selects(seen_pod.pod)
+            )
             if probes:
-                pods[seen.pod["metadata"]["uid"]] = ObservedPod(
-                    name=named(seen.pod),
-                    node=self.shorten(seen.pod["spec"].get("nodeName", "")),
+                pods[seen_pod.pod["metadata"]["uid"]] = ObservedPod(
+                    name=named(seen_pod.pod),
+                    node=self.shorten(seen_pod.pod["spec"].get("nodeName", "")),
                     probes=probes,
-                    ready=seen.list_ready_times(until),
-                    stopping=seen.find_stopping_time(until),
+                    ready=seen_pod.list_ready_times(until),
+                    stopping=seen_pod.find_stopping_time(until),
                 )
         return tuple(pods.values())
