@@ -1,11 +1,10 @@
-"""Who may do what: RBAC, node authorization, admission and anonymous requests;
-and where refusals are logged.
-"""
+"""Access control: RBAC, node authorization, admission, anonymous requests, and the audit log."""
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -31,26 +30,44 @@ from kubedrill.api import (
 )
 
 COMPONENT = "kube-apiserver"
-FOLDER = "/etc/kubernetes/kubedrill-audit"
-LOG, POLICY = f"{FOLDER}/audit.log", f"{FOLDER}/policy.yaml"
+AUDIT_DIRECTORY = "/etc/kubernetes/kubedrill-audit"
+AUDIT_LOG = f"{AUDIT_DIRECTORY}/audit.log"
+AUDIT_POLICY = f"{AUDIT_DIRECTORY}/policy.yaml"
 READER = "reader"
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 # Seconds, as measured by the drill configuration-change: the grace period of the old API server,
 # the kubelet's next check, and the start of the new API server.
-RESTART = 41
+API_RESTART_SECONDS = 41
 # Seconds. The only API server restarts twice. Each time, the controller manager and the scheduler
 # exit, and exit again while the API server is still down. Before each further start, the kubelet
 # waits longer: 10 s, 20 s, 40 s.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
-CONTROLLERS = 40 + 20
+CONTROLLERS_RESTART_SECONDS = 40 + 20
 SECRETS = f"/api/v1/namespaces/{workload.NAMESPACE}/secrets"
 # Options of curl that identify the client: the token in the reader's pod, no credentials on a node,
 # the certificate of a kubelet, and a token that nobody signed.
 AS_READER = f'--cacert {ACCOUNT}/ca.crt --header "Authorization: Bearer $(cat {ACCOUNT}/token)"'
-ON_NODE = "--cacert /etc/kubernetes/pki/ca.crt"
-AS_KUBELET = f"{ON_NODE} --cert /var/lib/kubelet/pki/kubelet-client-current.pem"
-AS_STRANGER = f"{ON_NODE} --header 'Authorization: Bearer no.such.token'"
+AS_ANONYMOUS = "--cacert /etc/kubernetes/pki/ca.crt"
+AS_KUBELET = f"{AS_ANONYMOUS} --cert /var/lib/kubelet/pki/kubelet-client-current.pem"
+AS_STRANGER = f"{AS_ANONYMOUS} --header 'Authorization: Bearer no.such.token'"
 PATCH = "--request PATCH --header 'Content-Type: application/merge-patch+json' --data"
+RBAC = "rbac.authorization.k8s.io"
+
+
+@dataclass(frozen=True)
+class Client:
+    """Somebody who sends requests to the API server.
+
+    Args:
+        credentials: options of curl that identify the client.
+        user: the name that the audit log must give the client; '' if the client must not be
+            recognized.
+        is_in_pod: whether its requests come from the reader's pod instead of the worker.
+    """
+
+    credentials: str
+    user: str
+    is_in_pod: bool = False
 
 
 @dataclass(frozen=True)
@@ -58,137 +75,31 @@ class AccessCheck:
     """A request, and the response that it must get.
 
     Args:
-        client: options of curl that identify the client.
-        user: the name that the audit log must give the client; '' if the client must not be
-            recognized.
         decision: the expected decision of the authorizers, allow or forbid; '' if the request must
             not reach them.
         options: more options of curl.
-        pod: send the request from the reader's pod instead of the worker.
     """
 
-    what: str
-    client: str
+    title: str
+    client: Client
     path: str
     status: int
-    user: str
     decision: str
     options: str = ""
-    pod: bool = False
 
 
 @dataclass(frozen=True)
 class ApiResponse:
-    """An answer: its HTTP status, the ID of the request in the audit log,
-    and the message of a refusal.
-    """
+    """A response's HTTP status, its ID in the audit log, and the message of a refusal."""
 
     status: int
     audit: str
     message: str
 
 
-def trials(kubelet: str, other: str) -> list[AccessCheck]:
-    """Return all requests of the drill.
-
-    Args:
-        kubelet: the node whose kubelet sends requests.
-        other: another node.
-    """
-    reader, node = f"system:serviceaccount:{workload.NAMESPACE}:{READER}", f"system:node:{kubelet}"
-    role = json.dumps({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}})
-    return [
-        AccessCheck(
-            "a token may list pods in its namespace",
-            AS_READER,
-            f"/api/v1/namespaces/{workload.NAMESPACE}/pods",
-            200,
-            reader,
-            "allow",
-            pod=True,
-        ),
-        AccessCheck(
-            "the token may not read Secrets", AS_READER, SECRETS, 403, reader, "forbid", pod=True
-        ),
-        AccessCheck(
-            "the token may not list pods in another namespace",
-            AS_READER,
-            "/api/v1/namespaces/kube-system/pods",
-            403,
-            reader,
-            "forbid",
-            pod=True,
-        ),
-        AccessCheck(
-            "the token may not grant itself more permissions",
-            AS_READER,
-            f"/apis/rbac.authorization.k8s.io/v1/namespaces/{workload.NAMESPACE}/rolebindings",
-            403,
-            reader,
-            "forbid",
-            "--request POST --header 'Content-Type: application/json' --data '{}'",
-            pod=True,
-        ),
-        AccessCheck(
-            "a kubelet may read the Secret of a pod on its node",
-            AS_KUBELET,
-            f"{SECRETS}/of-{kubelet}",
-            200,
-            node,
-            "allow",
-        ),
-        AccessCheck(
-            "a kubelet may not read the Secret of a pod on another node",
-            AS_KUBELET,
-            f"{SECRETS}/of-{other}",
-            403,
-            node,
-            "forbid",
-        ),
-        AccessCheck("a kubelet may not list Secrets", AS_KUBELET, SECRETS, 403, node, "forbid"),
-        AccessCheck(
-            "a kubelet may not change another Node",
-            AS_KUBELET,
-            f"/api/v1/nodes/{other}/status",
-            403,
-            node,
-            "allow",
-            f"{PATCH} '{{}}'",
-        ),
-        AccessCheck(
-            "a kubelet may not label its node as a control plane",
-            AS_KUBELET,
-            f"/api/v1/nodes/{kubelet}",
-            403,
-            node,
-            "allow",
-            f"{PATCH} '{role}'",
-        ),
-        AccessCheck(
-            "an anonymous client may read /livez",
-            ON_NODE,
-            "/livez",
-            200,
-            "system:anonymous",
-            "allow",
-        ),
-        AccessCheck(
-            "an anonymous client may not read Secrets",
-            ON_NODE,
-            SECRETS,
-            403,
-            "system:anonymous",
-            "forbid",
-        ),
-        AccessCheck(
-            "a token without a valid signature is refused, even for /livez",
-            AS_STRANGER,
-            "/livez",
-            401,
-            "",
-            "",
-        ),
-    ]
+READER_POD = Client(
+    AS_READER, f"system:serviceaccount:{workload.NAMESPACE}:{READER}", is_in_pod=True
+)
 
 
 @scenario(control_planes=1, workers=2, reuse=False)
@@ -200,18 +111,37 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
 
     In its negative control, a RoleBinding lets all nodes read Secrets.
     """
-    plane, (worker, other) = lab.control_planes()[0], lab.workers()[:2]
-    settings = lab.kubectl(
-        "get",
-        "configmap",
-        "--namespace=kube-system",
-        "kubeadm-config",
-        "-o",
-        "jsonpath={.data.ClusterConfiguration}",
-    ).stdout
-    _require_no_clash(plane, settings)
+    plane = lab.control_planes()[0]
+    worker, other_worker = lab.workers()[:2]
+    cluster_configuration = _read_cluster_configuration(lab)
+    _require_no_clash(plane, cluster_configuration)
+    run_pods(lab, (worker.name, other_worker.name), guarded=guarded)
+    lab.baseline(5)
+
+    with audit_log_switched_on(lab, plane, cluster_configuration):
+        await_audited_api_server(lab, plane, worker)
+        for check in list_checks(worker.name, other_worker.name):
+            require_response_and_audit_entry(lab, plane, worker, check)
+        grant_and_revoke_secrets(lab, plane, worker)
+        report_api_server_log(lab, plane)
+    await_controller_manager(lab)
+    lab.hold(3)
+
+    lab.verify()
+    probe = "cp-1" if _has_load_balancer(lab) else "api-read"
+    outage = lab.figures(probe).longest
+    lab.fact("the API of the audited control plane was down at most", f"{outage:.1f} s")
+    lab.require_no_failure("service")
+    lab.require_writes()
+
+
+def run_pods(lab: Lab, workers: Sequence[str], *, guarded: bool) -> None:
+    """Run hello, the reader's pod, and a pod with a Secret on each of two workers."""
     lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
-    lab.apply(*objects((worker.name, other.name)), *([] if guarded else [loose()]))
+    objects = reader_and_secrets(workers)
+    if not guarded:
+        objects.append(bind_all_nodes_to_secrets())
+    lab.apply(*objects)
     workload.await_hello(lab, 1)
     lab.expect(
         "the reader's pod runs, and a pod with a Secret on each worker",
@@ -219,178 +149,296 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
         lambda pods: checks.pods_running(pods, 3),
         within=60,
     )
-    lab.baseline(5)
 
+
+@contextlib.contextmanager
+def audit_log_switched_on(lab: Lab, plane: Node, cluster_configuration: str) -> Iterator[None]:
+    """Give the API server of one control plane an audit log for a block."""
     lab.say(
-        f"switch on the audit log on {plane.name}: {POLICY} says which requests are logged to {LOG}"
+        f"switch on the audit log on {plane.name}: "
+        f"{AUDIT_POLICY} says which requests are logged to {AUDIT_LOG}"
     )
     lab.command(f"kubeadm init phase control-plane apiserver --config FILE     (on {plane.name})")
-    balancer = "load-balancer" if len(lab.control_planes()) > 1 else ""
-    config = kubeadm_config.phase_config(audited(settings), plane.name, plane.address)
+    balancer = "load-balancer" if _has_load_balancer(lab) else ""
+    audited_configuration = add_audit_log(cluster_configuration)
+    config = kubeadm_config.phase_config(audited_configuration, plane.name, plane.address)
+    policy_file = ("policy.yaml", to_yaml([audit_policy()]))
     with (
-        lab.fault(PutFolder(plane.name, FOLDER, (("policy.yaml", to_yaml([policy()])),))),
+        lab.fault(PutFolder(plane.name, AUDIT_DIRECTORY, (policy_file,))),
         lab.fault(Reconfigure(plane.name, COMPONENT, config, balancer), role="a control plane"),
     ):
+        yield
+
+
+def await_audited_api_server(lab: Lab, plane: Node, worker: Node) -> None:
+    """Wait until the API server has restarted with its new flags, and the reader reaches it."""
+    runs_as_written = config_faults.as_written(plane.name, COMPONENT)
+    lab.expect(
+        f"the API server of {plane.name} runs with an audit log",
+        partial(perform.holds, lab.cluster, runs_as_written),
+        _shorten_reason,
+        within=120,
+        predicted=API_RESTART_SECONDS,
+    )
+    read_livez = _curl(plane, READER_POD, "/livez")
+    lab.expect(
+        "the reader's pod reaches the API server again",
+        lambda: _send(lab, worker, READER_POD, read_livez),
+        lambda response: (response.status == 200, str(response)),
+        within=60,
+    )
+
+
+def require_response_and_audit_entry(
+    lab: Lab, plane: Node, worker: Node, check: AccessCheck
+) -> None:
+    """Send a request, and find it in the audit log by the ID in the response."""
+    client = check.client
+    command = _curl(plane, client, check.path, check.options)
+    place = f"the pod {READER}" if client.is_in_pod else worker.name
+    lab.command(f"{command}     (in {place})")
+    response = lab.read(lambda: _send(lab, worker, client, command))
+    lab.require(
+        f"{check.title}: {check.status}",
+        response.status == check.status,
+        f"{response.status} {response.message[:150]}".strip(),
+    )
+
+    lab.from_now()
+    entry = lab.expect(
+        "the audit log has the request",
+        lambda: _find_audit_entry(plane, response.audit),
+        lambda entry: (bool(entry), f"no entry {response.audit}"),
+        within=10,
+        predicted=0.5,
+    )
+    user, decision, code = parse_audit_entry(entry)
+    lab.require(
+        f"the audit log says: user {client.user or 'none'}, decision {check.decision or 'none'}",
+        (user, decision, code) == (client.user, check.decision, check.status),
+        f"user {user or 'none'}, decision {decision or 'none'}, code {code}",
+    )
+
+
+def grant_and_revoke_secrets(lab: Lab, plane: Node, worker: Node) -> None:
+    """Check that new permissions take effect at once, and so does their removal."""
+    binding = ["rolebinding", "more", "--namespace", workload.NAMESPACE]
+    account = f"--serviceaccount={workload.NAMESPACE}:{READER}"
+    grant = ["create", *binding, "--role=secrets", account]
+    revoke = ["delete", *binding]
+    list_secrets = _curl(plane, READER_POD, SECRETS)
+    for arguments, expected_status in ((grant, 200), (revoke, 403)):
+        lab.command(f"kubectl {' '.join(arguments)}")
+        lab.kubectl(*arguments)
+        lab.from_now()
         lab.expect(
-            f"the API server of {plane.name} runs with an audit log",
-            partial(perform.holds, lab.cluster, config_faults.as_written(plane.name, COMPONENT)),
-            lambda verdict: (verdict[0], verdict[1].rpartition("exit status ")[2]),
-            within=120,
-            predicted=RESTART,
+            f"the token's request for Secrets gets {expected_status}",
+            lambda: _send(lab, worker, READER_POD, list_secrets),
+            partial(_has_status, expected_status),
+            within=15,
+            predicted=0.5,
         )
-        lab.expect(
-            "the reader's pod reaches the API server again",
-            lambda: _ask(lab, plane, worker, _livez()),
-            lambda answer: (answer.status == 200, str(answer)),
-            within=60,
-        )
-        for trial in trials(worker.name, other.name):
-            _tried(lab, plane, worker, trial)
-        _granted(lab, plane, worker)
-        own = (
-            f"crictl logs $(crictl ps --quiet --name '^{COMPONENT}$') 2>&1 | grep -c 'Unable to "
-            "authenticate'"
-        )
-        log = plane.run(["sh", "-c", own], check=False, show=False)
-        lab.command(f"crictl logs $(crictl ps --quiet --name {COMPONENT}) | grep authenticate")
-        lab.fact(
-            "the API server's own log tells of",
-            f"{log.stdout.strip()} requests that it could not authenticate; "
-            "only the audit log has forbidden requests",
-        )
-    # If this was the only API server, the controller manager and the scheduler have exited
-    # meanwhile, and must restart.
+
+
+def report_api_server_log(lab: Lab, plane: Node) -> None:
+    """Count the requests that the API server's own log mentions as not authenticated."""
+    script = (
+        f"crictl logs $(crictl ps --quiet --name '^{COMPONENT}$') 2>&1 "
+        "| grep -c 'Unable to authenticate'"
+    )
+    count = plane.run(["sh", "-c", script], check=False, show=False).stdout.strip()
+    lab.command(f"crictl logs $(crictl ps --quiet --name {COMPONENT}) | grep authenticate")
+    lab.fact(
+        "the API server's own log tells of",
+        f"{count} requests that it could not authenticate; "
+        "only the audit log has forbidden requests",
+    )
+
+
+def await_controller_manager(lab: Lab) -> None:
+    """Scale hello up, and wait for its second pod.
+
+    If the only API server has restarted, the controller manager and the scheduler have exited
+    meanwhile, and must restart, too.
+    """
     lab.apply(workload.deployment("hello", 2))
     workload.await_hello(
         lab,
         2,
         "the controller manager works: hello gets a second pod",
         within=120,
-        predicted=5 if balancer else CONTROLLERS,
-    )
-    lab.hold(3)
-
-    lab.verify()
-    lab.fact(
-        "the API of the audited control plane was down at most",
-        f"{lab.figures('cp-1' if balancer else 'api-read').longest:.1f} s",
-    )
-    lab.require_no_failure("service")
-    lab.require_writes()
-
-
-def _tried(lab: Lab, plane: Node, worker: Node, trial: AccessCheck) -> None:
-    """Send a request, and find it in the audit log by the ID in the response."""
-    lab.command(
-        f"{_line(plane, trial)}     (in {f'the pod {READER}' if trial.pod else worker.name})"
-    )
-    answer = lab.read(lambda: _ask(lab, plane, worker, trial))
-    lab.require(
-        f"{trial.what}: {trial.status}",
-        answer.status == trial.status,
-        f"{answer.status} {answer.message[:150]}".strip(),
-    )
-    lab.from_now()
-    found = lab.expect(
-        "the audit log has the request",
-        lambda: _audit(plane, answer.audit),
-        lambda entry: (bool(entry), f"no entry {answer.audit}"),
-        within=10,
-        predicted=0.5,
-    )
-    user, decision, code = told(found)
-    lab.require(
-        f"the audit log says: user {trial.user or 'none'}, decision {trial.decision or 'none'}",
-        (user, decision, code) == (trial.user, trial.decision, trial.status),
-        f"user {user or 'none'}, decision {decision or 'none'}, code {code}",
+        predicted=5 if _has_load_balancer(lab) else CONTROLLERS_RESTART_SECONDS,
     )
 
 
-def _granted(lab: Lab, plane: Node, worker: Node) -> None:
-    """Check that new rights take effect at once, and so does their removal."""
-    trial = AccessCheck("", AS_READER, SECRETS, 200, "", "", pod=True)
-    for wanted, line in ((200, "create"), (403, "delete")):
-        arguments = ["rolebinding", "more", "--namespace", workload.NAMESPACE]
-        more = (
-            ["--role=secrets", f"--serviceaccount={workload.NAMESPACE}:{READER}"]
-            if line == "create"
-            else []
-        )
-        lab.command(f"kubectl {' '.join([line, *arguments, *more])}")
-        lab.kubectl(line, *arguments, *more)
-        lab.from_now()
-        lab.expect(
-            f"the token's request for Secrets gets {wanted}",
-            lambda: _ask(lab, plane, worker, trial),
-            partial(_status, wanted),
-            within=15,
-            predicted=0.5,
-        )
+def list_checks(node: str, other_node: str) -> list[AccessCheck]:
+    """Return all requests of the drill. The kubelet of `node` sends some of them."""
+    return [
+        *_list_token_checks(),
+        *_list_kubelet_checks(node, other_node),
+        *_list_stranger_checks(),
+    ]
 
 
-def _status(wanted: int, answer: ApiResponse) -> CheckResult:
-    return answer.status == wanted, f"{answer.status} {answer.message}"
+def _list_token_checks() -> list[AccessCheck]:
+    return [
+        AccessCheck(
+            "a token may list pods in its namespace",
+            READER_POD,
+            f"/api/v1/namespaces/{workload.NAMESPACE}/pods",
+            status=200,
+            decision="allow",
+        ),
+        AccessCheck(
+            "the token may not read Secrets", READER_POD, SECRETS, status=403, decision="forbid"
+        ),
+        AccessCheck(
+            "the token may not list pods in another namespace",
+            READER_POD,
+            "/api/v1/namespaces/kube-system/pods",
+            status=403,
+            decision="forbid",
+        ),
+        AccessCheck(
+            "the token may not grant itself more permissions",
+            READER_POD,
+            f"/apis/{RBAC}/v1/namespaces/{workload.NAMESPACE}/rolebindings",
+            status=403,
+            decision="forbid",
+            options="--request POST --header 'Content-Type: application/json' --data '{}'",
+        ),
+    ]
 
 
-def _livez() -> AccessCheck:
-    return AccessCheck("", AS_READER, "/livez", 200, "", "", pod=True)
+def _list_kubelet_checks(node: str, other_node: str) -> list[AccessCheck]:
+    kubelet = Client(AS_KUBELET, f"system:node:{node}")
+    role_label = json.dumps({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}})
+    return [
+        AccessCheck(
+            "a kubelet may read the Secret of a pod on its node",
+            kubelet,
+            f"{SECRETS}/of-{node}",
+            status=200,
+            decision="allow",
+        ),
+        AccessCheck(
+            "a kubelet may not read the Secret of a pod on another node",
+            kubelet,
+            f"{SECRETS}/of-{other_node}",
+            status=403,
+            decision="forbid",
+        ),
+        AccessCheck(
+            "a kubelet may not list Secrets", kubelet, SECRETS, status=403, decision="forbid"
+        ),
+        # The authorizers allow the next two requests, and admission refuses them.
+        AccessCheck(
+            "a kubelet may not change another Node",
+            kubelet,
+            f"/api/v1/nodes/{other_node}/status",
+            status=403,
+            decision="allow",
+            options=f"{PATCH} '{{}}'",
+        ),
+        AccessCheck(
+            "a kubelet may not label its node as a control plane",
+            kubelet,
+            f"/api/v1/nodes/{node}",
+            status=403,
+            decision="allow",
+            options=f"{PATCH} '{role_label}'",
+        ),
+    ]
 
 
-def _line(plane: Node, trial: AccessCheck) -> str:
-    options = f" {trial.options}" if trial.options else ""
-    return (
-        f"curl --include --silent {trial.client}{options} "
-        f"https://{plane.address}:{API_PORT}{trial.path}"
-    )
+def _list_stranger_checks() -> list[AccessCheck]:
+    anonymous = Client(AS_ANONYMOUS, "system:anonymous")
+    return [
+        AccessCheck(
+            "an anonymous client may read /livez", anonymous, "/livez", status=200, decision="allow"
+        ),
+        AccessCheck(
+            "an anonymous client may not read Secrets",
+            anonymous,
+            SECRETS,
+            status=403,
+            decision="forbid",
+        ),
+        AccessCheck(
+            "a token without a valid signature is refused, even for /livez",
+            Client(AS_STRANGER, user=""),
+            "/livez",
+            status=401,
+            decision="",
+        ),
+    ]
 
 
-def _ask(lab: Lab, plane: Node, worker: Node, trial: AccessCheck) -> ApiResponse:
-    line = _line(plane, trial).replace("curl ", "curl --max-time 5 ", 1)
-    if trial.pod:
-        return answer_of(lab.in_pod(READER, line).stdout)
-    return answer_of(worker.run(["sh", "-c", line]).stdout)
+def _has_load_balancer(lab: Lab) -> bool:
+    return len(lab.control_planes()) > 1
 
 
-def answer_of(text: str) -> ApiResponse:
+def _has_status(expected_status: int, response: ApiResponse) -> CheckResult:
+    return response.status == expected_status, f"{response.status} {response.message}"
+
+
+def _shorten_reason(result: CheckResult) -> CheckResult:
+    """Drop the failed command from the reason of a check, and keep its status and output."""
+    holds, reason = result
+    return holds, reason.rpartition("exit status ")[2]
+
+
+def _curl(plane: Node, client: Client, path: str, options: str = "") -> str:
+    """Return the command that sends a request directly to the API server of one control plane."""
+    all_options = f"{client.credentials} {options}" if options else client.credentials
+    return f"curl --include --silent {all_options} https://{plane.address}:{API_PORT}{path}"
+
+
+def _send(lab: Lab, worker: Node, client: Client, curl_command: str) -> ApiResponse:
+    """Run a curl command where the client is: in the reader's pod, or on the worker."""
+    command = curl_command.replace("curl ", "curl --max-time 5 ", 1)
+    if client.is_in_pod:
+        return parse_response(lab.in_pod(READER, command).stdout)
+    return parse_response(worker.run(["sh", "-c", command]).stdout)
+
+
+def parse_response(text: str) -> ApiResponse:
     """Parse the output of `curl --include`."""
     head, _, body = text.replace("\r\n", "\n").partition("\n\n")
-    first, *lines = head.split("\n")
-    headers = {
-        name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)
-    }
+    status_line, *header_lines = head.split("\n")
+    headers = {}
+    for line in header_lines:
+        name, _, value = line.partition(":")
+        headers[name.lower()] = value.strip()
     try:
         content: Any = json.loads(body)
     except ValueError:
         content = None
     message = content.get("message", "") if isinstance(content, dict) else ""
-    words = first.split()
-    return ApiResponse(
-        int(words[1]) if len(words) > 1 else 0, headers.get("audit-id", ""), str(message)
-    )
+    words = status_line.split()
+    status = int(words[1]) if len(words) > 1 else 0
+    return ApiResponse(status, headers.get("audit-id", ""), str(message))
 
 
-def _audit(plane: Node, identity: str) -> Mapping[str, Any]:
-    if not identity:  # grep would find an empty ID in every line
+def _find_audit_entry(plane: Node, audit_id: str) -> Mapping[str, Any]:
+    """Return the last entry of a request in the audit log; empty if there is none."""
+    if not audit_id:  # grep would find an empty ID in every line
         return {}
-    lines = plane.run(["grep", "-F", identity, LOG], check=False, show=False).stdout.splitlines()
+    matches = plane.run(["grep", "-F", audit_id, AUDIT_LOG], check=False, show=False).stdout
     # A client that was not recognized has only a ResponseStarted entry.
-    entries: list[Mapping[str, Any]] = [json.loads(line) for line in lines]
+    entries: list[Mapping[str, Any]] = [json.loads(line) for line in matches.splitlines()]
     return entries[-1] if entries else {}
 
 
-def told(entry: Mapping[str, Any]) -> tuple[str, str, int]:
-    """Return the client, the authorizers' decision and the HTTP status from an entry of
-    the audit log.
-    """
+def parse_audit_entry(entry: Mapping[str, Any]) -> tuple[str, str, int]:
+    """Return the user, the authorizers' decision and the HTTP status of an audit entry."""
+    user = (entry.get("user") or {}).get("username", "")
     decision = (entry.get("annotations") or {}).get("authorization.k8s.io/decision", "")
-    return (
-        (entry.get("user") or {}).get("username", ""),
-        decision,
-        int(entry["responseStatus"]["code"]),
-    )
+    status = int(entry["responseStatus"]["code"])
+    return user, decision, status
 
 
-def policy() -> dict[str, Any]:
+def audit_policy() -> dict[str, Any]:
     """Return an audit policy that logs who requested what, and the response.
 
     It leaves out the permanent requests of the cluster's own components.
@@ -414,68 +462,74 @@ def policy() -> dict[str, Any]:
     }
 
 
-def _require_no_clash(plane: Node, settings: str) -> None:
-    """Stop before the first change if the audit log would replace the user's own,
-    or drop a setting.
-    """
+def _read_cluster_configuration(lab: Lab) -> str:
+    config_map = ("configmap", "--namespace=kube-system", "kubeadm-config")
+    return lab.kubectl("get", *config_map, "-o", "jsonpath={.data.ClusterConfiguration}").stdout
+
+
+def _require_no_clash(plane: Node, cluster_configuration: str) -> None:
+    """Stop early if the drill would replace the user's own audit log, or drop a setting."""
     manifest = static_manifest.read(plane, COMPONENT)
     for name, _ in manifest.flags:
         if name.startswith("audit-"):
             raise manifest.clash(name, "the drill needs an audit log of its own")
-    config_faults.require_no_edits(
-        plane, COMPONENT, kubeadm_config.phase_config(settings, plane.name, plane.address)
-    )
+    config = kubeadm_config.phase_config(cluster_configuration, plane.name, plane.address)
+    config_faults.require_no_edits(plane, COMPONENT, config)
 
 
-def audited(settings: str) -> str:
+def add_audit_log(cluster_configuration: str) -> str:
     """Return the ClusterConfiguration with an audit log for the API server."""
-    flags = {"audit-policy-file": POLICY, "audit-log-path": LOG}
-    flags |= {"audit-log-maxsize": "100", "audit-log-maxbackup": "1"}
-    cluster = yaml.safe_load(kubeadm_config.with_arguments(settings, "apiServer", flags))
-    volume = {"name": "audit", "hostPath": FOLDER, "mountPath": FOLDER, "pathType": "Directory"}
-    cluster["apiServer"]["extraVolumes"] = [
-        *(cluster["apiServer"].get("extraVolumes") or []),
-        volume,
-    ]
-    return to_yaml([cluster])
+    flags = {
+        "audit-policy-file": AUDIT_POLICY,
+        "audit-log-path": AUDIT_LOG,
+        "audit-log-maxsize": "100",
+        "audit-log-maxbackup": "1",
+    }
+    audit_volume = {
+        "name": "audit",
+        "hostPath": AUDIT_DIRECTORY,
+        "mountPath": AUDIT_DIRECTORY,
+        "pathType": "Directory",
+    }
+    with_flags = kubeadm_config.with_arguments(cluster_configuration, "apiServer", flags)
+    document = yaml.safe_load(with_flags)
+    volumes = document["apiServer"].get("extraVolumes") or []
+    document["apiServer"]["extraVolumes"] = [*volumes, audit_volume]
+    return to_yaml([document])
 
 
-def objects(nodes: Sequence[str]) -> list[dict[str, Any]]:
-    """Return the reader with its rights and its pod,
-    and for each node a pod with its own Secret.
-    """
+def reader_and_secrets(nodes: Sequence[str]) -> list[dict[str, Any]]:
+    """Return the reader's account, roles and pod, and for each node a pod with its own Secret."""
     pods = [_pod(READER, nodes[0], {"serviceAccountName": READER})]
     secrets = []
     for node in nodes:
         name = f"of-{node}"
-        secrets.append(
-            {**_object("v1", "Secret", name), "stringData": {"word": "none of your business"}}
-        )
-        volume = [{"name": "secret", "secret": {"secretName": name}}]
-        pods.append(_pod(name, node, {"volumes": volume, "automountServiceAccountToken": False}))
+        secret = _object("v1", "Secret", name)
+        secret["stringData"] = {"word": "none of your business"}
+        secrets.append(secret)
+        volumes = [{"name": "secret", "secret": {"secretName": name}}]
+        pods.append(_pod(name, node, {"volumes": volumes, "automountServiceAccountToken": False}))
+    reader = {"kind": "ServiceAccount", "name": READER, "namespace": workload.NAMESPACE}
     return [
         _object("v1", "ServiceAccount", READER),
         _role("pods", "pods", ["get", "list"]),
         _role("secrets", "secrets", ["get", "list"]),
-        _binding(
-            "pods",
-            "pods",
-            {"kind": "ServiceAccount", "name": READER, "namespace": workload.NAMESPACE},
-        ),
+        _binding("pods", "pods", reader),
         *secrets,
         *pods,
     ]
 
 
-def loose() -> dict[str, Any]:
-    """Return a RoleBinding that defeats node authorization:
-    every kubelet may read every Secret in the namespace.
+def bind_all_nodes_to_secrets() -> dict[str, Any]:
+    """Return a RoleBinding that lets every kubelet read every Secret in the namespace.
+
+    That defeats node authorization.
     """
-    group = {"kind": "Group", "name": "system:nodes", "apiGroup": "rbac.authorization.k8s.io"}
+    group = {"kind": "Group", "name": "system:nodes", "apiGroup": RBAC}
     return _binding("loose", "secrets", group)
 
 
-def _pod(name: str, node: str, more: Mapping[str, Any]) -> dict[str, Any]:
+def _pod(name: str, node: str, extra_spec: Mapping[str, Any]) -> dict[str, Any]:
     container = {
         "name": "hello",
         "image": HELLO_IMAGE,
@@ -484,26 +538,25 @@ def _pod(name: str, node: str, more: Mapping[str, Any]) -> dict[str, Any]:
     }
     pod = _object("v1", "Pod", name)
     pod["metadata"]["labels"] = {"app": READER}
-    return {
-        **pod,
-        "spec": {
-            "nodeName": node,
-            "terminationGracePeriodSeconds": 2,
-            "containers": [container],
-            **more,
-        },
+    pod["spec"] = {
+        "nodeName": node,
+        "terminationGracePeriodSeconds": 2,
+        "containers": [container],
+        **extra_spec,
     }
+    return pod
 
 
 def _role(name: str, resource: str, verbs: Sequence[str]) -> dict[str, Any]:
     rules = [{"apiGroups": [""], "resources": [resource], "verbs": list(verbs)}]
-    return {**_object("rbac.authorization.k8s.io/v1", "Role", name), "rules": rules}
+    return {**_object(f"{RBAC}/v1", "Role", name), "rules": rules}
 
 
 def _binding(name: str, role: str, subject: Mapping[str, str]) -> dict[str, Any]:
-    reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": role}
-    made = _object("rbac.authorization.k8s.io/v1", "RoleBinding", name)
-    return {**made, "roleRef": reference, "subjects": [dict(subject)]}
+    binding = _object(f"{RBAC}/v1", "RoleBinding", name)
+    binding["roleRef"] = {"apiGroup": RBAC, "kind": "Role", "name": role}
+    binding["subjects"] = [dict(subject)]
+    return binding
 
 
 def _object(version: str, kind: str, name: str) -> dict[str, Any]:

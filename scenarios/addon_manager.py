@@ -1,12 +1,10 @@
-"""Add-ons under a manager: it restores what its manifests say,
-and leaves users' own settings alone.
-"""
+"""An add-on manager restores what its manifests say, and leaves users' own settings alone."""
 
 from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
@@ -28,15 +26,19 @@ from kubedrill.api import addon_manager as manager
 
 # Seconds: the manager checks every 5 s, and its calls of kubectl take one more. On average a
 # restore takes half of that.
-PUT_BACK = addon_manifests.PERIOD + 1
+RESTORE_SECONDS = addon_manifests.PERIOD + 1
 # Seconds. A manager that takes ten times as long is not slow: it does not work.
-AT_MOST = 10 * PUT_BACK
+RESTORE_LIMIT = 10 * RESTORE_SECONDS
 # Seconds. metrics-server starts, and needs two samples of each kubelet.
-TOP = 10 + 2 * metrics_server.RESOLUTION
+FIRST_METRICS_SECONDS = 10 + 2 * metrics_server.RESOLUTION
 COMMENT = "# written by kubedrill's drill\n"
-UNLABELLED = (
+UNLABELLED_MANIFEST = (
     "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
 )
+IN_KUBE_SYSTEM = ("--namespace", "kube-system")
+
+# An object of the API, or None if it does not exist.
+MaybeObject = dict[str, Any] | None
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
@@ -46,170 +48,173 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
 
     Its negative control applies the same manifests once, without a manager.
     """
-    # The manager deletes what has its label and no file.
-    lab.assume_true("no object has the manager's label yet", *_unlabelled(lab))
+    # The manager deletes every object that has its label, but no file.
+    lab.assume_true("no object has the manager's label yet", *_has_no_managed_objects(lab))
     workload.run_hello(lab, 2, spread=False)
     lab.change("load the image of metrics-server on nodes without it")
     manager.bring_image(lab.cluster, lambda _: None)
-    change = manager.change(lab.cluster, managed=managed)
+    manage_add_ons = manager.change(lab.cluster, managed=managed)
     lab.baseline(5)
 
-    with lab.fault(change, role="the add-ons"), _the_log(lab):
-        for what in ("nodes", "pods"):
-            lab.expect(
-                f"kubectl top {what} responds",
-                partial(_top, lab, what),
-                lambda said: (bool(said), said or "nothing"),
-                within=120,
-                predicted=TOP,
-            )
-        lab.fact("kubectl top nodes", _top(lab, "nodes"))
-        _coredns_is_deleted(lab)
-        _fields_are_put_back(lab)
-        _settings_are_the_users(lab, change)
-        _files_come_and_go(lab)
-        _the_manager_itself(lab)
-    lab.expect(
-        "CoreDNS and kube-proxy are as before the drill",
-        partial(_found, lab),
-        _same(change),
-        within=60,
-        predicted=1,
-    )
-    lab.require("no object carries the manager's label", *_unlabelled(lab))
+    with lab.fault(manage_add_ons, role="the add-ons"), _show_log_on_failure(lab):
+        await_metrics(lab)
+        delete_coredns(lab)
+        patch_managed_fields(lab)
+        edit_and_delete_corefile(lab, manage_add_ons)
+        add_and_remove_manifests(lab)
+        leader_node = _find_leader_node(lab)
+        require_logged_actions(lab)
+        delete_manager_pod(lab, leader_node)
+    await_original_add_ons(lab, manage_add_ons)
     lab.hold(3)
+
     lab.verify()
     lab.require_downtime("pod-dns", 15)
     lab.require_downtime("service", 2)
 
 
-def _coredns_is_deleted(lab: Lab) -> None:
-    before = _get(lab, "deployment", "coredns")
+def await_metrics(lab: Lab) -> None:
+    """Wait until metrics-server, which the manager installs, reports on nodes and pods."""
+    for resource in ("nodes", "pods"):
+        lab.expect(
+            f"kubectl top {resource} responds",
+            partial(_kubectl_top, lab, resource),
+            lambda output: (bool(output), output or "nothing"),
+            within=120,
+            predicted=FIRST_METRICS_SECONDS,
+        )
+    lab.fact("kubectl top nodes", _kubectl_top(lab, "nodes"))
+
+
+def delete_coredns(lab: Lab) -> None:
+    """Delete the Deployment of CoreDNS, and measure how soon the manager restores it."""
+    old_uid = _uid(_get_object(lab, "deployment", "coredns"))
     lab.change("delete the Deployment of CoreDNS")
-    lab.kubectl("--namespace", "kube-system", "delete", "deployment", "coredns")
-    began = lab.now()
+    lab.kubectl(*IN_KUBE_SYSTEM, "delete", "deployment", "coredns")
+    deleted_at = lab.now()
     lab.expect(
         "the Deployment of CoreDNS is restored",
-        partial(_get, lab, "deployment", "coredns"),
-        lambda found: (_uid(found) not in ("", _uid(before)), f"uid {_uid(found) or 'none'}"),
-        within=AT_MOST,
-        predicted=PUT_BACK,
+        partial(_get_object, lab, "deployment", "coredns"),
+        partial(_is_recreated, old_uid),
+        within=RESTORE_LIMIT,
+        predicted=RESTORE_SECONDS,
     )
-    there = lab.now()
+    restored_at = lab.now()
     lab.expect(
         "CoreDNS serves again",
         lambda: lab.api.cluster().coredns,
-        _serves,
+        _is_serving,
         within=60,
-        predicted=PUT_BACK + 4,
+        predicted=RESTORE_SECONDS + 4,
     )
-    lab.fact("CoreDNS put back after", f"{there - began:.1f} s")
-    lab.fact("CoreDNS serves again after", f"{lab.now() - began:.1f} s")
+    lab.fact("CoreDNS put back after", f"{restored_at - deleted_at:.1f} s")
+    lab.fact("CoreDNS serves again after", f"{lab.now() - deleted_at:.1f} s")
 
 
-def _fields_are_put_back(lab: Lab) -> None:
+def patch_managed_fields(lab: Lab) -> None:
     """Check that changed fields of a Deployment and a DaemonSet are restored.
 
     Neither change creates a new pod of kube-proxy.
     """
-    path = ("spec", "updateStrategy", "rollingUpdate", "maxUnavailable")
-    patch = {"spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": 3}}}}
-    before = _at(_get(lab, "daemonset", "kube-proxy"), path)
-    for kind, name, change, where, wanted in (
-        ("deployment", metrics_server.NAME, {"spec": {"replicas": 0}}, ("spec", "replicas"), 1),
-        ("daemonset", "kube-proxy", patch, path, before),
-    ):
-        lab.change(f"patch the {kind} {name}: {json.dumps(change)}")
-        lab.kubectl(
-            "--namespace", "kube-system", "patch", kind, name, "--patch", json.dumps(change)
-        )
-        began = lab.now()
-        lab.expect(
-            f"{'.'.join(where)} of {name} is {wanted} again",
-            partial(_get, lab, kind, name),
-            partial(_is, where, wanted),
-            within=AT_MOST,
-            predicted=PUT_BACK,
-        )
-        lab.fact(f"{kind} {name} put back after", f"{lab.now() - began:.1f} s")
+    max_unavailable = ("spec", "updateStrategy", "rollingUpdate", "maxUnavailable")
+    old_max_unavailable = _field(_get_object(lab, "daemonset", "kube-proxy"), max_unavailable)
+    _patch_and_await_restore(
+        lab,
+        "deployment",
+        metrics_server.NAME,
+        patch={"spec": {"replicas": 0}},
+        path=("spec", "replicas"),
+        old_value=1,
+    )
+    _patch_and_await_restore(
+        lab,
+        "daemonset",
+        "kube-proxy",
+        patch={"spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": 3}}}},
+        path=max_unavailable,
+        old_value=old_max_unavailable,
+    )
 
 
-def _settings_are_the_users(lab: Lab, change: ManageAddOns) -> None:
+def _patch_and_await_restore(
+    lab: Lab, kind: str, name: str, *, patch: object, path: tuple[str, ...], old_value: object
+) -> None:
+    lab.change(f"patch the {kind} {name}: {json.dumps(patch)}")
+    lab.kubectl(*IN_KUBE_SYSTEM, "patch", kind, name, "--patch", json.dumps(patch))
+    patched_at = lab.now()
+    lab.expect(
+        f"{'.'.join(path)} of {name} is {old_value} again",
+        partial(_get_object, lab, kind, name),
+        partial(_has_value, path, old_value),
+        within=RESTORE_LIMIT,
+        predicted=RESTORE_SECONDS,
+    )
+    lab.fact(f"{kind} {name} put back after", f"{lab.now() - patched_at:.1f} s")
+
+
+def edit_and_delete_corefile(lab: Lab, manage_add_ons: ManageAddOns) -> None:
     """Check that the manager creates a missing ConfigMap, but never changes an existing one."""
     path = ("data", "Corefile")
-    documents = yaml.safe_load_all(dict(change.files)["coredns.yaml"])
-    original = next(
-        _at(document, path) for document in documents if document["kind"] == "ConfigMap"
-    )
-    mine = COMMENT + original
+    documents = yaml.safe_load_all(dict(manage_add_ons.files)["coredns.yaml"])
+    config_map = next(document for document in documents if document["kind"] == "ConfigMap")
+    original_corefile = _field(config_map, path)
+    edited_corefile = COMMENT + original_corefile
+
     lab.change("write a comment into CoreDNS's ConfigMap, and wait for three checks")
-    lab.kubectl(
-        "--namespace",
-        "kube-system",
-        "patch",
-        "configmap",
-        "coredns",
-        "--patch",
-        json.dumps({"data": {"Corefile": mine}}),
-    )
-    lab.hold(3 * PUT_BACK)
-    stays, seen = _is(path, mine, _get(lab, "configmap", "coredns"))
-    lab.require("a user's change of an EnsureExists object stays", stays, seen)
+    patch = json.dumps({"data": {"Corefile": edited_corefile}})
+    lab.kubectl(*IN_KUBE_SYSTEM, "patch", "configmap", "coredns", "--patch", patch)
+    lab.hold(3 * RESTORE_SECONDS)
+    is_kept, detail = _has_value(path, edited_corefile, _get_object(lab, "configmap", "coredns"))
+    lab.require("a user's change of an EnsureExists object stays", is_kept, detail)
+
     lab.change("delete CoreDNS's ConfigMap")
-    lab.kubectl("--namespace", "kube-system", "delete", "configmap", "coredns")
+    lab.kubectl(*IN_KUBE_SYSTEM, "delete", "configmap", "coredns")
     lab.expect(
         "the manager creates the ConfigMap again from its file",
-        partial(_get, lab, "configmap", "coredns"),
-        partial(_is, path, original),
-        within=AT_MOST,
-        predicted=PUT_BACK,
+        partial(_get_object, lab, "configmap", "coredns"),
+        partial(_has_value, path, original_corefile),
+        within=RESTORE_LIMIT,
+        predicted=RESTORE_SECONDS,
     )
 
 
-def _files_come_and_go(lab: Lab) -> None:
+def add_and_remove_manifests(lab: Lab) -> None:
+    """Check that the manager prunes the objects of a removed file, and ignores unlabelled ones."""
     lab.change("add a manifest without the label, and remove the manifest of metrics-server")
+    directory = addon_manifests.DIRECTORY
     for node in lab.control_planes():
-        node.run(
-            ["sh", "-c", f"cat >{addon_manifests.DIRECTORY}/unlabelled.yaml"], stdin=UNLABELLED
-        )
-        node.run(["rm", f"{addon_manifests.DIRECTORY}/{metrics_server.FILE}"])
+        node.run(["sh", "-c", f"cat >{directory}/unlabelled.yaml"], stdin=UNLABELLED_MANIFEST)
+        node.run(["rm", f"{directory}/{metrics_server.FILE}"])
     for kind, name in (
         ("deployment", metrics_server.NAME),
         ("apiservice", metrics_server.API_SERVICE),
     ):
         lab.expect(
             f"the {kind} {name} is pruned",
-            partial(_get, lab, kind, name),
-            lambda found: (found is None, _uid(found) or "gone"),
-            within=AT_MOST,
-            predicted=PUT_BACK,
+            partial(_get_object, lab, kind, name),
+            lambda resource: (resource is None, _uid(resource) or "gone"),
+            within=RESTORE_LIMIT,
+            predicted=RESTORE_SECONDS,
         )
     lab.expect(
         "kubectl top no longer responds",
-        partial(_top, lab, "nodes"),
-        lambda said: (not said, said or "nothing"),
-        within=AT_MOST,
-        predicted=PUT_BACK,
+        partial(_kubectl_top, lab, "nodes"),
+        lambda output: (not output, output or "nothing"),
+        within=RESTORE_LIMIT,
+        predicted=RESTORE_SECONDS,
     )
-    refused = _get(lab, "configmap", "unlabelled") is None
+    is_refused = _get_object(lab, "configmap", "unlabelled") is None
     lab.require(
         "a manifest without the label is not applied",
-        refused,
-        "no ConfigMap" if refused else "the ConfigMap exists",
+        is_refused,
+        "no ConfigMap" if is_refused else "the ConfigMap exists",
     )
 
 
-def _the_manager_itself(lab: Lab) -> None:
-    """Check the manager's log, and delete its pod.
-
-    The manager is a static pod, so kubectl can delete only its mirror pod.
-    """
-    holder = lab.target(
-        lab.read(lambda: targets.lease_holder(lab.cluster, "kube-controller-manager"))
-    )
-    pod = f"{addon_manifests.NAME}-{holder.node}"
-    log = _logs(lab)
-    for wanted in (
+def require_logged_actions(lab: Lab) -> None:
+    """Require a line in the manager's log for each of its reactions to the drill."""
+    log = _read_manager_logs(lab)
+    for action in (
         "put back: deployment.apps/coredns",
         f"put back: deployment.apps/{metrics_server.NAME}",
         "put back: daemonset.apps/kube-proxy",
@@ -217,27 +222,57 @@ def _the_manager_itself(lab: Lab) -> None:
         f"pruned: Deployment kube-system/{metrics_server.NAME}",
         "refused: ConfigMap kube-system/unlabelled",
     ):
-        line = next((line for line in log.splitlines() if wanted in line), "")
-        lab.require(f"the manager logs '{wanted}'", bool(line), line or "no such line")
-    before = _uid(_get(lab, "pod", pod))
-    lab.change(f"delete the pod {pod}")
-    lab.kubectl("--namespace", "kube-system", "delete", "pod", pod, "--wait=false")
+        line = next((line for line in log.splitlines() if action in line), "")
+        lab.require(f"the manager logs '{action}'", bool(line), line or "no such line")
+
+
+def delete_manager_pod(lab: Lab, node: str) -> None:
+    """Delete the manager's pod on a node. It is a static pod, so only its mirror pod goes."""
+    name = f"{addon_manifests.NAME}-{node}"
+    old_uid = _uid(_get_object(lab, "pod", name))
+
+    def is_new_and_running(pod: MaybeObject) -> CheckResult:
+        is_new = _uid(pod) not in ("", old_uid)
+        return is_new and _field(pod, ("status", "phase")) == "Running", _uid(pod)
+
+    lab.change(f"delete the pod {name}")
+    lab.kubectl(*IN_KUBE_SYSTEM, "delete", "pod", name, "--wait=false")
+    # The mirror pod returns when the kubelet next syncs the pod, 60 to 90 s after the last time.
     lab.expect(
         "the kubelet has created the manager's mirror pod again",
-        partial(_get, lab, "pod", pod),
-        lambda found: (
-            _uid(found) not in ("", before) and _at(found, ("status", "phase")) == "Running",
-            _uid(found),
-        ),
-        # The mirror pod returns when the kubelet next syncs the pod, 60 to 90 s after the last
-        # time.
+        partial(_get_object, lab, "pod", name),
+        is_new_and_running,
         within=120,
         predicted=45,
     )
 
 
+def await_original_add_ons(lab: Lab, manage_add_ons: ManageAddOns) -> None:
+    """Wait until the undo has restored the add-ons, and require that no label is left."""
+    original_objects = manage_add_ons.found
+
+    def is_original(objects: str) -> CheckResult:
+        is_same = objects == original_objects
+        return is_same, "the same" if is_same else "not the same yet"
+
+    lab.expect(
+        "CoreDNS and kube-proxy are as before the drill",
+        lambda: manager.change(lab.cluster).found,
+        is_original,
+        within=60,
+        predicted=1,
+    )
+    lab.require("no object carries the manager's label", *_has_no_managed_objects(lab))
+
+
+def _find_leader_node(lab: Lab) -> str:
+    """Return the node whose controller manager holds the Lease."""
+    holder = lab.read(lambda: targets.lease_holder(lab.cluster, "kube-controller-manager"))
+    return lab.target(holder).node
+
+
 @contextlib.contextmanager
-def _the_log(lab: Lab) -> Iterator[None]:
+def _show_log_on_failure(lab: Lab) -> Iterator[None]:
     """Show the end of the manager's log if the block fails.
 
     The kubelet removes the log together with the static pod.
@@ -245,12 +280,12 @@ def _the_log(lab: Lab) -> Iterator[None]:
     try:
         yield
     except Unmet:
-        for line in _logs(lab).splitlines()[-12:]:
+        for line in _read_manager_logs(lab).splitlines()[-12:]:
             lab.say(f"the manager's log: {line}")
         raise
 
 
-def _logs(lab: Lab) -> str:
+def _read_manager_logs(lab: Lab) -> str:
     """Return the logs of the managers on all control planes."""
     directory = f"/var/log/pods/kube-system_{addon_manifests.NAME}-*/{addon_manifests.NAME}"
     nodes = lab.control_planes()
@@ -259,50 +294,46 @@ def _logs(lab: Lab) -> str:
     )
 
 
-def _top(lab: Lab, what: str) -> str:
-    """Return the output of `kubectl top` for all nodes, or for all pods;
-    empty while it is incomplete.
-    """
-    result = lab.kubectl(
-        "top", what, "--no-headers", *(["--all-namespaces"] if what == "pods" else []), check=False
-    )
+def _kubectl_top(lab: Lab, resource: str) -> str:
+    """Return the output of `kubectl top` for "nodes" or "pods"; empty while it is incomplete."""
+    flags = ["--all-namespaces"] if resource == "pods" else []
+    result = lab.kubectl("top", resource, "--no-headers", *flags, check=False)
     lines = result.stdout.splitlines() if result.status == 0 else []
-    known = {line.split()[0] for line in lines if "<unknown>" not in line}
-    namespaces = (
-        {"kube-system", "kube-flannel"} if lab.cluster.spec.has_flannel else {"kube-system"}
-    )
-    wanted = {node.name for node in lab.api.nodes()} if what == "nodes" else namespaces
-    return "; ".join(" ".join(line.split()) for line in lines) if wanted <= known else ""
+    # The first column has the name of a node, or the namespace of a pod.
+    measured_names = {line.split()[0] for line in lines if "<unknown>" not in line}
+    if resource == "nodes":
+        expected_names = {node.name for node in lab.api.nodes()}
+    elif lab.cluster.spec.has_flannel:
+        expected_names = {"kube-system", "kube-flannel"}
+    else:
+        expected_names = {"kube-system"}
+    if not expected_names <= measured_names:
+        return ""
+    return "; ".join(" ".join(line.split()) for line in lines)
 
 
-def _get(lab: Lab, kind: str, name: str) -> dict[str, Any] | None:
+def _get_object(lab: Lab, kind: str, name: str) -> MaybeObject:
     text = lab.kubectl(
-        "--namespace", "kube-system", "get", kind, name, "--ignore-not-found", "-o", "json"
+        *IN_KUBE_SYSTEM, "get", kind, name, "--ignore-not-found", "-o", "json"
     ).stdout
-    found: dict[str, Any] | None = json.loads(text) if text.strip() else None
-    return found
+    resource: MaybeObject = json.loads(text) if text.strip() else None
+    return resource
 
 
-def _found(lab: Lab) -> str:
-    return manager.change(lab.cluster).found
+def _is_recreated(old_uid: str, resource: MaybeObject) -> CheckResult:
+    uid = _uid(resource)
+    return uid not in ("", old_uid), f"uid {uid or 'none'}"
 
 
-def _same(change: ManageAddOns) -> Callable[[str], CheckResult]:
-    return lambda found: (
-        found == change.found,
-        "the same" if found == change.found else "not the same yet",
-    )
-
-
-def _unlabelled(lab: Lab) -> tuple[bool, str]:
+def _has_no_managed_objects(lab: Lab) -> tuple[bool, str]:
     kinds = "deployments,daemonsets,services,configmaps,clusterroles,apiservices"
-    left = lab.kubectl(
+    managed_objects = lab.kubectl(
         "get", kinds, "--all-namespaces", "--selector", addon_manifests.MODE, "-o", "name"
     ).stdout.split()
-    return not left, ", ".join(left) or "none"
+    return not managed_objects, ", ".join(managed_objects) or "none"
 
 
-def _serves(coredns: WorkloadSnapshot | None) -> CheckResult:
+def _is_serving(coredns: WorkloadSnapshot | None) -> CheckResult:
     if coredns is None:
         return False, "no Deployment"
     return (
@@ -311,17 +342,19 @@ def _serves(coredns: WorkloadSnapshot | None) -> CheckResult:
     )
 
 
-def _uid(found: dict[str, Any] | None) -> str:
-    return str(found["metadata"]["uid"]) if found else ""
+def _uid(resource: MaybeObject) -> str:
+    return str(resource["metadata"]["uid"]) if resource else ""
 
 
-def _at(found: dict[str, Any] | None, path: tuple[str, ...]) -> Any:
-    value: Any = found or {}
-    for key in path:
-        value = value.get(key) or {} if key != path[-1] else value.get(key)
-    return value
+def _field(resource: MaybeObject, path: tuple[str, ...]) -> Any:
+    """Return a nested field of an object; None if it is missing."""
+    parent: Any = resource or {}
+    for key in path[:-1]:
+        parent = parent.get(key) or {}
+    return parent.get(path[-1])
 
 
-def _is(path: tuple[str, ...], wanted: object, found: dict[str, Any] | None) -> CheckResult:
-    value = _at(found, path)
-    return value == wanted, f"{'.'.join(path)} is {str(value).splitlines()[0]}"
+def _has_value(path: tuple[str, ...], expected: object, resource: MaybeObject) -> CheckResult:
+    value = _field(resource, path)
+    first_line = str(value).splitlines()[0]
+    return value == expected, f"{'.'.join(path)} is {first_line}"

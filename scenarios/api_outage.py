@@ -31,8 +31,8 @@ def api_outage(lab: Lab, *, seconds: float = 60) -> None:
                 recovery.silent(lab),
                 within=60,
             )
-            down = lab.now()
+            down_at = lab.now()
             lab.hold(seconds - lab.monitor.silent_for("api-read"))
         recovery.await_api(lab, within=120, predicted=5)
-        controllers.await_recovery(Interruption(since=down, zero=lab.now()))
+        controllers.await_recovery(Interruption(since=down_at, zero=lab.now()))
         controllers.require_recovery()

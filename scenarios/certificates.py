@@ -1,6 +1,4 @@
-"""Certificates expire, are renewed and rotate;
-a node refuses to join if the CA is not the pinned one.
-"""
+"""Certificates expire, are renewed and rotate. A node refuses to join a cluster with a false CA."""
 
 from __future__ import annotations
 
@@ -19,6 +17,7 @@ from kubedrill.api import (
     Lab,
     Node,
     RenewCertificates,
+    Result,
     ShortKubeletCertificate,
     certificate_faults,
     checks,
@@ -32,26 +31,35 @@ from kubedrill.api import (
     workload,
 )
 
-CURRENT, SHORT = certificate_faults.CURRENT, certificate_faults.SHORT
+# Files on a node: the link to the kubelet's client certificate, and the drill's short-lived one.
+CURRENT_KUBELET_CERT = certificate_faults.CURRENT
+SHORT_KUBELET_CERT = certificate_faults.SHORT
 BALANCER = "load-balancer"
 # Seconds for which the short certificates are valid. They are so short that the drill can watch
 # them expire in real time.
-VALID, KUBELET_VALID = 45, 40
+VALID_SECONDS = 45
+KUBELET_VALID_SECONDS = 40
+DAY = 86400
 # Seconds until the kubelet has its next certificate. A kubelet requests it after 70 to 90 % of the
 # old one's life (jitteryDuration in client-go's util/certificate). kubeadm dates a certificate back
 # by five minutes, so here the kubelet requests the next one as soon as it has started; one time in
 # 17 up to 4 s later.
-ROTATED = 3
+ROTATION_SECONDS = 3
 # Seconds until each component is healthy again. The kubelet restarts the container of a static pod
 # as soon as it notices. The API server is ready some 5 s later. Meanwhile the controller manager
 # and the scheduler have exited, as they do if they cannot renew their lease for 10 s, and were
 # restarted. A container that exits a second time within 10 minutes restarts after 10 s.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
-RESTART = {"etcd": 6, "kube-apiserver": 9, "kube-controller-manager": 12, "kube-scheduler": 12}
+RESTART_SECONDS = {
+    "etcd": 6,
+    "kube-apiserver": 9,
+    "kube-controller-manager": 12,
+    "kube-scheduler": 12,
+}
 PKI = "/etc/kubernetes/pki"
-HASH = "openssl pkey -pubin -outform der | openssl dgst -sha256 -r | cut -d' ' -f1"
+HASH_PUBLIC_KEY = "openssl pkey -pubin -outform der | openssl dgst -sha256 -r | cut -d' ' -f1"
 # Everything that a join would change: checksums of the files, and the process ID of the kubelet.
-STATE = (
+PRINT_NODE_STATE = (
     "find /etc/kubernetes /var/lib/kubelet/config.yaml /var/lib/kubelet/pki -path "
     "/etc/kubernetes/kubedrill-removed "
     "-prune -o -type f -exec sha256sum {} + | sort -k 2; systemctl show kubelet --property MainPID"
@@ -66,322 +74,333 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
     In its negative control, nobody renews the expired certificates.
     """
     workload.run_hello(lab, 1)
-    planes, worker = lab.control_planes(), lab.workers()[-1]
-    several = len(planes) > 1
-    settings = _settings(lab)
+    planes = lab.control_planes()
+    worker = lab.workers()[-1]
+    configuration = _read_cluster_configuration(lab)
     lab.baseline(8)
-    _pinned(lab, worker)
 
-    victim = planes[-1]
-    ends = lab.now() + VALID
-    lab.command("kubeadm certs check-expiration")
-    _told(lab, victim, settings)
-    lab.say(
-        f"{victim.name} gets certificates that expire in {VALID} s (certificateValidityPeriod: "
-        f"{VALID}s in the "
-        "ClusterConfiguration, v1beta4); its API server loads the new file without a restart"
-    )
-    lab.command(f"kubeadm certs renew all --config FILE     (on {victim.name})")
-    short = _config(victim, settings, VALID)
-    with lab.fault(
-        RenewCertificates(victim.name, short, BALANCER if several else ""), role="a control plane"
-    ):
-        lab.from_now()
-        lab.command(
-            f"curl --cacert {PKI}/ca.crt https://{victim.address}:{API_PORT}/readyz     (on "
-            f"{victim.name})"
-        )
-        lab.expect(
-            f"clients refuse the API server of {victim.name}: its certificate has expired",
-            lambda: (
-                victim.run(
-                    ["sh", "-c", certificate_faults.serving(victim.address)],
-                    check=False,
-                    show=False,
-                ).stderr
-            ),
-            lambda said: ("expired" in said, said.partition("\n")[0] or "it responds"),
-            within=VALID + 60,
-            predicted=ends - lab.now(),
-        )
-        expired = lab.now()
-        lab.hold(3)
-        lab.command("kubeadm certs check-expiration")
-        left = _told(lab, victim, settings)
-        invalid = [name for name, residual in left.items() if residual <= 0]
-        lab.require(
-            "kubeadm reports every certificate as expired",
-            len(invalid) == len(left) > 0,
-            f"{len(invalid)} of {len(left)}",
-        )
-        if renewed:
-            lab.change(
-                f"renew the certificates of {victim.name} for a year, and restart its static pods"
-            )
-            lab.command(f"kubeadm certs renew all --config FILE     (on {victim.name})")
-            victim.run(
-                ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
-                stdin=_config(victim, settings),
-                timeout=60,
-            )
-            _restarted(lab, victim)
-        _in_again(lab, victim, several)
-    ended = lab.now()
-    for node in planes[:-1]:
-        lab.say(
-            f"renew the certificates of {node.name} before they expire, "
-            "while the load balancer leaves it out"
-        )
-        lab.command(f"{loadbalancer.set_state(node.name, 'drain')[-1]}     (on {BALANCER})")
-        lab.command(f"kubeadm certs renew all --config FILE     (on {node.name})")
-        with lab.fault(RenewCertificates(node.name, _config(node, settings), BALANCER)):
-            _restarted(lab, node)
-            _in_again(lab, node, several)
-    _rotation(lab, worker)
+    join_with_false_and_true_ca(lab, worker)
+    expired_at, trusted_at = let_certificates_expire(lab, planes[-1], configuration, renew=renewed)
+    for plane in planes[:-1]:
+        renew_in_time(lab, plane, configuration)
+    rotate_kubelet_certificate(lab, worker)
     lab.hold(3)
 
     lab.verify()
     recovery.note_help_of_balancer(lab)
-    for node in planes:
-        left = _told(lab, node, settings)
-        lab.require(
-            f"{node.name}: every certificate is valid for a year",
-            min(left.values()) > 360 * 86400,
-            f"the first expires in {min(left.values()) / 86400:.0f} days",
-        )
-    lab.fact("from the expiry to a control plane that is trusted again", f"{ended - expired:.1f} s")
-    _felt(lab, several, (expired - 5, ended))
+    for plane in planes:
+        require_valid_for_a_year(lab, plane, configuration)
+    untrusted_seconds = trusted_at - expired_at
+    lab.fact(
+        "from the expiry to a control plane that is trusted again", f"{untrusted_seconds:.1f} s"
+    )
+    require_short_api_outage(lab, around_expiry=(expired_at - 5, trusted_at))
     lab.require_no_failure("service")
     lab.require_writes()
 
 
-def _felt(lab: Lab, several: bool, between: tuple[float, float]) -> None:
-    if several:
-        for probe, limit in (("api-read", 2), ("api-write", 6)):
-            lab.require_downtime(probe, limit)
-        return
-    for probe in ("api-read", "api-write"):
-        lab.require_downtime(
-            probe, 60, between=between, when="the certificate of the only API server expires"
-        )
-
-
-def _pinned(lab: Lab, worker: Node) -> None:
-    """Try to join with the hash of another CA that has the same name,
-    then check that the right hash is accepted.
-    """
-    endpoint = yaml.safe_load(
-        lab.kubectl(
-            "config", "view", "--minify", "--kubeconfig", "/etc/kubernetes/admin.conf", "-o", "json"
-        ).stdout
-    )["clusters"][0]["cluster"]["server"]
-    true = _output(worker, f"openssl x509 -pubkey -noout -in {PKI}/ca.crt | {HASH}")
-    false = _output(
+def join_with_false_and_true_ca(lab: Lab, worker: Node) -> None:
+    """Try to join with the hash of another CA of the same name, then with the right hash."""
+    server = _read_admin_server(lab)
+    true_hash = _run_script(
+        worker, f"openssl x509 -pubkey -noout -in {PKI}/ca.crt | {HASH_PUBLIC_KEY}"
+    )
+    false_hash = _run_script(
         worker,
-        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj "
-        "/CN=kubernetes "
-        f"-keyout /dev/null 2>/dev/null | openssl x509 -pubkey -noout | {HASH}",
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes "
+        "-subj /CN=kubernetes -keyout /dev/null 2>/dev/null "
+        f"| openssl x509 -pubkey -noout | {HASH_PUBLIC_KEY}",
     )
     lab.say(
         f"{worker.name} tries to join with the hash of another CA, "
         "which has the same name and another key"
     )
     with lab.fault(JoinToken(worker.name)):
-        secret = '(.data."token-id" | @base64d) + "." + (.data."token-secret" | @base64d)'
-        token = (
-            lab.control_planes()[0]
-            .run(["sh", "-c", certificate_faults.tokens_of("kubedrill-", secret)], show=False)
-            .stdout.split()[0]
-        )
-        before, nodes = _output(worker, STATE), lab.kubectl("get", "nodes,csr", "-o", "name").stdout
-        lab.command(
-            f"kubeadm join {endpoint.removeprefix('https://')} --token ... "
-            "--discovery-token-ca-cert-hash "
-            f"sha256:{false[:12]}...     (on {worker.name})"
-        )
-        worker.write(
-            [File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, false), 0o600)]
-        )
-        refused = worker.run(
-            ["kubeadm", "join", "--config", certificate_faults.JOIN], check=False, timeout=120
-        )
-        said = refused.output.replace(token, "...").strip().splitlines()
-        why = next((line for line in said if "pinned" in line), said[-1] if said else "nothing")
-        lab.require(
-            "kubeadm join refuses a CA with another hash",
-            refused.status != 0 and "pinned" in why,
-            why[-160:],
-        )
-        same = (
-            _output(worker, STATE) == before
-            and lab.kubectl("get", "nodes,csr", "-o", "name").stdout == nodes
-        )
-        lab.require(
-            "the refused join changed no file, process, Node or certificate request",
-            same,
-            "all as before" if same else "something differs",
-        )
-        worker.write(
-            [File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, true), 0o600)]
-        )
-        lab.command(
-            f"kubeadm join phase preflight ... sha256:{true[:12]}... "
-            "    (the hash of this cluster's CA; checks only)"
-        )
-        right = worker.run(
-            ["kubeadm", "join", "phase", "preflight", "--config", certificate_faults.JOIN],
-            check=False,
-            timeout=120,
-        )
-        lab.require(
-            "kubeadm join accepts the hash of this cluster's CA",
-            right.status == 0,
-            f"status {right.status}",
-        )
+        token = _read_join_token(lab)
+        _require_refused_join(lab, worker, server, token, false_hash)
+        _require_accepted_preflight(lab, worker, server, token, true_hash)
 
 
-def _rotation(lab: Lab, worker: Node) -> None:
-    """Check that a kubelet requests its next certificate by itself,
-    long before the old one expires.
+def let_certificates_expire(
+    lab: Lab, plane: Node, configuration: str, *, renew: bool
+) -> tuple[float, float]:
+    """Give a control plane short-lived certificates, let them expire, and renew them.
+
+    Return when clients first refused its API server, and when they trusted it again.
     """
-    plane = lab.control_planes()[0]
+    expires_at = lab.now() + VALID_SECONDS
+    lab.command("kubeadm certs check-expiration")
+    _check_expiration(lab, plane, configuration)
     lab.say(
-        f"the kubelet of {worker.name} gets a client certificate that expires in {KUBELET_VALID} s"
+        f"{plane.name} gets certificates that expire in {VALID_SECONDS} s "
+        f"(certificateValidityPeriod: {VALID_SECONDS}s in the ClusterConfiguration, v1beta4); "
+        "its API server loads the new file without a restart"
     )
-    lab.command(
-        f"kubeadm kubeconfig user --client-name system:node:{worker.name} --org system:nodes "
-        f"--validity-period {KUBELET_VALID}s     (on {plane.name})"
+    lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
+    short_config = _kubeadm_config(plane, configuration, VALID_SECONDS)
+    balancer = BALANCER if _has_load_balancer(lab) else ""
+    with lab.fault(RenewCertificates(plane.name, short_config, balancer), role="a control plane"):
+        _await_expiry(lab, plane, expires_at)
+        expired_at = lab.now()
+        lab.hold(3)
+        _require_all_expired(lab, plane, configuration)
+        if renew:
+            _renew_for_a_year(lab, plane, configuration)
+        _await_trusted_api_server(lab, plane)
+    return expired_at, lab.now()
+
+
+def renew_in_time(lab: Lab, plane: Node, configuration: str) -> None:
+    """Renew the valid certificates of one of several control planes."""
+    lab.say(
+        f"renew the certificates of {plane.name} before they expire, "
+        "while the load balancer leaves it out"
     )
-    lab.command(f"ln -sfn {SHORT} {CURRENT} && systemctl restart kubelet     (on {worker.name})")
+    lab.command(f"{loadbalancer.set_state(plane.name, 'drain')[-1]}     (on {BALANCER})")
+    lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
+    config = _kubeadm_config(plane, configuration)
+    with lab.fault(RenewCertificates(plane.name, config, BALANCER)):
+        _restart_static_pods(lab, plane)
+        _await_trusted_api_server(lab, plane)
+
+
+def rotate_kubelet_certificate(lab: Lab, worker: Node) -> None:
+    """Check that a kubelet requests its next certificate long before the old one expires."""
+    plane = lab.control_planes()[0]
+    switch_certificate = (
+        f"ln -sfn {SHORT_KUBELET_CERT} {CURRENT_KUBELET_CERT} && systemctl restart kubelet"
+    )
+    user_flags = ["--client-name", f"system:node:{worker.name}", "--org", "system:nodes"]
+    user_flags += ["--validity-period", f"{KUBELET_VALID_SECONDS}s"]
+    lab.say(
+        f"the kubelet of {worker.name} gets a client certificate "
+        f"that expires in {KUBELET_VALID_SECONDS} s"
+    )
+    lab.command(f"kubeadm kubeconfig user {' '.join(user_flags)}     (on {plane.name})")
+    lab.command(f"{switch_certificate}     (on {worker.name})")
     with lab.fault(ShortKubeletCertificate(worker.name)):
-        made = plane.run(
-            [
-                "kubeadm",
-                "kubeconfig",
-                "user",
-                "--config",
-                "/dev/stdin",
-                "--client-name",
-                f"system:node:{worker.name}",
-                "--org",
-                "system:nodes",
-                "--validity-period",
-                f"{KUBELET_VALID}s",
-            ],
-            stdin=_settings(lab),
+        kubeconfig = plane.run(
+            ["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", *user_flags],
+            stdin=_read_cluster_configuration(lab),
             show=False,
         ).stdout
-        worker.write([File(SHORT, pem_of(made), 0o600)])
-        worker.run(
-            [
-                "sh",
-                "-c",
-                f"ln -sfn {SHORT} {CURRENT} && systemctl restart kubelet",
-            ]
-        )
-        lab.from_now()
-        lab.command(f"ls -l {CURRENT}; kubectl get csr")
-        look = f"openssl x509 -noout -checkend 86400 -in {CURRENT} || true; readlink -f {CURRENT}"
-        found = lab.expect(
-            "the kubelet has requested and received a new certificate",
-            lambda: _output(worker, look),
-            lambda text: (
-                "will not expire" in text and SHORT not in text,
-                text.replace("\n", ", "),
-            ),
-            within=KUBELET_VALID + 30,
-            predicted=ROTATED,
-        )
-        lab.expect(
-            "the old certificate has expired",
-            lambda: (
-                worker.run(
-                    ["openssl", "x509", "-checkend", "0", "-noout", "-in", SHORT],
-                    check=False,
-                    show=False,
-                ).status
-            ),
-            lambda status: (status == 1, "still waiting"),
-            within=KUBELET_VALID + 20,
-            predicted=KUBELET_VALID,
-        )
-        lab.expect(
-            f"{worker.name} is Ready",
-            lab.api.nodes,
-            lambda nodes: checks.nodes_ready(nodes, [worker.name]),
-            within=30,
-        )
-        lab.require(
-            "the kubelet rotated its certificate",
-            "kubelet-client-20" in found,
-            PurePosixPath(found.split("\n")[-1]).name,
-        )
+        worker.write([File(SHORT_KUBELET_CERT, pem_of(kubeconfig), 0o600)])
+        worker.run(["sh", "-c", switch_certificate])
+        _require_rotation(lab, worker)
 
 
-def _restarted(lab: Lab, node: Node) -> None:
+def require_valid_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
+    """Require that no certificate of a control plane expires within 360 days."""
+    seconds_left = min(_check_expiration(lab, plane, configuration).values())
+    lab.require(
+        f"{plane.name}: every certificate is valid for a year",
+        seconds_left > 360 * DAY,
+        f"the first expires in {seconds_left / DAY:.0f} days",
+    )
+
+
+def require_short_api_outage(lab: Lab, *, around_expiry: tuple[float, float]) -> None:
+    """Limit the API's downtime. A single API server is down until its certificate is renewed."""
+    if _has_load_balancer(lab):
+        lab.require_downtime("api-read", 2)
+        lab.require_downtime("api-write", 6)
+        return
+    when = "the certificate of the only API server expires"
+    for probe in ("api-read", "api-write"):
+        lab.require_downtime(probe, 60, between=around_expiry, when=when)
+
+
+def _require_refused_join(lab: Lab, worker: Node, server: str, token: str, ca_hash: str) -> None:
+    """Require that `kubeadm join` refuses a false CA, and changes nothing."""
+
+    def list_nodes_and_csrs() -> str:
+        return lab.kubectl("get", "nodes,csr", "-o", "name").stdout
+
+    old_state = _run_script(worker, PRINT_NODE_STATE)
+    old_objects = list_nodes_and_csrs()
+    lab.command(
+        f"kubeadm join {server.removeprefix('https://')} --token ... "
+        f"--discovery-token-ca-cert-hash sha256:{ca_hash[:12]}...     (on {worker.name})"
+    )
+    _write_join_file(worker, server, token, ca_hash)
+    result = worker.run(
+        ["kubeadm", "join", "--config", certificate_faults.JOIN], check=False, timeout=120
+    )
+    lines = result.output.replace(token, "...").strip().splitlines()
+    last_line = lines[-1] if lines else "nothing"
+    reason = next((line for line in lines if "pinned" in line), last_line)
+    lab.require(
+        "kubeadm join refuses a CA with another hash",
+        result.status != 0 and "pinned" in reason,
+        reason[-160:],
+    )
+    new_state = _run_script(worker, PRINT_NODE_STATE)
+    is_unchanged = new_state == old_state and list_nodes_and_csrs() == old_objects
+    lab.require(
+        "the refused join changed no file, process, Node or certificate request",
+        is_unchanged,
+        "all as before" if is_unchanged else "something differs",
+    )
+
+
+def _require_accepted_preflight(
+    lab: Lab, worker: Node, server: str, token: str, ca_hash: str
+) -> None:
+    _write_join_file(worker, server, token, ca_hash)
+    lab.command(
+        f"kubeadm join phase preflight ... sha256:{ca_hash[:12]}... "
+        "    (the hash of this cluster's CA; checks only)"
+    )
+    result = worker.run(
+        ["kubeadm", "join", "phase", "preflight", "--config", certificate_faults.JOIN],
+        check=False,
+        timeout=120,
+    )
+    lab.require(
+        "kubeadm join accepts the hash of this cluster's CA",
+        result.status == 0,
+        f"status {result.status}",
+    )
+
+
+def _await_expiry(lab: Lab, plane: Node, expires_at: float) -> None:
+    lab.from_now()
+    lab.command(
+        f"curl --cacert {PKI}/ca.crt https://{plane.address}:{API_PORT}/readyz"
+        f"     (on {plane.name})"
+    )
+    lab.expect(
+        f"clients refuse the API server of {plane.name}: its certificate has expired",
+        lambda: _request_readyz(plane).stderr,
+        lambda error: ("expired" in error, error.partition("\n")[0] or "it responds"),
+        within=VALID_SECONDS + 60,
+        predicted=expires_at - lab.now(),
+    )
+
+
+def _require_all_expired(lab: Lab, plane: Node, configuration: str) -> None:
+    lab.command("kubeadm certs check-expiration")
+    seconds_left = _check_expiration(lab, plane, configuration)
+    expired_names = [name for name, seconds in seconds_left.items() if seconds <= 0]
+    lab.require(
+        "kubeadm reports every certificate as expired",
+        len(expired_names) == len(seconds_left) > 0,
+        f"{len(expired_names)} of {len(seconds_left)}",
+    )
+
+
+def _renew_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
+    lab.change(f"renew the certificates of {plane.name} for a year, and restart its static pods")
+    lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
+    plane.run(
+        ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
+        stdin=_kubeadm_config(plane, configuration),
+        timeout=60,
+    )
+    _restart_static_pods(lab, plane)
+
+
+def _require_rotation(lab: Lab, worker: Node) -> None:
+    """Require that the kubelet gets a new certificate, and stays Ready when the old one expires."""
+    # Prints whether the current certificate lasts another day, and then the path of its file.
+    describe_current = (
+        f"openssl x509 -noout -checkend {DAY} -in {CURRENT_KUBELET_CERT} || true; "
+        f"readlink -f {CURRENT_KUBELET_CERT}"
+    )
+    check_old = ["openssl", "x509", "-checkend", "0", "-noout", "-in", SHORT_KUBELET_CERT]
+    lab.from_now()
+    lab.command(f"ls -l {CURRENT_KUBELET_CERT}; kubectl get csr")
+    description = lab.expect(
+        "the kubelet has requested and received a new certificate",
+        lambda: _run_script(worker, describe_current),
+        _is_long_lived,
+        within=KUBELET_VALID_SECONDS + 30,
+        predicted=ROTATION_SECONDS,
+    )
+    lab.expect(
+        "the old certificate has expired",
+        lambda: worker.run(check_old, check=False, show=False).status,
+        lambda status: (status == 1, "still waiting"),
+        within=KUBELET_VALID_SECONDS + 20,
+        predicted=KUBELET_VALID_SECONDS,
+    )
+    lab.expect(
+        f"{worker.name} is Ready",
+        lab.api.nodes,
+        lambda nodes: checks.nodes_ready(nodes, [worker.name]),
+        within=30,
+    )
+    # The kubelet names the certificates that it receives after their date.
+    is_rotated = "kubelet-client-20" in description
+    path = PurePosixPath(description.split("\n")[-1])
+    lab.require("the kubelet rotated its certificate", is_rotated, path.name)
+
+
+def _is_long_lived(description: str) -> CheckResult:
+    is_new = "will not expire" in description and SHORT_KUBELET_CERT not in description
+    return is_new, description.replace("\n", ", ")
+
+
+def _restart_static_pods(lab: Lab, node: Node) -> None:
     """Stop the container of each static pod: only a new process reads the new certificates."""
     for component in certificate_faults.STATIC_PODS:
-        before = _output(node, f'crictl ps --quiet --name "^{component}$"')
-        lab.command(
-            f"{certificate_faults.stop(f'$(crictl ps --quiet --name {component})')}     (on "
-            f"{node.name})"
-        )
+        old_container = _find_container(node, component)
+        shown_command = certificate_faults.stop(f"$(crictl ps --quiet --name {component})")
+        lab.command(f"{shown_command}     (on {node.name})")
         lab.from_now()
-        if before:  # otherwise it is waiting for its next start, and will read them then
-            node.run(["sh", "-c", certificate_faults.stop(before)], timeout=30)
+        # A component without a container waits for its next start, and reads the certificates then.
+        if old_container:
+            node.run(["sh", "-c", certificate_faults.stop(old_container)], timeout=30)
         lab.expect(
             f"{component} of {node.name} runs in a new container, and is healthy",
-            partial(_healthy, node, component, before),
-            lambda verdict: verdict,
+            partial(_is_new_and_healthy, node, component, old_container),
+            lambda result: result,
             within=90,
-            predicted=RESTART[component],
+            predicted=RESTART_SECONDS[component],
         )
 
 
-def _healthy(node: Node, component: str, before: str) -> CheckResult:
-    now = _output(node, f'crictl ps --quiet --name "^{component}$"')
+def _is_new_and_healthy(node: Node, component: str, old_container: str) -> CheckResult:
+    container = _find_container(node, component)
     if component == "kube-apiserver":  # its certificate must be valid, too
-        answer = node.run(
-            ["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False
-        )
-        is_healthy, seen = answer.status == 0, answer.output
+        response = _request_readyz(node)
+        is_healthy = response.status == 0
+        detail = response.output
     else:
-        is_healthy, seen = static_manifest.is_healthy(node, component)
-    return bool(
-        now
-    ) and now != before and is_healthy, f"container {now[:12] or 'none'}, {seen[-120:]}"
+        is_healthy, detail = static_manifest.is_healthy(node, component)
+    is_new = bool(container) and container != old_container
+    return is_new and is_healthy, f"container {container[:12] or 'none'}, {detail[-120:]}"
 
 
-def _in_again(lab: Lab, node: Node, several: bool) -> None:
+def _await_trusted_api_server(lab: Lab, node: Node) -> None:
+    """Wait until clients trust a node's API server, and put it behind the load balancer again."""
     lab.from_now()
     lab.expect(
         f"the certificate of the API server of {node.name} is trusted",
-        lambda: node.run(
-            ["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False
-        ),
-        lambda answer: (answer.status == 0, answer.output.strip().partition("\n")[0]),
+        lambda: _request_readyz(node),
+        lambda response: (response.status == 0, response.output.strip().partition("\n")[0]),
         within=30,
         predicted=1,
     )
-    if several:
+    if _has_load_balancer(lab):
         lab.node(BALANCER).run(loadbalancer.set_state(node.name, "ready"))
         recovery.await_balancer(lab, within=30)
 
 
-def _told(lab: Lab, node: Node, settings: str) -> Mapping[str, float]:
-    """Return what kubeadm says about the certificates of a control plane: {name: seconds left}."""
+def _check_expiration(lab: Lab, node: Node, configuration: str) -> Mapping[str, float]:
+    """Print which certificate of a control plane expires first. Return {name: seconds left}."""
     text = node.run(
         ["kubeadm", "certs", "check-expiration", "--config", "/dev/stdin", "-o", "json"],
-        stdin=_config(node, settings),
+        stdin=_kubeadm_config(node, configuration),
         show=False,
     ).stdout
-    left = residuals(text)
-    soon = min(left, key=lambda name: left[name])
+    seconds_left = residuals(text)
+    first_name = min(seconds_left, key=lambda name: seconds_left[name])
     lab.say(
-        f"{node.name}: {len(left)} certificates, the first to expire is {soon}: "
-        f"{left[soon]:.0f} s left"
+        f"{node.name}: {len(seconds_left)} certificates, the first to expire is {first_name}: "
+        f"{seconds_left[first_name]:.0f} s left"
     )
-    return left
+    return seconds_left
 
 
 def residuals(text: str) -> dict[str, float]:
@@ -397,50 +416,78 @@ def residuals(text: str) -> dict[str, float]:
     }
 
 
-def join_file(node: str, server: str, token: str, pin: str) -> str:
+def join_file(node: str, server: str, token: str, ca_hash: str) -> str:
     """Return a JoinConfiguration that pins the CA by its hash.
 
     The node has joined already, so preflight checks are off.
     """
-    return to_yaml(
-        [
-            {
-                "apiVersion": kubeadm_config.API,
-                "kind": "JoinConfiguration",
-                "discovery": {
-                    "bootstrapToken": {
-                        "apiServerEndpoint": server.removeprefix("https://"),
-                        "token": token,
-                        "caCertHashes": [f"sha256:{pin}"],
-                    }
-                },
-                "nodeRegistration": {
-                    "name": node,
-                    "criSocket": kubeadm_config.CRI_SOCKET,
-                    "ignorePreflightErrors": ["all"],
-                },
-            }
-        ]
-    )
+    bootstrap_token = {
+        "apiServerEndpoint": server.removeprefix("https://"),
+        "token": token,
+        "caCertHashes": [f"sha256:{ca_hash}"],
+    }
+    join_configuration = {
+        "apiVersion": kubeadm_config.API,
+        "kind": "JoinConfiguration",
+        "discovery": {"bootstrapToken": bootstrap_token},
+        "nodeRegistration": {
+            "name": node,
+            "criSocket": kubeadm_config.CRI_SOCKET,
+            "ignorePreflightErrors": ["all"],
+        },
+    }
+    return to_yaml([join_configuration])
 
 
-def _config(node: Node, settings: str, seconds: int | None = None) -> str:
-    cluster = yaml.safe_load(settings)
-    if seconds is not None:
-        cluster["certificateValidityPeriod"] = f"{seconds}s"
-    return kubeadm_config.phase_config(to_yaml([cluster]), node.name, node.address)
+def _write_join_file(worker: Node, server: str, token: str, ca_hash: str) -> None:
+    text = join_file(worker.name, server, token, ca_hash)
+    worker.write([File(certificate_faults.JOIN, text, 0o600)])
 
 
-def _settings(lab: Lab) -> str:
-    return lab.kubectl(
-        "get",
-        "configmap",
-        "--namespace=kube-system",
-        "kubeadm-config",
-        "-o",
-        "jsonpath={.data.ClusterConfiguration}",
+def _kubeadm_config(node: Node, configuration: str, valid_seconds: int | None = None) -> str:
+    """Return kubeadm's configuration file for a node, from the cluster's ClusterConfiguration."""
+    document = yaml.safe_load(configuration)
+    if valid_seconds is not None:
+        document["certificateValidityPeriod"] = f"{valid_seconds}s"
+    return kubeadm_config.phase_config(to_yaml([document]), node.name, node.address)
+
+
+def _read_cluster_configuration(lab: Lab) -> str:
+    config_map = ("configmap", "--namespace=kube-system", "kubeadm-config")
+    return lab.kubectl("get", *config_map, "-o", "jsonpath={.data.ClusterConfiguration}").stdout
+
+
+def _read_admin_server(lab: Lab) -> str:
+    """Return the URL of the API endpoint in kubeadm's admin.conf."""
+    kubeconfig = lab.kubectl(
+        "config", "view", "--minify", "--kubeconfig", "/etc/kubernetes/admin.conf", "-o", "json"
     ).stdout
+    server: str = yaml.safe_load(kubeconfig)["clusters"][0]["cluster"]["server"]
+    return server
 
 
-def _output(node: Node, script: str) -> str:
+def _read_join_token(lab: Lab) -> str:
+    """Return the bootstrap token that the fault JoinToken has created."""
+    jq_filter = '(.data."token-id" | @base64d) + "." + (.data."token-secret" | @base64d)'
+    script = certificate_faults.tokens_of("kubedrill-", jq_filter)
+    plane = lab.control_planes()[0]
+    return plane.run(["sh", "-c", script], show=False).stdout.split()[0]
+
+
+def _request_readyz(node: Node) -> Result:
+    """Send a request to a node's API server, as a client that verifies its certificate."""
+    script = certificate_faults.serving(node.address)
+    return node.run(["sh", "-c", script], check=False, show=False)
+
+
+def _find_container(node: Node, component: str) -> str:
+    """Return the ID of a component's running container; empty if there is none."""
+    return _run_script(node, f'crictl ps --quiet --name "^{component}$"')
+
+
+def _has_load_balancer(lab: Lab) -> bool:
+    return len(lab.control_planes()) > 1
+
+
+def _run_script(node: Node, script: str) -> str:
     return node.run(["sh", "-c", script], show=False).stdout.strip()

@@ -1,6 +1,4 @@
-"""The whole cluster goes off and on again: by an orderly shutdown, by a power cut,
-and with Docker.
-"""
+"""The whole cluster goes off and on again: by a shutdown, by a power cut, and with Docker."""
 
 from __future__ import annotations
 
@@ -8,9 +6,9 @@ import contextlib
 import re
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubedrill.api import (
     Cluster,
@@ -18,6 +16,7 @@ from kubedrill.api import (
     Docker,
     Lab,
     MissingPrerequisite,
+    PodSnapshot,
     PowerOff,
     StopDocker,
     checks,
@@ -29,15 +28,11 @@ from kubedrill.api import (
     workload,
 )
 
-CONFIG, KEY = "cold-restart", "word"
+CONFIG_MAP = "cold-restart"
+KEY = "word"
 # Seconds after the start of the nodes in which the API must be back, however they were switched
 # off. On two slow cores it takes 19, since all pods start at once.
-LIMIT = 25
-# The next two constants have one value for a single control plane and one for several, whose
-# members of etcd start one after another (lifecycle.start).
-# Predicted seconds until the API responds, and until the whole cluster is healthy.
-API = {False: 8, True: 20}
-WHOLE = {False: 20, True: 35}
+API_LIMIT = 25
 # Checksums of all certificates by which nodes recognize each other. Which of these files exist
 # depends on the node's role. A load balancer has none.
 CERTIFICATES = (
@@ -46,7 +41,19 @@ CERTIFICATES = (
     'if [ -e "$file" ]; then sha256sum "$file" || exit 1; fi; done'
 )
 # Container states that end when Docker stops.
-ALIVE = ("running", "paused", "restarting")
+ALIVE_STATES = ("running", "paused", "restarting")
+
+
+class Prediction(NamedTuple):
+    """Seconds from the start of the nodes until the API responds, and until all is healthy."""
+
+    api: float
+    cluster: float
+
+
+ONE_CONTROL_PLANE = Prediction(api=8, cluster=20)
+# Their members of etcd start one after another (lifecycle.start).
+SEVERAL_CONTROL_PLANES = Prediction(api=20, cluster=35)
 
 
 @scenario(control_planes=1, workers=1)
@@ -75,96 +82,132 @@ def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
             So it is refused if other containers are running, or if kubedrill did not start Docker.
     """
     if docker:
-        _may_stop_docker(lab)
+        _assume_docker_may_stop(lab)
     word = secrets.token_hex(8)
     hello = workload.deployment("hello", 2, spread=False)
-    lab.apply(hello, workload.service("hello", workload.NODE_PORT), _config(word))
-    pods = workload.await_hello(lab, 2)
-    before, kept = _identity(lab), _config_map(lab)
-    unknown = sorted(what for what, said in before.items() if not said)
-    lab.assume_true(
-        "addresses and certificates can be read",
-        not unknown,
-        ", ".join(unknown) or f"{len(before)} read",
-    )
+    lab.apply(hello, workload.service("hello", workload.NODE_PORT), _config_map(word))
+    old_pods = workload.await_hello(lab, 2)
+    old_identities = _read_identities(lab)
+    old_config_map = _read_config_map(lab)
+    _assume_all_read(lab, old_identities)
     lab.baseline(5)
-    planes = names(lab.control_planes())
-    with contextlib.ExitStack() as stack:
-        if not enabled:
-            stack.enter_context(
-                lab.fault(*(DisableUnit(name, "kubelet") for name in planes), role="control plane")
-            )
-        tiers = [
-            tuple(node.name for node in lab.cluster.nodes if node.role == role)
-            for role in lifecycle.DOWNWARDS
-        ]
-        _off_and_on(lab, "orderly shutdown", PowerOff(tuple(tier for tier in tiers if tier)))
-    _off_and_on(lab, "power cut", PowerOff((tuple(names(lab.cluster.nodes)),), orderly=False))
+
+    shut_down_and_start(lab, are_kubelets_enabled=enabled)
+    cut_the_power_and_start(lab)
     if docker:
-        _docker_off_and_on(lab)
+        stop_and_start_docker(lab)
     lab.hold(3)
+
     lab.verify()
-    now = _identity(lab)
-    changed = sorted(what for what in before | now if before.get(what) != now.get(what))
-    lab.require(
-        "addresses and certificates are the same",
-        not changed,
-        f"changed: {', '.join(changed)}" if changed else f"{len(before)} compared",
-    )
-    again = _config_map(lab)
-    lab.require(
-        "the ConfigMap has the same uid and data",
-        again == kept and word in again,
-        " ".join(again) or "gone",
-    )
-    same = {pod.uid for pod in pods} & {pod.uid for pod in lab.pods("hello")}
-    lab.require(
-        "the pods are the same: only their containers restarted",
-        len(same) == len(pods),
-        f"{len(same)} of {len(pods)}",
-    )
+    require_same_identities(lab, old_identities)
+    require_same_config_map(lab, old_config_map, word)
+    require_same_pods(lab, old_pods)
     lab.require_writes()
 
 
-def _off_and_on(lab: Lab, how: str, fault: PowerOff) -> None:
-    """Switch all nodes off, wait two seconds, and switch them on again."""
-    began = lab.now()
-    with lab.fault(fault, role="all nodes"):
-        lab.fact(f"{how}: all off after", f"{lab.now() - began:.1f} s")
-        lab.hold(2)
-        lab.say("start the load balancer, then the control planes, then the workers (invoke start)")
-        with _timed(lab) as (began, since):
-            lifecycle.start(lab.cluster, _Told(lab))
-            _back(lab, how, began, since)
+def shut_down_and_start(lab: Lab, *, are_kubelets_enabled: bool) -> None:
+    """Shut the nodes down in order, one role after another, and start them again."""
+    tiers = []
+    for role in lifecycle.DOWNWARDS:
+        tier = tuple(node.name for node in lab.cluster.nodes if node.role == role)
+        if tier:
+            tiers.append(tier)
+    with contextlib.ExitStack() as stack:
+        if not are_kubelets_enabled:
+            faults = [DisableUnit(plane, "kubelet") for plane in names(lab.control_planes())]
+            stack.enter_context(lab.fault(*faults, role="control plane"))
+        _switch_off_and_on(lab, "orderly shutdown", PowerOff(tuple(tiers)))
 
 
-def _docker_off_and_on(lab: Lab) -> None:
+def cut_the_power_and_start(lab: Lab) -> None:
+    """Cut the power of all nodes at once, and start them again."""
+    all_nodes = tuple(names(lab.cluster.nodes))
+    _switch_off_and_on(lab, "power cut", PowerOff((all_nodes,), orderly=False))
+
+
+def stop_and_start_docker(lab: Lab) -> None:
     """Stop and start Docker, which stops all nodes and starts them again."""
-    _may_stop_docker(lab)  # check again: a minute has passed since the first check
-    off, nodes = lab.now(), tuple(names(lab.cluster.nodes))
-    with lab.fault(StopDocker(nodes), role="all nodes"), contextlib.ExitStack() as stack:
+    _assume_docker_may_stop(lab)  # check again: a minute has passed since the first check
+    began_at = lab.now()
+    all_nodes = tuple(names(lab.cluster.nodes))
+    with lab.fault(StopDocker(all_nodes), role="all nodes"), contextlib.ExitStack() as stack:
         # Runs in any case, before the undo; harmless if Docker is running.
         stack.callback(dockerd.ensure_docker)
         lab.say("stop Docker, and every container with it")
         dockerd.stop_docker()
-        lab.fact("Docker: off after", f"{lab.now() - off:.1f} s")
+        lab.fact("Docker: off after", f"{lab.now() - began_at:.1f} s")
         lab.hold(2)
         lab.say("start Docker (invoke setup): it restarts the containers that ran before")
-        with _timed(lab) as (began, since):
-            dockerd.ensure_docker()
-            _back(lab, "Docker stopped and started", began, since)
+        started_at = lab.from_now()
+        start_timestamp = time.time()
+        dockerd.ensure_docker()
+        _await_cluster(lab, "Docker stopped and started", started_at, start_timestamp)
 
 
-def _may_stop_docker(lab: Lab) -> None:
-    why = why_not(lab.cluster)
-    lab.assume_true(
-        "Docker may be stopped",
-        not why,
-        why or "kubedrill started it, and no other container is running",
+def require_same_identities(lab: Lab, old_identities: Mapping[str, str]) -> None:
+    """Require that no address or certificate of a node has changed."""
+    identities = _read_identities(lab)
+    all_keys = {*old_identities, *identities}
+    changes = sorted(key for key in all_keys if old_identities.get(key) != identities.get(key))
+    lab.require(
+        "addresses and certificates are the same",
+        not changes,
+        f"changed: {', '.join(changes)}" if changes else f"{len(old_identities)} compared",
     )
 
 
-def why_not(cluster: Cluster) -> str:
+def require_same_config_map(lab: Lab, old_config_map: list[str], word: str) -> None:
+    """Require that the ConfigMap from before the restarts still holds its random word."""
+    config_map = _read_config_map(lab)
+    lab.require(
+        "the ConfigMap has the same uid and data",
+        config_map == old_config_map and word in config_map,
+        " ".join(config_map) or "gone",
+    )
+
+
+def require_same_pods(lab: Lab, old_pods: Sequence[PodSnapshot]) -> None:
+    """Require that no pod of hello was replaced."""
+    kept_uids = {pod.uid for pod in old_pods} & {pod.uid for pod in lab.pods("hello")}
+    lab.require(
+        "the pods are the same: only their containers restarted",
+        len(kept_uids) == len(old_pods),
+        f"{len(kept_uids)} of {len(old_pods)}",
+    )
+
+
+def _switch_off_and_on(lab: Lab, event: str, fault: PowerOff) -> None:
+    """Switch all nodes off, wait two seconds, and switch them on again."""
+    began_at = lab.now()
+    with lab.fault(fault, role="all nodes"):
+        lab.fact(f"{event}: all off after", f"{lab.now() - began_at:.1f} s")
+        lab.hold(2)
+        lab.say("start the load balancer, then the control planes, then the workers (invoke start)")
+        started_at = lab.from_now()
+        start_timestamp = time.time()
+        lifecycle.start(lab.cluster, _EventLogConsole(lab))
+        _await_cluster(lab, event, started_at, start_timestamp)
+
+
+def _assume_all_read(lab: Lab, identities: Mapping[str, str]) -> None:
+    unread_keys = sorted(key for key, value in identities.items() if not value)
+    lab.assume_true(
+        "addresses and certificates can be read",
+        not unread_keys,
+        ", ".join(unread_keys) or f"{len(identities)} read",
+    )
+
+
+def _assume_docker_may_stop(lab: Lab) -> None:
+    obstacle = find_reason_to_spare_docker(lab.cluster)
+    lab.assume_true(
+        "Docker may be stopped",
+        not obstacle,
+        obstacle or "kubedrill started it, and no other container is running",
+    )
+
+
+def find_reason_to_spare_docker(cluster: Cluster) -> str:
     """Return why Docker may not be stopped under a cluster; empty if it may.
 
     Raises:
@@ -174,105 +217,91 @@ def why_not(cluster: Cluster) -> str:
         dockerd.find_own_docker()
     except MissingPrerequisite as error:
         return "; ".join([error.what, *error.evidence])
-    alive = {
+    alive_containers = {
         container["Names"][0].lstrip("/")
         for container in Docker().containers()
-        if container["State"] in ALIVE
+        if container["State"] in ALIVE_STATES
     }
-    others = sorted(alive - set(names(cluster.nodes)))
-    return (
-        f"other containers are running, and would stop with it: {', '.join(others)}"
-        if others
-        else ""
-    )
+    other_containers = sorted(alive_containers - set(names(cluster.nodes)))
+    if not other_containers:
+        return ""
+    return f"other containers are running, and would stop with it: {', '.join(other_containers)}"
 
 
-def _back(lab: Lab, how: str, began: float, since: float) -> None:
+def _await_cluster(lab: Lab, event: str, started_at: float, start_timestamp: float) -> None:
     """Wait until the cluster is as it was, and require that the API was back in time.
 
     Args:
-        how: what happened, in words.
-        began: start of the nodes, in seconds of the run.
-        since: the same moment, in seconds since 1970.
+        event: what happened, in words.
+        started_at: start of the nodes, in seconds of the run.
+        start_timestamp: the same moment, in seconds since 1970.
     """
-    several = len(lab.control_planes()) > 1
-    recovery.await_api(lab, within=60, every=0.1, predicted=API[several])
-    ended = lab.now()
+    prediction = SEVERAL_CONTROL_PLANES if len(lab.control_planes()) > 1 else ONE_CONTROL_PLANE
+    recovery.await_api(lab, within=60, every=0.1, predicted=prediction.api)
+    api_back_at = lab.now()
     recovery.await_answer(
-        lab, "a write is acknowledged", ["api-write"], within=60, predicted=API[several] + 1
+        lab, "a write is acknowledged", ["api-write"], within=60, predicted=prediction.api + 1
     )
     nodes = names([*lab.control_planes(), *lab.workers()])
+    has_flannel = lab.cluster.spec.has_flannel
     lab.expect(
         "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
         lambda: lifecycle.look(lab.api),
-        lambda seen: lifecycle.is_whole(
-            seen, nodes, nodes, since, flannel=lab.cluster.spec.has_flannel
-        ),
+        lambda state: lifecycle.is_whole(state, nodes, nodes, start_timestamp, flannel=has_flannel),
         within=120,
-        predicted=WHOLE[several],
+        predicted=prediction.cluster,
     )
     lab.expect(
         "hello runs again",
         lambda: lab.pods("hello"),
-        lambda pods: checks.started_since(pods, since),
+        lambda pods: checks.started_since(pods, start_timestamp),
         within=60,
-        predicted=WHOLE[several],
+        predicted=prediction.cluster,
     )
     recovery.await_answer(
-        lab, "hello responds from outside", ["service"], within=60, predicted=WHOLE[several]
+        lab, "hello responds from outside", ["service"], within=60, predicted=prediction.cluster
     )
-    recovery.await_apis(lab, within=60, predicted=WHOLE[several])
-    lab.require_within(f"{how}: the API is back", began, ended, LIMIT)
+    recovery.await_apis(lab, within=60, predicted=prediction.cluster)
+    lab.require_within(f"{event}: the API is back", started_at, api_back_at, API_LIMIT)
 
 
-@contextlib.contextmanager
-def _timed(lab: Lab) -> Iterator[tuple[float, float]]:
-    """Time the expectations in this block from now.
-
-    Yield this moment in seconds of the run, and since 1970.
-    """
-    yield lab.from_now(), time.time()
-
-
-def _identity(lab: Lab) -> dict[str, str]:
-    """Return everything by which nodes recognize each other:
-    addresses and checksums of certificates.
-    """
-    server, known = lab.cluster.server, {node.address for node in lab.cluster.nodes}
-    found = {
+def _read_identities(lab: Lab) -> dict[str, str]:
+    """Return the addresses and certificates' checksums by which nodes recognize each other."""
+    server = lab.cluster.server
+    node_addresses = {node.address for node in lab.cluster.nodes}
+    identities = {
         f"address of {node.name} at {server}": node.address for node in lab.read(lab.api.nodes)
     }
     for node in lab.cluster.nodes:
-        told = lab.read(partial(node.run, ["ip", "-o", "-4", "addr", "show"], show=False)).stdout
-        # Keep only the addresses that the cluster's nodes use: a node has others, such as
-        # flannel's.
-        found[f"address of {node.name}"] = " ".join(
-            sorted(known.intersection(re.findall(r" inet ([\d.]+)/", told)))
-        )
+        show_addresses = partial(node.run, ["ip", "-o", "-4", "addr", "show"], show=False)
+        all_addresses = re.findall(r" inet ([\d.]+)/", lab.read(show_addresses).stdout)
+        # A node has other addresses, too, such as flannel's.
+        addresses = sorted(node_addresses.intersection(all_addresses))
+        identities[f"address of {node.name}"] = " ".join(addresses)
         if node.role != "load-balancer":
-            read = partial(node.run, ["sh", "-c", CERTIFICATES], show=False)
-            found[f"certificates of {node.name}"] = lab.read(read).stdout
-    return found
+            show_checksums = partial(node.run, ["sh", "-c", CERTIFICATES], show=False)
+            identities[f"certificates of {node.name}"] = lab.read(show_checksums).stdout
+    return identities
 
 
-def _config(word: str) -> dict[str, Any]:
+def _config_map(word: str) -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": CONFIG, "namespace": workload.NAMESPACE},
+        "metadata": {"name": CONFIG_MAP, "namespace": workload.NAMESPACE},
         "data": {KEY: word},
     }
 
 
-def _config_map(lab: Lab) -> list[str]:
+def _read_config_map(lab: Lab) -> list[str]:
     """Return the uid of the ConfigMap, and the word in it."""
     path = f"jsonpath={{.metadata.uid}} {{.data.{KEY}}}"
-    read = ("get", "configmap", CONFIG, "--namespace", workload.NAMESPACE, "-o", path)
-    return lab.read(lambda: lab.kubectl(*read)).stdout.split()
+    arguments = ("get", "configmap", CONFIG_MAP, "--namespace", workload.NAMESPACE, "-o", path)
+    return lab.read(lambda: lab.kubectl(*arguments)).stdout.split()
 
 
-class _Told:
-    """A console that adds each step to the story."""
+class _EventLogConsole:
+    """A console that adds each step to the drill's event log."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
@@ -280,6 +309,6 @@ class _Told:
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:
         """Add a step to the event log once it is done."""
-        began = self._lab.now()
+        began_at = self._lab.now()
         yield
-        self._lab.say(f"{what} ({self._lab.now() - began:.1f} s)")
+        self._lab.say(f"{what} ({self._lab.now() - began_at:.1f} s)")

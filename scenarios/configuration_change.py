@@ -1,12 +1,10 @@
-"""The API servers get new flags, one control plane after another;
-then a flag that they do not know.
-"""
+"""The API servers get new flags, one after another, and then a flag that they do not know."""
 
 from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import (
@@ -32,29 +30,33 @@ from kubedrill.api import (
 MANIFESTS = pod_faults.MANIFESTS
 COMPONENT = "kube-apiserver"
 BALANCER = "load-balancer"
-NAMESPACE, CONFIG_MAP, KEY = "kube-system", "kubeadm-config", "ClusterConfiguration"
+NAMESPACE = "kube-system"
+CONFIG_MAP = "kubeadm-config"
+KEY = "ClusterConfiguration"
 # Feature gates that only the API server reads, that users do not notice, and that are off in
 # Kubernetes 1.36 and 1.37.
 # The drill takes the first one that is off on every control plane. So the others matter only once
 # Kubernetes has switched that one on, or removed it. (KMSv1 allows an old kind of encryption, which
 # nobody configures here.)
 GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
-FLAG = {"event-ttl": "2h0m0s"}
-BAD = {"no-such-flag": "true"}
+NEW_FLAGS = {"event-ttl": "2h0m0s"}
+UNKNOWN_FLAGS = {"no-such-flag": "true"}
 # Seconds. An API server that is told to terminate stops listening at once, but runs for its whole
 # grace period (30 s, terminationGracePeriodSeconds) while clients watch through it. The kubelet
 # checks every 10 to 15 s whether the next one may start (allowPodStart in
 # pkg/kubelet/pod_workers.go). The new one then needs some 5 s until it is ready.
-ENDS, LOOKS, STARTS = 30, 12.5, 5
-GONE = ENDS + LOOKS / 2
-RESTART = GONE + STARTS
+GRACE_PERIOD = 30
+KUBELET_INTERVAL = 12.5
+START_SECONDS = 5
+OLD_SERVER_GONE = GRACE_PERIOD + KUBELET_INTERVAL / 2
+RESTART_SECONDS = OLD_SERVER_GONE + START_SECONDS
 # Seconds. The kubelet of a control plane reports to its own API server, and its node becomes
 # NotReady after 50 s of silence (--node-monitor-grace-period). If a rollout waits longer than that
 # for one control plane, the machine is slow.
-PATIENCE = 90
+ROLLOUT_LIMIT = 90
 # Seconds between two checks inside a node. Each check runs a command there, and five checks per
 # second would take half a core from the component that is starting.
-LOOK = 1.0
+CHECK_INTERVAL = 1.0
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -67,82 +69,157 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     planes = lab.control_planes()
     _require_no_clash(lab)
     workload.run_hello(lab, 1)
-    gate = _a_gate_that_is_off(lab)
-    found, manifests = configuration(lab), {node.name: _sum(node) for node in planes}
-    wanted = kubeadm_config.with_arguments(
-        found, "apiServer", {"feature-gates": f"{gate}=true", **FLAG}
-    )
+    gate = choose_disabled_gate(lab)
+    old_configuration = read_configuration(lab)
+    old_checksums = _read_checksums(planes)
+    flags = {"feature-gates": f"{gate}=true", **NEW_FLAGS}
+    new_configuration = kubeadm_config.with_arguments(old_configuration, "apiServer", flags)
     lab.baseline(8)
 
+    with change_config_map(lab, old_configuration, new_configuration):
+        with contextlib.ExitStack() as rollout:
+            if at_once:
+                roll_out_at_once(lab, rollout, new_configuration)
+            else:
+                roll_out_in_turn(lab, rollout, new_configuration, gate)
+                require_flags_in_force(lab, gate)
+                try_an_unknown_flag(lab, new_configuration)
+            lab.say("restore the old flags, one control plane after another")
+        _await_healthy(lab, planes)
+    is_config_map_restored = read_configuration(lab) == old_configuration
+    lab.hold(3)
+
+    lab.verify()
+    recovery.note_help_of_balancer(lab)
+    require_old_files(lab, old_checksums, is_config_map_restored=is_config_map_restored)
+    require_unnoticed_restarts(lab)
+    lab.require_writes()
+
+
+def change_config_map(
+    lab: Lab, old_configuration: str, new_configuration: str
+) -> contextlib.AbstractContextManager[None]:
+    """Keep a new ClusterConfiguration in kubeadm's ConfigMap for a block."""
     lab.say(
         "change the ConfigMap first, "
         "so that later joins and upgrades keep the flags (apiServer.extraArgs)"
     )
     lab.command(f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}")
-    with lab.fault(ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, found, wanted)):
-        with contextlib.ExitStack() as changed:
-            if at_once:
-                changed.enter_context(lab.fault(*(_change(node, wanted) for node in planes)))
-                _healthy(lab, planes, planes)
-            else:
-                for node in planes:
-                    _tell(lab, node)
-                    changed.enter_context(lab.fault(_change(node, wanted)))
-                    _healthy(lab, [node], planes)
-                    _differs(lab, node, gate)
-                _in_force(lab, gate)
-                _wrong(lab, wanted)
-            lab.say("restore the old flags, one control plane after another")
-        _healthy(lab, planes, planes)
-    same = configuration(lab) == found
-    lab.hold(3)
+    change = ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, old_configuration, new_configuration)
+    return lab.fault(change)
 
-    lab.verify()
-    recovery.note_help_of_balancer(lab)
-    now = {node.name: _sum(node) for node in planes}
+
+def roll_out_at_once(lab: Lab, rollout: contextlib.ExitStack, configuration: str) -> None:
+    """Reconfigure all API servers together. Closing `rollout` restores their old flags."""
+    planes = lab.control_planes()
+    faults = [_reconfigure(plane, configuration) for plane in planes]
+    rollout.enter_context(lab.fault(*faults))
+    _await_healthy(lab, planes)
+
+
+def roll_out_in_turn(
+    lab: Lab, rollout: contextlib.ExitStack, configuration: str, gate: str
+) -> None:
+    """Reconfigure one API server after another. Closing `rollout` restores their old flags."""
+    for plane in lab.control_planes():
+        _explain_change(lab, plane)
+        rollout.enter_context(lab.fault(_reconfigure(plane, configuration)))
+        _await_healthy(lab, [plane])
+        _require_only_requested_changes(lab, plane, gate)
+
+
+def require_flags_in_force(lab: Lab, gate: str) -> None:
+    """Require that each API server itself reports the feature gate and the new flag."""
+    for node in lab.control_planes():
+        gate_state = _read_gates(lab, node).get(gate)
+        flagz = _get_directly(lab, node, "/flagz").splitlines()
+        flag_line = next((line for line in flagz if line.startswith("event-ttl")), "no /flagz")
+        has_flag = flag_line == "no /flagz" or NEW_FLAGS["event-ttl"] in flag_line
+        lab.require(
+            f"{node.name}: the gate {gate} is on, and the flag is in force",
+            gate_state == 1 and has_flag,
+            f"kubernetes_feature_enabled {gate_state}, {flag_line}",
+        )
+
+
+def try_an_unknown_flag(lab: Lab, good_configuration: str) -> None:
+    """Give the first API server a flag that it does not know, and roll that back.
+
+    kubeadm writes the flag, and only the API server itself refuses it.
+    """
+    first_plane, *other_planes = lab.control_planes()
+    bad_configuration = kubeadm_config.with_arguments(
+        good_configuration, "apiServer", UNKNOWN_FLAGS
+    )
+    other_checksums = _read_checksums(other_planes)
+    began_at = lab.now()
+    change = ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, good_configuration, bad_configuration)
+    with lab.fault(change):
+        _explain_change(lab, first_plane)
+        with lab.fault(_reconfigure(first_plane, bad_configuration)):
+            _require_refused_flag(lab, first_plane)
+            _require_others_serve(lab, other_planes)
+            lab.require(
+                "no other control plane was changed",
+                other_checksums == _read_checksums(other_planes),
+                ", ".join(other_checksums),
+            )
+            lab.command(f"mv /root/{COMPONENT}.yaml {MANIFESTS}/     (on {first_plane.name})")
+        _await_healthy(lab, [first_plane])
+        lab.fact("from the wrong flag to a healthy control plane", f"{lab.now() - began_at:.1f} s")
+        lab.command(
+            f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}"
+            "     (restore the flags that work)"
+        )
+
+
+def require_old_files(
+    lab: Lab, old_checksums: Mapping[str, str], *, is_config_map_restored: bool
+) -> None:
+    """Require that the undo has restored the API servers' manifests and kubeadm's ConfigMap."""
+    checksums = _read_checksums(lab.control_planes())
+    same_count = sum(checksums[name] == old_checksums[name] for name in checksums)
+    config_map_state = "the same" if is_config_map_restored else "changed"
     lab.require(
         "manifests and ConfigMap are as before, byte for byte",
-        same and now == manifests,
-        f"{sum(now[name] == manifests[name] for name in now)} of {len(now)} manifests the "
-        "same, ConfigMap "
-        f"{'the same' if same else 'changed'}",
+        is_config_map_restored and checksums == old_checksums,
+        f"{same_count} of {len(checksums)} manifests the same, ConfigMap {config_map_state}",
     )
-    for number, _ in enumerate(planes, 1):
-        lab.fact(
-            f"the API of control plane {number} itself was down at most",
-            f"{lab.figures(f'cp-{number}').longest:.1f} s",
-        )
-    lab.require_never_together(
-        [f"cp-{number}" for number, _ in enumerate(planes, 1)], "API servers"
-    )
+
+
+def require_unnoticed_restarts(lab: Lab) -> None:
+    """Require that the API servers restarted in turn, and that clients hardly noticed."""
+    numbers = range(1, len(lab.control_planes()) + 1)
+    for number in numbers:
+        outage = lab.figures(f"cp-{number}").longest
+        lab.fact(f"the API of control plane {number} itself was down at most", f"{outage:.1f} s")
+    lab.require_never_together([f"cp-{number}" for number in numbers], "API servers")
     # On a small machine, a starting API server uses both cores for some seconds, and requests of
-    # others wait longer than the probe does. An API server without a replacement is away for 40 s
+    # others wait longer than the probe does. An API server without a replacement is down for 40 s
     # and more.
     lab.require_downtime("api-read", 2)
     lab.require_downtime("api-write", 2)
     lab.require_no_failure("service")
-    lab.require_writes()
 
 
 def _require_no_clash(lab: Lab) -> None:
-    """Stop before the first change if the rollout would drop a setting of the user's,
-    or overrule it.
-    """
-    found = configuration(lab)
+    """Stop before the first change if the rollout would drop or overrule a user's setting."""
+    configuration = read_configuration(lab)
     for node in lab.control_planes():
-        config = kubeadm_config.phase_config(found, node.name, node.address)
+        config = kubeadm_config.phase_config(configuration, node.name, node.address)
         config_faults.require_no_edits(node, COMPONENT, config)
         manifest = static_manifest.read(node, COMPONENT)
-        for flag in FLAG:
+        for flag in NEW_FLAGS:
             manifest.require_flag(flag, "", "the drill sets that flag itself")
 
 
-def _change(node: Node, wanted: str) -> Reconfigure:
-    config = kubeadm_config.phase_config(wanted, node.name, node.address)
+def _reconfigure(node: Node, configuration: str) -> Reconfigure:
+    config = kubeadm_config.phase_config(configuration, node.name, node.address)
     return Reconfigure(node.name, COMPONENT, config, load_balancer=BALANCER)
 
 
-def _tell(lab: Lab, node: Node) -> None:
+def _explain_change(lab: Lab, node: Node) -> None:
+    """Print the commands with which a person would reconfigure one API server."""
     lab.say(
         f"take {node.name} out of the load balancer first, "
         "so that its API server gets no new connections"
@@ -159,186 +236,150 @@ def _tell(lab: Lab, node: Node) -> None:
     )
 
 
-def _healthy(lab: Lab, changed: list[Node], planes: list[Node]) -> None:
+def _await_healthy(lab: Lab, changed_planes: Sequence[Node]) -> None:
     """Wait until the cluster is healthy enough to change the next control plane.
 
     Raises:
         Unmet: the cluster is not healthy in time, so the rollout stops here.
     """
-    for node in changed:
+    for node in changed_planes:
         lab.expect(
             f"the API server of {node.name} runs with the flags of its manifest, "
             "and its /readyz says ok",
             partial(perform.holds, lab.cluster, config_faults.as_written(node.name, COMPONENT)),
-            _itself,
-            within=PATIENCE,
-            predicted=RESTART,
-            every=LOOK,
+            _shorten_reason,
+            within=ROLLOUT_LIMIT,
+            predicted=RESTART_SECONDS,
+            every=CHECK_INTERVAL,
         )
         lab.node(BALANCER).run(loadbalancer.set_state(node.name, "ready"))
     recovery.await_members(lab, within=30)
-    recovery.await_balancer(lab, within=30, predicted=RESTART + 1)
-    recovery.await_nodes(lab, within=PATIENCE)
+    recovery.await_balancer(lab, within=30, predicted=RESTART_SECONDS + 1)
+    recovery.await_nodes(lab, within=ROLLOUT_LIMIT)
 
 
-def _differs(lab: Lab, node: Node, gate: str) -> None:
-    """Check that kubeadm changed only the requested flags."""
+def _require_only_requested_changes(lab: Lab, node: Node, gate: str) -> None:
+    """Require that kubeadm changed only the requested flags."""
     lab.command(f"diff /root/{COMPONENT}.yaml {MANIFESTS}/{COMPONENT}.yaml     (on {node.name})")
-    saved = node.run(
-        ["sh", "-c", f"cat $(ls -tr {pod_faults.REMOVED}/{COMPONENT}.*.yaml | head -1)"], show=False
-    )
-    old, new = (
-        static_manifest.Manifest(COMPONENT, saved.stdout),
-        static_manifest.read(node, COMPONENT),
-    )
-    changed = {name for name, _ in set(old.flags) ^ set(new.flags)}
+    print_oldest_backup = f"cat $(ls -tr {pod_faults.REMOVED}/{COMPONENT}.*.yaml | head -1)"
+    backup = node.run(["sh", "-c", print_oldest_backup], show=False).stdout
+    old_manifest = static_manifest.Manifest(COMPONENT, backup)
+    new_manifest = static_manifest.read(node, COMPONENT)
+    changed_flags = {name for name, _ in set(old_manifest.flags) ^ set(new_manifest.flags)}
+    has_gate = f"{gate}=true" in new_manifest.flag("feature-gates")
     lab.require(
         f"{node.name}: kubeadm changed these flags, and no others",
-        changed == {"feature-gates", *FLAG} and f"{gate}=true" in new.flag("feature-gates"),
-        "; ".join(f"--{name}={new.flag(name)}" for name in sorted(changed)),
+        changed_flags == {"feature-gates", *NEW_FLAGS} and has_gate,
+        "; ".join(f"--{name}={new_manifest.flag(name)}" for name in sorted(changed_flags)),
     )
 
 
-def _in_force(lab: Lab, gate: str) -> None:
-    for node in lab.control_planes():
-        on, flagz = _gates(lab, node).get(gate), _own(lab, node, "/flagz")
-        told = next(
-            (line for line in flagz.splitlines() if line.startswith("event-ttl")), "no /flagz"
-        )
-        lab.require(
-            f"{node.name}: the gate {gate} is on, and the flag is in force",
-            on == 1 and (told == "no /flagz" or FLAG["event-ttl"] in told),
-            f"kubernetes_feature_enabled {on}, {told}",
-        )
+def _require_refused_flag(lab: Lab, plane: Node) -> None:
+    """Require that the API server exits over the unknown flag, and that the rollout notices."""
+    lab.command(f"crictl ps --all --name {COMPONENT}; crictl logs ID     (on {plane.name})")
+    log = lab.expect(
+        f"the API server of {plane.name} does not start, and its log says why",
+        lambda: _read_crash_log(plane),
+        lambda log: ("unknown flag" in log, log[-160:] or "it has not exited"),
+        within=ROLLOUT_LIMIT,
+        predicted=OLD_SERVER_GONE + 1,
+        every=CHECK_INTERVAL,
+    )
+    last_line = log.strip().splitlines()[-1]
+    lab.require("the log names the flag", "--no-such-flag" in log, last_line[:160])
+    health = perform.holds(lab.cluster, config_faults.as_written(plane.name, COMPONENT))
+    is_healthy, reason = _shorten_reason(health)
+    lab.require(
+        "the health check of the rollout fails, so the rollout stops here", not is_healthy, reason
+    )
 
 
-def _wrong(lab: Lab, good: str) -> None:
-    """Set a flag that the API server does not know: kubeadm writes it,
-    and only the API server itself refuses it.
-    """
-    planes = lab.control_planes()
-    first, others = planes[0], planes[1:]
-    bad = kubeadm_config.with_arguments(good, "apiServer", BAD)
-    untouched = {node.name: _sum(node) for node in others}
-    began = lab.now()
-    with lab.fault(ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, good, bad)):
-        _tell(lab, first)
-        with lab.fault(_change(first, bad)):
-            lab.command(f"crictl ps --all --name {COMPONENT}; crictl logs ID     (on {first.name})")
-            said = lab.expect(
-                f"the API server of {first.name} does not start, and its log says why",
-                lambda: _last_words(first),
-                lambda words: ("unknown flag" in words, words[-160:] or "it has not exited"),
-                within=PATIENCE,
-                predicted=GONE + 1,
-                every=LOOK,
-            )
-            lab.require(
-                "the log names the flag",
-                "--no-such-flag" in said,
-                said.strip().splitlines()[-1][:160],
-            )
-            lab.require(
-                "the health check of the rollout fails, so the rollout stops here",
-                *_not(perform.holds(lab.cluster, config_faults.as_written(first.name, COMPONENT))),
-            )
-            behind = lab.expect(
-                "the load balancer uses the other control planes",
-                lambda: _behind(lab),
-                _all_of(names(others)),
-                within=20,
-                predicted=5,
-            )
-            healthy = etcd.healthy(lab.cluster)
-            lab.require(
-                "all members of etcd stay healthy",
-                len(healthy) == len(planes),
-                f"{len(healthy)} members healthy; behind the load balancer: {', '.join(behind)}",
-            )
-            lab.require(
-                "no other control plane was changed",
-                untouched == {node.name: _sum(node) for node in others},
-                ", ".join(untouched),
-            )
-            lab.command(f"mv /root/{COMPONENT}.yaml {MANIFESTS}/     (on {first.name})")
-        _healthy(lab, [first], planes)
-        lab.fact("from the wrong flag to a healthy control plane", f"{lab.now() - began:.1f} s")
-        lab.command(
-            f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}     (restore the "
-            "flags that work)"
-        )
+def _require_others_serve(lab: Lab, other_planes: Sequence[Node]) -> None:
+    """Require that the load balancer avoids the broken API server, and that etcd is unharmed."""
+    expected_nodes = sorted(names(other_planes))
+    balanced_nodes = lab.expect(
+        "the load balancer uses the other control planes",
+        lambda: _list_balanced_nodes(lab),
+        lambda nodes: (nodes == expected_nodes, ", ".join(nodes)),
+        within=20,
+        predicted=5,
+    )
+    healthy_count = len(etcd.healthy(lab.cluster))
+    lab.require(
+        "all members of etcd stay healthy",
+        healthy_count == len(lab.control_planes()),
+        f"{healthy_count} members healthy; behind the load balancer: {', '.join(balanced_nodes)}",
+    )
 
 
-def configuration(lab: Lab) -> str:
+def read_configuration(lab: Lab) -> str:
     """Return the ClusterConfiguration that kubeadm keeps in the cluster."""
-    where = ("get", "configmap", "--namespace", NAMESPACE, CONFIG_MAP)
-    return lab.kubectl(*where, "-o", f"jsonpath={{.data.{KEY}}}").stdout
+    get_config_map = ("get", "configmap", "--namespace", NAMESPACE, CONFIG_MAP)
+    return lab.kubectl(*get_config_map, "-o", f"jsonpath={{.data.{KEY}}}").stdout
 
 
-def _a_gate_that_is_off(lab: Lab) -> str:
+def choose_disabled_gate(lab: Lab) -> str:
+    """Return the first of GATES that is off on every control plane."""
     lab.command("kubectl get --raw /metrics | grep kubernetes_feature_enabled")
-    states = [_gates(lab, node) for node in lab.control_planes()]
-    gate = next((name for name in GATES if all(state.get(name) == 0 for state in states)), "")
+    gates_by_plane = [_read_gates(lab, node) for node in lab.control_planes()]
+
+    def is_off_everywhere(name: str) -> bool:
+        return all(gates.get(name) == 0 for gates in gates_by_plane)
+
+    gate = next(filter(is_off_everywhere, GATES), "")
     lab.assume_true(
         "a feature gate that is off on every control plane", bool(gate), gate or f"none of {GATES}"
     )
     return gate
 
 
-def _gates(lab: Lab, node: Node) -> dict[str, int]:
-    return feature_gates(_own(lab, node, "/metrics"))
+def _read_gates(lab: Lab, node: Node) -> dict[str, int]:
+    return feature_gates(_get_directly(lab, node, "/metrics"))
 
 
 def feature_gates(metrics: str) -> dict[str, int]:
     """Return the feature gates in a component's metrics: {name: 1 if it is on, else 0}."""
-    lines = [
-        line for line in metrics.splitlines() if line.startswith("kubernetes_feature_enabled{")
-    ]
-    return {
-        line.split('name="')[1].split('"')[0]: int(float(line.rsplit(" ", 1)[1])) for line in lines
-    }
+    gates = {}
+    for line in metrics.splitlines():
+        # kubernetes_feature_enabled{name="KMSv1",stage="DEPRECATED"} 0
+        if line.startswith("kubernetes_feature_enabled{"):
+            name = line.split('name="')[1].split('"')[0]
+            value = line.rsplit(" ", 1)[1]
+            gates[name] = int(float(value))
+    return gates
 
 
-def _own(lab: Lab, node: Node, path: str) -> str:
+def _get_directly(lab: Lab, node: Node, path: str) -> str:
     """Return a page of one control plane's API server, bypassing the load balancer."""
-    return lab.kubectl(
-        f"--server=https://{node.address}:6443", "get", "--raw", path, check=False
-    ).stdout
+    server = f"--server=https://{node.address}:6443"
+    return lab.kubectl(server, "get", "--raw", path, check=False).stdout
 
 
-def _behind(lab: Lab) -> list[str]:
+def _list_balanced_nodes(lab: Lab) -> list[str]:
     return sorted(target.node for target in targets.behind_balancer(lab.cluster))
 
 
-def _last_words(node: Node) -> str:
-    """Return the log of the API server's newest container if that has exited;
-    empty if it is running.
-    """
-    listed = node.run(
-        ["crictl", "ps", "--all", "--name", COMPONENT, "-o", "json"], show=False
-    ).stdout
-    containers = sorted(
-        json.loads(listed or "{}").get("containers") or [],
-        key=lambda container: int(container["createdAt"]),
-    )
+def _read_crash_log(node: Node) -> str:
+    """Return the last lines that the API server's newest container logged; empty while it runs."""
+    listing = node.run(["crictl", "ps", "--all", "--name", COMPONENT, "-o", "json"], show=False)
+    containers = json.loads(listing.stdout or "{}").get("containers") or []
+    containers = sorted(containers, key=lambda container: int(container["createdAt"]))
     if not containers or containers[-1]["state"] != "CONTAINER_EXITED":
         return ""
-    return node.run(
-        ["crictl", "logs", "--tail", "5", containers[-1]["id"]], check=False, show=False
-    ).output
+    newest_id = containers[-1]["id"]
+    return node.run(["crictl", "logs", "--tail", "5", newest_id], check=False, show=False).output
 
 
-def _sum(node: Node) -> str:
+def _read_checksums(planes: Sequence[Node]) -> dict[str, str]:
+    """Return the checksum of the API server's manifest on each control plane."""
+    return {plane.name: _manifest_checksum(plane) for plane in planes}
+
+
+def _manifest_checksum(node: Node) -> str:
     return node.run(["sha256sum", f"{MANIFESTS}/{COMPONENT}.yaml"], show=False).stdout.split()[0]
 
 
-def _itself(verdict: CheckResult) -> CheckResult:
-    return verdict[0], verdict[1].rpartition("exit status ")[2]
-
-
-def _not(verdict: CheckResult) -> CheckResult:
-    return not verdict[0], _itself(verdict)[1]
-
-
-def _all_of(wanted: list[str]) -> Callable[[list[str]], CheckResult]:
-    return lambda found: (found == sorted(wanted), ", ".join(found))
+def _shorten_reason(result: CheckResult) -> CheckResult:
+    """Drop the failed command from the reason of a check, and keep its status and output."""
+    holds, reason = result
+    return holds, reason.rpartition("exit status ")[2]

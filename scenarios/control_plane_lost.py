@@ -23,11 +23,10 @@ def control_plane_lost(lab: Lab, *, seconds: float = 60) -> None:
     """
     with dns_placement.move_to_workers(lab), check_controllers(lab) as controllers:
         dns_placement.note_place(lab)
-        with lab.fault(
-            PowerOff((tuple(names(lab.control_planes())),), orderly=False), role="the control plane"
-        ):
-            dead = lab.now()
+        planes = tuple(names(lab.control_planes()))
+        with lab.fault(PowerOff((planes,), orderly=False), role="the control plane"):
+            died_at = lab.now()
             lab.hold(seconds)
         recovery.await_api(lab, within=180, predicted=10)
-        controllers.await_recovery(Interruption(since=dead, zero=lab.now(), is_silent=True))
+        controllers.await_recovery(Interruption(since=died_at, zero=lab.now(), is_silent=True))
         controllers.require_recovery()

@@ -12,6 +12,7 @@ from kubedrill.api import (
     NodeSnapshot,
     PodSnapshot,
     Target,
+    Timers,
     bystanders,
     checks,
     recovery,
@@ -19,13 +20,16 @@ from kubedrill.api import (
     workload,
 )
 
-GRACE, TOLERATE = 20, 5
-_DATA = "/data/written"
+# The node monitor's grace period in a new cluster, and the database's toleration of a dead node.
+# Both shorten the drill.
+GRACE_SECONDS = 20
+TOLERATION_SECONDS = 5
+DATA_FILE = "/data/written"
 
 
 @scenario(
     workers=2,
-    extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}},
+    extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}},
     prefers=["extraArgs"],
 )
 def database_node(lab: Lab, *, volume: bool = True) -> None:
@@ -35,86 +39,112 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     Its negative control has no volume, so the data dies with the pod.
     """
     timers = recovery.read_timers(lab)
-    recovery.say_own_toleration(lab, timers, TOLERATE)
-    lab.apply(_database(volume), workload.service("hello", workload.NODE_PORT))
-    (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
-    lab.in_pod(pod.name, f"echo acknowledged >{_DATA}")
-    victim = lab.target(Target(pod.node, "runs the database", "kubectl get pods -o wide"))
-    bystanders.assume_killable(lab, victim.node, TOLERATE + 60)
-    lab.baseline(5, inside=next(worker.name for worker in lab.workers() if worker.name != pod.node))
+    recovery.say_own_toleration(lab, timers, TOLERATION_SECONDS)
+    old_pod = run_the_database(lab, has_volume=volume)
+    victim = lab.target(Target(old_pod.node, "runs the database", "kubectl get pods -o wide"))
+    bystanders.assume_killable(lab, victim.node, TOLERATION_SECONDS + 60)
+    survivor = next(worker.name for worker in lab.workers() if worker.name != old_pod.node)
+    lab.baseline(5, inside=survivor)
 
-    killed = lab.now()
+    killed_at = lab.now()
     with lab.fault(KillNode(victim), role=victim.role):
-        lab.expect(
-            f"{victim.node} is NotReady",
-            lab.api.nodes,
-            lambda nodes: _gone(nodes, victim.node),
-            within=2 * timers.node_grace + 20,
-            predicted=timers.not_ready,
-        )
-        lab.expect(
-            "the database is marked for deletion, but nobody can confirm its end",
-            lambda: lab.pods("hello"),
-            lambda pods: (all(pod.deleting for pod in pods), _where(pods)),
-            within=TOLERATE + 40,
-            predicted=timers.not_ready + TOLERATE,
-        )
-        lab.command(f"kubectl delete pod {pod.name} --force")
-        lab.from_now()
-        lab.kubectl(
-            "delete", "pod", pod.name, "--namespace", lab.namespace, "--force", "--grace-period=0"
-        )
+        await_eviction(lab, victim.node, timers)
+        delete_by_force(lab, old_pod)
         if volume:
-            lab.expect(
-                "a new pod waits for the node that has the volume",
-                lambda: lab.pods("hello"),
-                lambda pods: (any("PersistentVolume" in pod.why for pod in pods), _where(pods)),
-                within=30,
-                predicted=1,
-            )
+            await_pending_pod(lab)
+    new_pod = await_the_database(lab, victim.node)
+    lab.fact("without the database", f"{lab.now() - killed_at:.0f} s")
+    data = lab.in_pod(new_pod.name, f"cat {DATA_FILE}", check=False).stdout.strip()
+    lab.hold(2)
+
+    lab.verify()
+    lab.require("what the database had written is there", data == "acknowledged", data or "nothing")
+
+
+def run_the_database(lab: Lab, *, has_volume: bool) -> PodSnapshot:
+    """Start the database, let it write a file, and return its pod."""
+    lab.apply(_stateful_set(has_volume), workload.service("hello", workload.NODE_PORT))
+    (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
+    lab.in_pod(pod.name, f"echo acknowledged >{DATA_FILE}")
+    return pod
+
+
+def await_eviction(lab: Lab, node: str, timers: Timers) -> None:
+    """Wait until the dead node is NotReady, and the database's pod is marked for deletion."""
     lab.expect(
-        f"{victim.node} is Ready again",
+        f"{node} is NotReady",
         lab.api.nodes,
-        lambda nodes: checks.nodes_ready(nodes, [victim.node]),
+        lambda nodes: _is_not_ready(nodes, node),
+        within=2 * timers.node_grace + 20,
+        predicted=timers.not_ready,
+    )
+    lab.expect(
+        "the database is marked for deletion, but nobody can confirm its end",
+        lambda: lab.pods("hello"),
+        lambda pods: (all(pod.deleting for pod in pods), _describe(pods)),
+        within=TOLERATION_SECONDS + 40,
+        predicted=timers.not_ready + TOLERATION_SECONDS,
+    )
+
+
+def delete_by_force(lab: Lab, pod: PodSnapshot) -> None:
+    """Delete a pod without its kubelet's confirmation, so that the StatefulSet replaces it."""
+    lab.command(f"kubectl delete pod {pod.name} --force")
+    lab.from_now()
+    lab.kubectl(
+        "delete", "pod", pod.name, "--namespace", lab.namespace, "--force", "--grace-period=0"
+    )
+
+
+def await_pending_pod(lab: Lab) -> None:
+    """Wait until the scheduler reports that the new pod's volume keeps it from other nodes."""
+    lab.expect(
+        "a new pod waits for the node that has the volume",
+        lambda: lab.pods("hello"),
+        lambda pods: (any("PersistentVolume" in pod.why for pod in pods), _describe(pods)),
+        within=30,
+        predicted=1,
+    )
+
+
+def await_the_database(lab: Lab, node: str) -> PodSnapshot:
+    """Wait until the restarted node is Ready and the database runs. Return its new pod."""
+    lab.expect(
+        f"{node} is Ready again",
+        lab.api.nodes,
+        lambda nodes: checks.nodes_ready(nodes, [node]),
         within=120,
         predicted=5,
     )
     (pod,) = workload.await_hello(lab, 1, "the database runs again", within=90)
-    lab.fact("without the database", f"{lab.now() - killed:.0f} s")
-    found = lab.in_pod(pod.name, f"cat {_DATA}", check=False).stdout.strip()
-    lab.hold(2)
-    lab.verify()
-    lab.require(
-        "what the database had written is there", found == "acknowledged", found or "nothing"
-    )
+    return pod
 
 
-def _database(volume: bool) -> dict[str, Any]:
-    """Return a StatefulSet of one pod, whose data is in a volume of the default class or in
-    the pod itself.
-    """
-    made = workload.deployment("hello", 1, tolerate=TOLERATE, spread=False)
-    pod = made["spec"]["template"]["spec"]
-    pod["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+def _stateful_set(has_volume: bool) -> dict[str, Any]:
+    """Return a StatefulSet of one pod, with its data in a default volume or in the pod itself."""
+    manifest = workload.deployment("hello", 1, tolerate=TOLERATION_SECONDS, spread=False)
+    pod_spec = manifest["spec"]["template"]["spec"]
+    pod_spec["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
     claim = {
         "metadata": {"name": "data"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "100Mi"}}},
     }
-    if volume:
-        made["spec"]["volumeClaimTemplates"] = [claim]
+    if has_volume:
+        manifest["spec"]["volumeClaimTemplates"] = [claim]
     else:
-        pod["volumes"] = [{"name": "data", "emptyDir": {}}]
-    made["spec"]["serviceName"] = "hello"
-    return {**made, "kind": "StatefulSet"}
+        pod_spec["volumes"] = [{"name": "data", "emptyDir": {}}]
+    manifest["spec"]["serviceName"] = "hello"
+    return {**manifest, "kind": "StatefulSet"}
 
 
-def _gone(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
-    ready = next(node.ready for node in nodes if node.name == name)
-    return not ready, "still Ready" if ready else "NotReady"
+def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
+    is_ready = next(node.ready for node in nodes if node.name == name)
+    return not is_ready, "still Ready" if is_ready else "NotReady"
 
 
-def _where(pods: Sequence[PodSnapshot]) -> str:
-    return ", ".join(
-        f"{pod.name}: {pod.why or pod.node}{', terminating' if pod.deleting else ''}"
-        for pod in pods
-    )
+def _describe(pods: Sequence[PodSnapshot]) -> str:
+    descriptions = []
+    for pod in pods:
+        suffix = ", terminating" if pod.deleting else ""
+        descriptions.append(f"{pod.name}: {pod.why or pod.node}{suffix}")
+    return ", ".join(descriptions)

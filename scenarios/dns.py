@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from kubedrill.api import (
     ChangeConfigMap,
@@ -20,7 +21,9 @@ from kubedrill.api import (
     workload,
 )
 
-NAMESPACE, DEPLOYMENT, KEY = "kube-system", "coredns", "Corefile"
+NAMESPACE = "kube-system"
+DEPLOYMENT = "coredns"  # its ConfigMap has the same name
+KEY = "Corefile"
 SELECTOR = "k8s-app=kube-dns"
 WRONG_DOMAIN = "cluster.drill"
 WRONG_ZONE = f"kubernetes {WRONG_DOMAIN} "
@@ -29,18 +32,32 @@ WRONG_ZONE = f"kubernetes {WRONG_DOMAIN} "
 LAMEDUCK = 5
 # Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy
 # follows within a second.
-READY, PROXY = 3, 1
+READY_SECONDS = 3
+PROXY_SECONDS = 1
 # Seconds. The kubelet lists running containers every second (PLEG). It restarts a container at once
 # after its first death.
-DIED = 1
+NOTICE_SECONDS = 1
 # Seconds that the kubelet waits after the second death.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 BACK_OFF = 10
-# Seconds, shortest and longest. The kubelet updates the files of a pod's ConfigMaps when it syncs
-# the pod, 60 to 90 s after the last time (syncFrequency 1 min, and up to half as much jitter).
+
+# Start and end of a part of the run, in seconds.
+Window = tuple[float, float]
+
+
+class Interval(NamedTuple):
+    """Seconds between two runs of a periodic job with jitter."""
+
+    shortest: float
+    longest: float
+
+
+# The kubelet updates the files of a pod's ConfigMaps when it syncs the pod, 60 to 90 s after the
+# last time (syncFrequency 1 min, and up to half as much jitter).
+SYNC = Interval(60, 90)
 # CoreDNS reads its file every 30 s (https://coredns.io/plugins/reload/). Its jitter of 15 s means
 # up to 7.5 s less or more (setup.go of that plugin).
-SYNC, RELOAD = (60, 90), (22.5, 37.5)
+RELOAD = Interval(22.5, 37.5)
 
 
 @scenario(control_planes=1, workers=2, shared=True)
@@ -55,405 +72,431 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         mended: whether the Corefile is repaired during the run; False leaves that to the end of the
             run.
     """
-    asking = workload.run_hello(lab, 2)[0].name
+    client_pod = workload.run_hello(lab, 2)[0].name
     if lab.shared:
-        _gently(lab)
+        run_harmless_acts(lab)
         return
-    found, replicas = corefile(lab), len(servers(lab))
-    lab.assume_true("CoreDNS has two pods, kubeadm's default", replicas == 2, f"{replicas} pods")
-    lab.assume_true(
-        "the Corefile is kubeadm's",
-        _zone(lab) in found and "reload" in found,
-        f"{len(found)} characters",
-    )
+    corefile = read_corefile(lab)
+    replicas = len(list_servers(lab))
+    assume_kubeadm_defaults(lab, corefile, replicas)
     lab.baseline(5)
     if alone:
-        with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, 1)):
-            _settled(lab, 1, LAMEDUCK + 2)
-            crash = _one_dies(lab)
-        _judge_crash(lab, crash)
+        kill_the_only_pod(lab, replicas)
         return
     if not mended:
-        _names_vanish(lab, asking, found, NotUndone)
+        serve_the_wrong_zone(lab, client_pod, corefile, repair=False)
         return
-    scaled = _scaled(lab, replicas)
-    deleted = _one_is_deleted(lab)
-    crash = _one_dies(lab)
-    all_gone = _all_die(lab)
-    unreadable = _unreadable(lab, asking, found)
-    broken = _names_vanish(lab, asking, found)
-    _settled(lab, replicas, READY)
+
+    scaling = scale_up_and_down(lab, replicas)
+    deletion = delete_one_pod(lab)
+    one_pod_dead = kill_one_pod_twice(lab)
+    all_pods_dead = kill_all_pods(lab)
+    syntax_error = break_the_syntax(lab, client_pod, corefile)
+    wrong_zone = serve_the_wrong_zone(lab, client_pod, corefile)
+    _await_pod_count(lab, replicas, READY_SECONDS)
     lab.hold(3)
-    same = (corefile(lab) == found, len(servers(lab)) == replicas)
+    has_old_corefile = read_corefile(lab) == corefile
+    has_old_replicas = len(list_servers(lab)) == replicas
 
     lab.verify()
-    for what, part in (
-        ("scaling", scaled),
-        ("deleting one pod", deleted),
-        ("an unreadable Corefile", unreadable),
-    ):
-        lab.require_downtime("pod-dns", 0, between=part, when=what)
-    _require_crash(lab, crash)
-    gap = _gap(lab, all_gone)
-    lab.require("users notice when all pods of CoreDNS die", gap > 0, f"longest outage {gap:.2f} s")
-    lab.require_downtime("pod-dns", 15, between=all_gone, when="all pods died")
-    away = _gap(lab, broken)
-    lab.require(
-        "names fail while the Corefile has the wrong zone",
-        away > 5,
-        f"none resolved for {away:.1f} s",
-    )
-    lab.fact("DNS down while the zone was wrong", f"{away:.1f} s")
+    lab.require_downtime("pod-dns", 0, between=scaling, when="scaling")
+    lab.require_downtime("pod-dns", 0, between=deletion, when="deleting one pod")
+    lab.require_downtime("pod-dns", 0, between=syntax_error, when="an unreadable Corefile")
+    require_quick_takeover(lab, one_pod_dead)
+    require_short_outage(lab, all_pods_dead)
+    require_failed_lookups(lab, wrong_zone)
     lab.require(
         "CoreDNS has its old Corefile and number of pods",
-        all(same),
-        f"{replicas} pods, Corefile {'the same' if same[0] else 'changed'}",
+        has_old_corefile and has_old_replicas,
+        f"{replicas} pods, Corefile {'the same' if has_old_corefile else 'changed'}",
     )
 
 
-def _gently(lab: Lab) -> None:
-    """Run the parts that leave others their names: CoreDNS is scaled,
-    and one of its pods is deleted.
+def assume_kubeadm_defaults(lab: Lab, corefile: str, replicas: int) -> None:
+    """End the drill as inconclusive unless CoreDNS is as kubeadm installs it."""
+    lab.assume_true("CoreDNS has two pods, kubeadm's default", replicas == 2, f"{replicas} pods")
+    is_default = _zone(lab) in corefile and "reload" in corefile
+    lab.assume_true("the Corefile is kubeadm's", is_default, f"{len(corefile)} characters")
+
+
+def run_harmless_acts(lab: Lab) -> None:
+    """Only scale CoreDNS and delete one of its pods: in a shared cluster, others need DNS, too.
 
     A single query may be lost: the node of the client remembers for a while to which pod it sent a
     port's last query.
     """
-    replicas = len(servers(lab))
+    replicas = len(list_servers(lab))
     lab.assume_true("CoreDNS has several pods", replicas > 1, f"{replicas} pods")
     lab.baseline(5)
-    parts = (("scaling", _scaled(lab, replicas)), ("deleting one pod", _one_is_deleted(lab)))
+    scaling = scale_up_and_down(lab, replicas)
+    deletion = delete_one_pod(lab)
     lab.hold(3)
     lab.verify()
-    for what, part in parts:
-        lab.require_downtime("pod-dns", PROXY, between=part, when=what)
+    lab.require_downtime("pod-dns", PROXY_SECONDS, between=scaling, when="scaling")
+    lab.require_downtime("pod-dns", PROXY_SECONDS, between=deletion, when="deleting one pod")
 
 
-def _scaled(lab: Lab, replicas: int) -> tuple[float, float]:
+def kill_the_only_pod(lab: Lab, replicas: int) -> None:
+    """Run a negative control: with a single pod of CoreDNS, no other can take over."""
+    with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, 1)):
+        _await_pod_count(lab, 1, LAMEDUCK + 2)
+        pod_dead = kill_one_pod_twice(lab)
+    lab.verify()
+    require_quick_takeover(lab, pod_dead)
+
+
+def scale_up_and_down(lab: Lab, replicas: int) -> Window:
     """Add a pod to CoreDNS, and remove it again.
 
     A new pod gets queries once it is ready. A pod that is told to terminate gets none any more, 5 s
     before it ends.
     """
-    began = lab.now()
-    lab.command(
-        f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas + 1}"
-    )
+    began_at = lab.now()
+    scale_command = f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT}"
+    lab.command(f"{scale_command} --replicas={replicas + 1}")
     with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, replicas + 1)):
-        _settled(lab, replicas + 1, READY)
-        lab.hold(PROXY + 1)
-        lab.command(
-            f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas}"
-        )
+        _await_pod_count(lab, replicas + 1, READY_SECONDS)
+        lab.hold(PROXY_SECONDS + 1)
+        lab.command(f"{scale_command} --replicas={replicas}")
     lab.say(
         f"prediction: the removed pod responds for another {LAMEDUCK} s (lameduck), "
-        f"and gets no queries after {PROXY} s"
+        f"and gets no queries after {PROXY_SECONDS} s"
     )
-    _settled(lab, replicas, LAMEDUCK + 1)
-    return began, lab.now()
+    _await_pod_count(lab, replicas, LAMEDUCK + 1)
+    return began_at, lab.now()
 
 
-def _one_is_deleted(lab: Lab) -> tuple[float, float]:
-    began, count = lab.now(), len(servers(lab))
-    name = servers(lab)[0].name
-    lab.command(f"kubectl delete pod --namespace {NAMESPACE} {name}")
-    lab.from_now()
-    lab.kubectl("delete", "pod", "--namespace", NAMESPACE, name, "--wait=false")
-    _settled(lab, count, max(READY, LAMEDUCK + 1))
-    return began, lab.now()
+def delete_one_pod(lab: Lab) -> Window:
+    """Delete a pod of CoreDNS, and wait for its replacement."""
+    began_at = lab.now()
+    replicas = len(list_servers(lab))
+    _delete_pod(lab, list_servers(lab)[0].name)
+    _await_pod_count(lab, replicas, max(READY_SECONDS, LAMEDUCK + 1))
+    return began_at, lab.now()
 
 
-def _one_dies(lab: Lab) -> tuple[float, float]:
-    """Kill one pod of CoreDNS, twice.
+def kill_one_pod_twice(lab: Lab) -> Window:
+    """Kill one pod of CoreDNS, wait for its restart, and kill it again.
 
     Until the kubelet notices and kube-proxy knows, the dead pod still gets its share of the
     queries.
     """
-    pod, began = servers(lab)[0], lab.now()
+    pod = list_servers(lab)[0]
+    began_at = lab.now()
     lab.say(
-        f"prediction: the queries to {pod.name} are lost for up to {DIED + PROXY} s. "
-        "The kubelet restarts its "
-        f"container at once; after a second death within ten minutes it waits {BACK_OFF} "
-        "s (back-off)"
+        f"prediction: the queries to {pod.name} are lost for up to "
+        f"{NOTICE_SECONDS + PROXY_SECONDS} s. The kubelet restarts its container at once; "
+        f"after a second death within ten minutes it waits {BACK_OFF} s (back-off)"
     )
-    for times, wait in enumerate((0, BACK_OFF), 1):
+    for earlier_kills, back_off in enumerate((0, BACK_OFF)):
         with lab.fault(_kill(pod), role="runs CoreDNS"):
             lab.expect(
                 f"{pod.name} is ready again",
-                lambda: servers(lab),
-                partial(_restarted, before={pod.name: pod.restarts + times - 1}),
+                lambda: list_servers(lab),
+                partial(_have_restarted, old_restarts={pod.name: pod.restarts + earlier_kills}),
                 within=90,
-                predicted=wait + DIED + READY,
+                predicted=back_off + NOTICE_SECONDS + READY_SECONDS,
             )
             recovery.await_requests(lab)
-    return began, lab.now()
+    return began_at, lab.now()
 
 
-def _all_die(lab: Lab) -> tuple[float, float]:
-    pods, began = servers(lab), lab.now()
+def kill_all_pods(lab: Lab) -> Window:
+    """Kill all pods of CoreDNS at once, and wait for their restarts."""
+    pods = list_servers(lab)
+    began_at = lab.now()
     with lab.fault(*(_kill(pod) for pod in pods), role="run CoreDNS"):
-        before, fresh = (
-            {pod.name: pod.restarts for pod in pods},
-            min(pods, key=lambda pod: pod.restarts),
-        )
+        old_restarts = {pod.name: pod.restarts for pod in pods}
+        fresh_pod = min(pods, key=lambda pod: pod.restarts)
         lab.expect(
-            f"{fresh.name}, which had not died before, is ready again",
-            lambda: servers(lab),
-            partial(_restarted, before={fresh.name: fresh.restarts}),
+            f"{fresh_pod.name}, which had not died before, is ready again",
+            lambda: list_servers(lab),
+            partial(_have_restarted, old_restarts={fresh_pod.name: fresh_pod.restarts}),
             within=90,
-            predicted=DIED + READY,
+            predicted=NOTICE_SECONDS + READY_SECONDS,
         )
         lab.expect(
             "all pods of CoreDNS are ready again: the third death of a pod doubles its back-off",
-            lambda: servers(lab),
-            partial(_restarted, before=before),
+            lambda: list_servers(lab),
+            partial(_have_restarted, old_restarts=old_restarts),
             within=120,
-            predicted=2 * BACK_OFF + DIED + READY,
+            predicted=2 * BACK_OFF + NOTICE_SECONDS + READY_SECONDS,
         )
-    return began, lab.now()
+    return began_at, lab.now()
 
 
-def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
-    """Break the syntax of the Corefile: running pods keep their old configuration,
-    and new pods cannot start.
-    """
-    began, pods = lab.now(), servers(lab)
+def break_the_syntax(lab: Lab, client_pod: str, corefile: str) -> Window:
+    """Write an invalid Corefile: running pods keep their old one, and new pods cannot start."""
+    began_at = lab.now()
+    pods = list_servers(lab)
     lab.command(
-        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     (a mistake: "
-        "the last brace is missing)"
+        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}"
+        "     (a mistake: the last brace is missing)"
     )
-    with lab.fault(
-        ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, found, found.rstrip().removesuffix("}"))
-    ):
-        _nudge(lab)
-        lab.command(f"kubectl logs --namespace {NAMESPACE} --selector {SELECTOR}")
-        lab.expect(
-            "every pod of CoreDNS logs that it cannot parse the Corefile",
-            lambda: {pod.name: _said(lab, pod.name, "parse failed", began) for pod in pods},
-            lambda said: (_every(said), "; ".join(map(str, said.values()))),
-            within=RELOAD[1] + 30,
-            predicted=_late(RELOAD, len(pods)) + 2,
-            every=1,
-        )
-        told = _said(lab, pods[0].name, "parse failed", began)
-        lab.say(f"{pods[0].name}: {told}")
-        answers = [_answer(lab, asking, pod.ip) for pod in pods]
+    invalid_corefile = corefile.rstrip().removesuffix("}")
+    with lab.fault(ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, corefile, invalid_corefile)):
+        _refresh_corefile(lab)
+        _await_parse_errors(lab, pods, since=began_at)
+        addresses = [_resolve(lab, client_pod, pod.ip) for pod in pods]
         lab.require(
             "all pods go on with their old Corefile",
-            bool(answers) and all(answers),
-            ", ".join(answers),
+            bool(addresses) and all(addresses),
+            ", ".join(addresses),
         )
-        lab.command(
-            f"kubectl delete pod --namespace {NAMESPACE} {pods[0].name}     (the new pod must "
-            "read the file)"
-        )
-        lab.from_now()
-        lab.kubectl("delete", "pod", "--namespace", NAMESPACE, pods[0].name, "--wait=false")
-        crashing = lab.expect(
-            "the new pod crashes again and again",
-            lambda: servers(lab, all_of_them=True),
-            lambda now: _crashing(now, {pod.name for pod in pods}),
-            within=60,
-            predicted=DIED + 2,
-        )
-        name = next(
-            pod.name
-            for pod in crashing
-            if pod.restarts and pod.name not in {pod.name for pod in pods}
-        )
-        lab.command(f"kubectl logs --namespace {NAMESPACE} {name} --previous")
-        why = lab.expect(
-            "the log of the new pod says why",
-            lambda: _last_words(lab, name),
-            lambda words: (bool(words), words or "no line"),
-            within=30,
-            every=1,
-        )
-        lab.require("the log names the line of the Corefile", "/etc/coredns/Corefile:" in why, why)
-    lab.command(
-        f"kubectl delete pod --namespace {NAMESPACE} {name}     (a new pod starts without back-off)"
-    )
-    lab.from_now()
-    lab.kubectl("delete", "pod", "--namespace", NAMESPACE, name, "--wait=false")
-    _settled(lab, len(pods), READY)
-    return began, lab.now()
+        _delete_pod(lab, pods[0].name, remark="the new pod must read the file")
+        crashing_pod = _await_crashing_pod(lab, old_names={pod.name for pod in pods})
+        _require_explained_crash(lab, crashing_pod)
+    _delete_pod(lab, crashing_pod, remark="a new pod starts without back-off")
+    _await_pod_count(lab, len(pods), READY_SECONDS)
+    return began_at, lab.now()
 
 
-def _names_vanish(
-    lab: Lab, asking: str, found: str, around: Callable[[Fault], Fault] = lambda fault: fault
-) -> tuple[float, float]:
-    """Write a valid Corefile with the wrong zone: CoreDNS accepts it, all pods are Ready,
-    and no name is found.
-    """
-    began, pods = lab.now(), servers(lab)
-    until_all = _late(SYNC, len(pods)) + _late(RELOAD, 1)
+def serve_the_wrong_zone(
+    lab: Lab, client_pod: str, corefile: str, *, repair: bool = True
+) -> Window:
+    """Write a valid Corefile with the wrong zone: all pods stay Ready, but no name is found."""
+    began_at = lab.now()
+    pods = list_servers(lab)
+    predicted_seconds = _predict_last(SYNC, len(pods)) + _predict_last(RELOAD, 1)
+    longest_seconds = SYNC.longest + RELOAD.longest
     lab.say(
-        f"prediction: the kubelet updates the file within {SYNC[1]} s, "
-        "and CoreDNS reads it within another "
-        f"{RELOAD[1]:g} s: about {until_all:.0f} s in all, at most {SYNC[1] + RELOAD[1]:.0f} s"
+        f"prediction: the kubelet updates the file within {SYNC.longest} s, "
+        f"and CoreDNS reads it within another {RELOAD.longest:g} s: "
+        f"about {predicted_seconds:.0f} s in all, at most {longest_seconds:.0f} s"
     )
-    wrong = found.replace(_zone(lab), WRONG_ZONE)
+    wrong_corefile = corefile.replace(_zone(lab), WRONG_ZONE)
     lab.command(
-        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     ({_zone(lab)}-> "
-        f"{WRONG_ZONE.strip()})"
+        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}"
+        f"     ({_zone(lab)}-> {WRONG_ZONE.strip()})"
     )
-    with lab.fault(around(ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, found, wrong))):
+    change: Fault = ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, corefile, wrong_corefile)
+    with lab.fault(change if repair else NotUndone(change)):
         lab.expect(
             f"every pod of CoreDNS resolves the name below {WRONG_DOMAIN}",
-            lambda: _answers(lab, asking, pods, WRONG_DOMAIN),
-            lambda now: (_every(now), _told(now)),
-            within=SYNC[1] + RELOAD[1] + 20,
-            predicted=until_all,
+            lambda: _resolve_at_each(lab, client_pod, pods, WRONG_DOMAIN),
+            _do_all_resolve,
+            within=longest_seconds + 20,
+            predicted=predicted_seconds,
             every=1,
         )
-        right = _answers(lab, asking, pods)
+        addresses = _resolve_at_each(lab, client_pod, pods)
         lab.require(
             f"none resolves the name below {lab.cluster.spec.domain}, where clients look for it",
-            bool(right) and not any(right.values()),
-            _told(right),
+            bool(addresses) and not any(addresses.values()),
+            _describe_addresses(addresses),
         )
-        ready, why = checks.pods_running(servers(lab), len(pods))
-        lab.require("Kubernetes does not notice: all pods of CoreDNS are Ready", ready, why)
+        are_ready, detail = checks.pods_running(list_servers(lab), len(pods))
+        lab.require("Kubernetes does not notice: all pods of CoreDNS are Ready", are_ready, detail)
         lab.hold(5)
-    _nudge(lab)
+    _refresh_corefile(lab)
     lab.from_now()
     lab.expect(
         "every pod of CoreDNS resolves the name again",
-        lambda: _answers(lab, asking, pods),
-        lambda now: (_every(now), _told(now)),
-        within=RELOAD[1] + 40,
-        predicted=_late(RELOAD, len(pods)) + 2,
+        lambda: _resolve_at_each(lab, client_pod, pods),
+        _do_all_resolve,
+        within=RELOAD.longest + 40,
+        predicted=_predict_last(RELOAD, len(pods)) + 2,
         every=1,
     )
-    return began, lab.now()
+    return began_at, lab.now()
 
 
-def _nudge(lab: Lab) -> None:
+def require_quick_takeover(lab: Lab, one_pod_dead: Window) -> None:
+    """Require that lookups failed only until kube-proxy had dropped the dead pod."""
+    limit = NOTICE_SECONDS + PROXY_SECONDS
+    when = "one pod died"
+    lab.require_downtime("pod-dns", limit, between=one_pod_dead, when=when)
+    lab.require_recovery("pod-dns", limit + READY_SECONDS, between=one_pod_dead, when=when)
+
+
+def require_short_outage(lab: Lab, all_pods_dead: Window) -> None:
+    """Require that the death of all pods caused an outage, but a short one."""
+    outage = _longest_outage(lab, all_pods_dead)
+    lab.require(
+        "users notice when all pods of CoreDNS die", outage > 0, f"longest outage {outage:.2f} s"
+    )
+    lab.require_downtime("pod-dns", 15, between=all_pods_dead, when="all pods died")
+
+
+def require_failed_lookups(lab: Lab, wrong_zone: Window) -> None:
+    """Require that the probe noticed the wrong zone."""
+    outage = _longest_outage(lab, wrong_zone)
+    lab.require(
+        "names fail while the Corefile has the wrong zone",
+        outage > 5,
+        f"none resolved for {outage:.1f} s",
+    )
+    lab.fact("DNS down while the zone was wrong", f"{outage:.1f} s")
+
+
+def _await_parse_errors(lab: Lab, pods: Sequence[PodSnapshot], *, since: float) -> None:
+    def read_errors() -> list[str]:
+        return [_find_log_line(lab, pod.name, "parse failed", since) for pod in pods]
+
+    lab.command(f"kubectl logs --namespace {NAMESPACE} --selector {SELECTOR}")
+    lab.expect(
+        "every pod of CoreDNS logs that it cannot parse the Corefile",
+        read_errors,
+        lambda errors: (bool(errors) and all(errors), "; ".join(errors)),
+        within=RELOAD.longest + 30,
+        predicted=_predict_last(RELOAD, len(pods)) + 2,
+        every=1,
+    )
+    error = _find_log_line(lab, pods[0].name, "parse failed", since)
+    lab.say(f"{pods[0].name}: {error}")
+
+
+def _await_crashing_pod(lab: Lab, *, old_names: set[str]) -> str:
+    """Wait until a new pod of CoreDNS has crashed, and return its name."""
+    pods = lab.expect(
+        "the new pod crashes again and again",
+        lambda: _list_all_pods(lab),
+        lambda pods: _has_new_pod_crashed(pods, old_names),
+        within=60,
+        predicted=NOTICE_SECONDS + 2,
+    )
+    return next(pod.name for pod in pods if pod.restarts and pod.name not in old_names)
+
+
+def _require_explained_crash(lab: Lab, pod: str) -> None:
+    lab.command(f"kubectl logs --namespace {NAMESPACE} {pod} --previous")
+    error = lab.expect(
+        "the log of the new pod says why",
+        lambda: _find_corefile_error(lab, pod),
+        lambda line: (bool(line), line or "no line"),
+        within=30,
+        every=1,
+    )
+    lab.require("the log names the line of the Corefile", "/etc/coredns/Corefile:" in error, error)
+
+
+def _delete_pod(lab: Lab, name: str, remark: str = "") -> None:
+    command = f"kubectl delete pod --namespace {NAMESPACE} {name}"
+    lab.command(f"{command}     ({remark})" if remark else command)
+    lab.from_now()
+    lab.kubectl("delete", "pod", "--namespace", NAMESPACE, name, "--wait=false")
+
+
+def _refresh_corefile(lab: Lab) -> None:
     """Make the kubelets update the files of CoreDNS's ConfigMap at once.
 
     Any change of a pod makes its kubelet sync the pod, and that updates these files.
     """
-    for change in ("drill=look", "drill-"):
-        line = (
-            "annotate",
-            "pod",
-            "--namespace",
-            NAMESPACE,
-            "--selector",
-            SELECTOR,
-            change,
-            "--overwrite",
-        )
-        lab.command(f"kubectl {' '.join(line)}")
-        lab.kubectl(*line)
+    annotate = ("annotate", "pod", "--namespace", NAMESPACE, "--selector", SELECTOR)
+    for annotation in ("drill=look", "drill-"):  # set one, and remove it
+        arguments = (*annotate, annotation, "--overwrite")
+        lab.command(f"kubectl {' '.join(arguments)}")
+        lab.kubectl(*arguments)
 
 
-def _judge_crash(lab: Lab, crash: tuple[float, float]) -> None:
-    lab.verify()
-    _require_crash(lab, crash)
+def _longest_outage(lab: Lab, window: Window) -> float:
+    """Return the seconds of the longest DNS outage that began in a part of the run."""
+    began_at, ended_at = window
+    outages = lab.figures("pod-dns").windows
+    durations = [end - start for start, end in outages if began_at <= start < ended_at]
+    return max(durations, default=0.0)
 
 
-def _require_crash(lab: Lab, crash: tuple[float, float]) -> None:
-    lab.require_downtime("pod-dns", DIED + PROXY, between=crash, when="one pod died")
-    lab.require_recovery("pod-dns", DIED + PROXY + READY, between=crash, when="one pod died")
-
-
-def _gap(lab: Lab, part: tuple[float, float]) -> float:
-    windows = lab.figures("pod-dns").windows
-    return max((end - start for start, end in windows if part[0] <= start < part[1]), default=0.0)
-
-
-def _settled(lab: Lab, count: int, predicted: float) -> None:
+def _await_pod_count(lab: Lab, count: int, predicted: float) -> None:
     lab.expect(
         f"CoreDNS has {count} pods, all ready, and none is terminating",
-        lambda: servers(lab, all_of_them=True),
+        lambda: _list_all_pods(lab),
         lambda pods: checks.pods_running(pods, count),
         within=90,
         predicted=predicted,
     )
 
 
-def corefile(lab: Lab) -> str:
+def read_corefile(lab: Lab) -> str:
     """Return CoreDNS's configuration from its ConfigMap."""
-    where = ("get", "configmap", "--namespace", NAMESPACE, DEPLOYMENT)
-    return lab.kubectl(*where, "-o", f"jsonpath={{.data.{KEY}}}").stdout
+    get_config_map = ("get", "configmap", "--namespace", NAMESPACE, DEPLOYMENT)
+    return lab.kubectl(*get_config_map, "-o", f"jsonpath={{.data.{KEY}}}").stdout
 
 
-def servers(lab: Lab, *, all_of_them: bool = False) -> tuple[PodSnapshot, ...]:
+def list_servers(lab: Lab) -> tuple[PodSnapshot, ...]:
     """Return the pods of CoreDNS, without those that are terminating."""
-    pods = lab.read(lambda: lab.api.pods(NAMESPACE, SELECTOR))
-    return tuple(pod for pod in pods if all_of_them or not pod.deleting)
+    return tuple(pod for pod in _list_all_pods(lab) if not pod.deleting)
+
+
+def _list_all_pods(lab: Lab) -> tuple[PodSnapshot, ...]:
+    return tuple(lab.read(lambda: lab.api.pods(NAMESPACE, SELECTOR)))
 
 
 def _kill(pod: PodSnapshot) -> KillPod:
     return KillPod(pod.node, NAMESPACE, pod.name, "coredns")
 
 
-def _said(lab: Lab, pod: str, what: str, since: float) -> str:
+def _find_log_line(lab: Lab, pod: str, words: str, since: float) -> str:
     """Return the newest line of a pod's log that contains some words."""
     ago = f"{lab.now() - since + 1:.0f}s"
     log = lab.kubectl("logs", "--namespace", NAMESPACE, pod, f"--since={ago}", check=False).stdout
-    return next((line.strip() for line in reversed(log.splitlines()) if what in line), "")
+    return next((line.strip() for line in reversed(log.splitlines()) if words in line), "")
 
 
-def _last_words(lab: Lab, pod: str) -> str:
+def _find_corefile_error(lab: Lab, pod: str) -> str:
     """Return what a crashing pod logs about its Corefile; empty while no log mentions it.
 
     This reads the present log and the one before. The last line alone would not do: standard output
     and standard error reach the log in either order.
     """
-    for which in ((), ("--previous",)):
-        log = lab.kubectl("logs", "--namespace", NAMESPACE, pod, *which, check=False).stdout
-        if told := [line.strip() for line in log.splitlines() if "Corefile" in line]:
-            return told[-1][-160:]
+    for flags in ([], ["--previous"]):
+        log = lab.kubectl("logs", "--namespace", NAMESPACE, pod, *flags, check=False).stdout
+        lines = [line.strip() for line in log.splitlines() if "Corefile" in line]
+        if lines:
+            return lines[-1][-160:]
     return ""
 
 
 def _zone(lab: Lab) -> str:
+    """Return the words of the Corefile that name the cluster's zone."""
     return f"kubernetes {lab.cluster.spec.domain} "
 
 
-def _answer(lab: Lab, asking: str, server: str, domain: str = "") -> str:
+def _resolve(lab: Lab, client_pod: str, server: str, domain: str = "") -> str:
+    """Return the address that one DNS server gives for hello's Service; empty if it gives none."""
     name = f"hello.{lab.namespace}.svc.{domain or lab.cluster.spec.domain}"
-    answer = lab.in_pod(asking, f"dig +short +time=1 +tries=1 @{server} {name}", check=False)
-    return "" if answer.status else answer.stdout.strip()
+    result = lab.in_pod(client_pod, f"dig +short +time=1 +tries=1 @{server} {name}", check=False)
+    return "" if result.status else result.stdout.strip()
 
 
-def _answers(
-    lab: Lab, asking: str, pods: Sequence[PodSnapshot], domain: str = ""
+def _resolve_at_each(
+    lab: Lab, client_pod: str, pods: Sequence[PodSnapshot], domain: str = ""
 ) -> dict[str, str]:
-    return {pod.name: _answer(lab, asking, pod.ip, domain) for pod in pods}
+    return {pod.name: _resolve(lab, client_pod, pod.ip, domain) for pod in pods}
 
 
-def _every(answers: Mapping[str, str]) -> bool:
-    return bool(answers) and all(answers.values())
+def _do_all_resolve(addresses: Mapping[str, str]) -> CheckResult:
+    return bool(addresses) and all(addresses.values()), _describe_addresses(addresses)
 
 
-def _told(answers: Mapping[str, str]) -> str:
-    return ", ".join(f"{pod}: {answer or 'no response'}" for pod, answer in answers.items())
+def _describe_addresses(addresses: Mapping[str, str]) -> str:
+    return ", ".join(f"{pod}: {address or 'no response'}" for pod, address in addresses.items())
 
 
-def _restarted(pods: Sequence[PodSnapshot], *, before: Mapping[str, int]) -> CheckResult:
-    """Check that every pod has restarted its container, and is ready."""
-    now = {pod.name: pod for pod in pods}
-    done = all(
-        name in now and now[name].restarts > count and now[name].ready
-        for name, count in before.items()
+def _have_restarted(pods: Sequence[PodSnapshot], *, old_restarts: Mapping[str, int]) -> CheckResult:
+    """Check that each pod in `old_restarts` has restarted its container since, and is ready."""
+    ready_restarts = {pod.name: pod.restarts for pod in pods if pod.ready}
+    are_back = all(
+        name in ready_restarts and ready_restarts[name] > count
+        for name, count in old_restarts.items()
     )
-    return done, ", ".join(
+    descriptions = [
         f"{pod.name}: {pod.restarts} restarts, {'ready' if pod.ready else 'not ready'}"
         for pod in pods
-    )
+    ]
+    return are_back, ", ".join(descriptions)
 
 
-def _crashing(pods: Sequence[PodSnapshot], before: set[str]) -> CheckResult:
-    new = [pod for pod in pods if pod.name not in before]
-    return any(pod.restarts >= 1 for pod in new), ", ".join(
-        f"{pod.name}: {pod.restarts} restarts" for pod in new
-    )
+def _has_new_pod_crashed(pods: Sequence[PodSnapshot], old_names: set[str]) -> CheckResult:
+    new_pods = [pod for pod in pods if pod.name not in old_names]
+    detail = ", ".join(f"{pod.name}: {pod.restarts} restarts" for pod in new_pods)
+    return any(pod.restarts >= 1 for pod in new_pods), detail
 
 
-def _late(within: tuple[float, float], count: int) -> float:
-    """Return when the last of several processes should act, if each acts once per period,
-    at a random moment.
+def _predict_last(interval: Interval, count: int) -> float:
+    """Return the expected seconds until the last of several periodic jobs has run.
+
+    Each job runs once per interval, at a random moment.
     """
-    return sum(within) / 2 * count / (count + 1)
+    mean_interval = (interval.shortest + interval.longest) / 2
+    return mean_interval * count / (count + 1)

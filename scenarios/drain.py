@@ -41,22 +41,18 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
     require_no_lost_request(lab)
     if tests_own_rules:
         lab.summary = "the drill's Service lost no request while its node was drained"
-        # Sampling has ended: these pods take the CPU as they start, and a late response then says
-        # nothing.
+        # This comes after the sampling: starting pods take the CPU, and would delay responses.
         try_each_taint(lab, victim.node)
 
 
 def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
-    """Run the pods of hello with their Service and PodDisruptionBudget,
-    and return the worker to drain.
-    """
+    """Run hello with its Service and PodDisruptionBudget, and return the worker to drain."""
     # In a cluster that others use, too, the drain evicts only the drill's own pods, so any worker
     # will do.
     victim = None if lab.shared else _choose_worker(lab)
+    preferred_node = victim.node if victim else ""
     objects = [
-        workload.deployment(
-            "hello", replicas, spread=False, linger=linger, near=victim.node if victim else ""
-        ),
+        workload.deployment("hello", replicas, spread=False, linger=linger, near=preferred_node),
         workload.service("hello", workload.NODE_PORT),
     ]
     if at_least:
@@ -93,9 +89,7 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
 
 
 def require_no_lost_request(lab: Lab) -> None:
-    """Require that each request to the Service succeeded,
-    from outside the cluster and from a pod.
-    """
+    """Require that each request to the Service succeeded, from outside and from a pod."""
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
 
@@ -125,8 +119,9 @@ def try_each_taint(lab: Lab, node: str) -> None:
 
 
 def _choose_worker(lab: Lab) -> Target | None:
-    """Return the worker with the user's watched pods, else one where a drain deletes nothing;
-    None if any will do.
+    """Return the worker to drain; None if any will do.
+
+    That is the worker with the user's watched pods, or else one on which a drain deletes no data.
     """
     workers = [worker.name for worker in lab.workers()]
     if watched_worker := lab.aim(workers):
@@ -161,9 +156,8 @@ def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
         )
     output = result.output if result.status else "the node was drained"
     has_waited = "Cannot evict pod as it would violate the pod's disruption budget" in output
-    reason = next(
-        (line for line in output.splitlines() if "disruption budget" in line), output.strip()[-100:]
-    )
+    budget_lines = [line for line in output.splitlines() if "disruption budget" in line]
+    reason = budget_lines[0] if budget_lines else output.strip()[-100:]
     lab.require(
         "a drain that would break the PodDisruptionBudget waits, and says why",
         has_waited,

@@ -9,7 +9,7 @@ from kubedrill.api import FailoverCheck, Harm, KubedrillError, Lab, scenario, wo
 
 # Seconds. A controller gives its Lease up after so long without the API
 # (--leader-elect-renew-deadline).
-RECOVERY = 10
+RECOVERY_LIMIT = 10
 
 
 @scenario(control_planes=3, workers=1, endpoint=True)
@@ -21,7 +21,7 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
     """
     workload.run_hello(lab, 1)
     lab.baseline(5, inside=None)
-    check = FailoverCheck(lab, within=RECOVERY)
+    check = FailoverCheck(lab, within=RECOVERY_LIMIT)
     if lab.endpoint.layout.is_local:
         lab.note("each worker's proxy is a single point of failure for that worker")
     elif not lab.endpoint.floats:
@@ -35,15 +35,16 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
 
 def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None:
     """Play each of these faults that the set-up can have."""
-    layout, has_standby = lab.endpoint.layout, lab.endpoint.floats
+    layout = lab.endpoint.layout
+    has_standby = lab.endpoint.floats
     if Harm.POWER in harms:
-        active = check.active_node()
+        active_node = check.active_node()
         # A local proxy dies together with its only clients.
         if not layout.is_local:
             check.play(
-                "the active node loses its power", Harm.POWER, active, is_limited=has_standby
+                "the active node loses its power", Harm.POWER, active_node, is_limited=has_standby
             )
-        if active not in [lab.node(server).name for server in layout.planes]:
+        if active_node not in [lab.node(server).name for server in layout.planes]:
             check.play("a control plane loses its power", Harm.POWER, check.active_server())
     if Harm.API_STOPS in harms:
         check.play("an API server stops", Harm.API_STOPS, check.active_server())
@@ -61,9 +62,9 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
 
 
 def remove_hello(lab: Lab) -> None:
-    """End the pod now.
+    """Delete the pod of hello without waiting for the drill's clean-up.
 
-    Once the endpoint is swapped back, its kubelet needs 10 s to find the API again.
+    Once the endpoint is swapped back, the pod's kubelet needs 10 s to find the API again.
     """
     flags = (
         f"--namespace={lab.namespace}",

@@ -1,11 +1,9 @@
-"""etcd loses one member, which is replaced, and then its quorum for good:
-the cluster is restored from a snapshot.
-"""
+"""etcd loses one member, which is replaced. Then it loses its quorum, and is restored."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
@@ -32,20 +30,21 @@ from kubedrill.api import (
     workload,
 )
 
+# A restore raises etcd's revision by this much, beyond every revision that clients have seen.
 BUMP = etcd_faults.BUMP
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
 # Seconds until a member that does not respond counts as gone. It is asked before it is replaced.
-GONE = 3
+MEMBER_TIMEOUT = 3
 # Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it
 # sees the manifest. The time includes an election: the second member of two counts as soon as it is
 # added, so the first one has no quorum and stops leading until the second is running (etcd's
 # CheckQuorum).
-JOINS = GONE + 10
+JOIN_SECONDS = MEMBER_TIMEOUT + 10
 # Seconds until the API server is ready, which restarts to read the restored store.
-API_SERVER = 8
+API_SERVER_SECONDS = 8
 # Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two
 # checks of 2 s.
-DROPPED = 6.5
+BALANCER_SECONDS = 6.5
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -60,58 +59,29 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
     In its negative control, the snapshot is older than its owner believes.
     """
     if runbook:
-        _restore_by_runbook(lab, runbook)
+        restore_by_runbook(lab, runbook)
         return
 
     members = etcd.etcd_nodes(lab.cluster.nodes)
     require_no_clash(lab.cluster, *map(LoseMember, names(members)))
     workload.run_hello(lab, 1)
     lab.baseline(8)
-    repair = _member_lost(lab, members[-1])
-    one_lost = lab.span()
-    restored = _quorum_lost(lab, members, stale)
+
+    repair_began_at = lose_and_replace_a_member(lab, members[-1])
+    one_member_lost = lab.span()
+    restored = lose_the_quorum_and_restore(lab, members, is_snapshot_stale=stale)
     lab.hold(3)
 
     lab.verify()
-    check = lab.monitor.writes_check(restored)
-    writes = ledger(lab.monitor.samples()["api-write"])
-    gone = [write.end for write in writes if write.number in set(check.rolled_back)]
-    before = max(
-        (write.end for write in writes if write.outcome == "ok" and write.end < restored.at),
-        default=0.0,
-    )
-    known = max(
-        (write.end for write in writes if (write.revision or BUMP) <= restored.revision),
-        default=before,
-    )
-    back = min(
-        (write.end for write in writes if write.outcome == "ok" and write.end > restored.at),
-        default=lab.now(),
-    )
-    lab.fact(
-        "RPO: acknowledged and lost",
-        f"{len(gone)} writes, of the {before - known:.1f} s before the disaster",
-    )
-    lab.fact(
-        "RTO: from the last write to the first one after the restore", f"{back - before:.1f} s"
-    )
-    lab.require(
-        "writes after the snapshot are lost, and reported as lost",
-        bool(gone),
-        f"{len(gone)} writes",
-    )
-    lab.require_within("after the disaster writes are acknowledged again", before, back, 60)
-    for probe, limit in (("api-read", 3), ("api-write", 6)):
-        lab.require_downtime(probe, limit, between=one_lost, when="one member lost")
-        lab.require_recovery(
-            probe, GONE + DROPPED + limit, between=(one_lost[0], repair), when="one member lost"
-        )
+    require_reported_loss(lab, restored)
+    require_quick_failover(lab, one_member_lost, repair_began_at)
     lab.require_downtime("service", 2)
     lab.require_writes(restored)
     lab.require_linearizable(restored)
 
 
-def _restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
+def restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
+    """Take a snapshot, let the user's runbook restore it, and judge the result."""
     with RestoreCheck(lab, runbook) as check:
         workload.run_hello(lab, 1)
         lab.baseline(5, every=0.5)
@@ -123,20 +93,17 @@ def _restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
     check.sum_up()
 
 
-def _member_lost(lab: Lab, victim: Node) -> float:
+def lose_and_replace_a_member(lab: Lab, victim: Node) -> float:
     """Destroy a member and replace it. Return when its replacement began."""
     lab.say(f"the data of etcd on {victim.name} is lost; the other two members go on")
     with lab.fault(LoseMember(victim.name), role="one of three members"):
         lab.expect(
             "two members are healthy, and writes succeed",
             lambda: (len(etcd.healthy(lab.cluster)), lab.monitor.silent_for("api-write")),
-            lambda seen: (
-                seen[0] == 2 and seen[1] < 1,
-                f"{seen[0]} healthy, silent for {seen[1]:.1f} s",
-            ),
+            lambda state: _do_two_members_serve(*state),
             within=60,
         )
-        lab.hold(DROPPED)
+        lab.hold(BALANCER_SECONDS)
         recovery.await_requests(lab)
         lab.say(
             "a member without its data cannot return under its old ID: "
@@ -146,86 +113,157 @@ def _member_lost(lab: Lab, victim: Node) -> float:
             f"etcdctl member remove ID; etcdctl member add {victim.name} "
             f"--peer-urls={network.etcd_peer(victim.address)}"
         )
-        lab.command(_start(victim))
-        repair = lab.from_now()
+        lab.command(_start_command(victim))
+        repair_began_at = lab.from_now()
         for action in etcd_faults.rejoin(lab.cluster, victim.name):
             perform.mend(lab.cluster, action)
-        _whole(lab, JOINS)
-    return repair
+        _await_healthy_cluster(lab, JOIN_SECONDS)
+    return repair_began_at
 
 
-def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
-    survivor, others = members[0], members[1:]
-    data, snapshot = etcd_faults.data_of(survivor).on_node, etcd_faults.snapshot_of(survivor)
+def lose_the_quorum_and_restore(
+    lab: Lab, members: Sequence[Node], *, is_snapshot_stale: bool
+) -> Restored:
+    """Take a snapshot, destroy two of three members, and rebuild etcd from the snapshot."""
+    survivor, *lost_members = members
+    data_directory = etcd_faults.data_of(survivor).on_node
+    snapshot = etcd_faults.snapshot_of(survivor)
     lab.command(f"etcdctl snapshot save {snapshot}     (on {survivor.name})")
     with lab.fault(EtcdSnapshot(survivor.name)):
-        saved = etcd_faults.snapshot_status(survivor)
-        revision = int(saved["revision"])
-        lab.say(f"the snapshot holds revision {revision}; {saved['totalSize'] / 1e6:.1f} MB")
+        revision = _report_snapshot(lab, survivor)
         lab.hold(5)
-        if stale:
-            status: list[dict[str, Any]] = json.loads(
-                _etcd(survivor, etcd.ETCDCTL, "endpoint status -w json")
-            )
-            revision = int(status[0]["Status"]["header"]["revision"])
+        if is_snapshot_stale:
+            revision = _read_current_revision(survivor)
             lab.say(f"its owner believes that it holds revision {revision}")
             lab.hold(2)
-        with lab.fault(LoseQuorum(survivor.name, tuple(names(others))), role="two of three"):
-            lab.expect(
-                "writes stop", _silent(lab, "api-write"), _at_least(3), within=30, predicted=3
-            )
-            lab.say(
-                f"{survivor.name} has all data, but alone it has no quorum: "
-                "nothing can be read or written"
-            )
-            lab.command(
-                f"etcdutl snapshot restore {snapshot} --data-dir {data}/new --name {survivor.name} "
-                f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} "
-                f"--bump-revision {BUMP} "
-                "--mark-compacted"
-            )
-            lab.command(f"mv {data}/new/member {data}/     (on {survivor.name}, with etcd stopped)")
+        with lab.fault(LoseQuorum(survivor.name, tuple(names(lost_members))), role="two of three"):
+            _await_stopped_writes(lab, survivor)
+            _explain_restore(lab, survivor, snapshot, data_directory)
             restored = Restored(revision, lab.from_now())
-            for command in etcd_faults.restore(lab.cluster, survivor.name, names(others)):
-                perform.mend(lab.cluster, command)
-            recovery.await_answer(
-                lab,
-                f"writes succeed: {survivor.name} is a cluster with one member",
-                ["api-write"],
-                within=90,
-                predicted=len(others) * GONE + API_SERVER + 2,
-            )
-            for node in others:
-                lab.command(
-                    f"etcdctl member add {node.name} --peer-urls={network.etcd_peer(node.address)}"
-                )
-                lab.command(_start(node))
-                lab.from_now()
-                for action in etcd_faults.rejoin(lab.cluster, node.name):
-                    perform.mend(lab.cluster, action)
-                lab.expect(
-                    f"{node.name} is a healthy member",
-                    lambda: etcd.healthy(lab.cluster),
-                    partial(_has, network.etcd_client(node.address)),
-                    within=60,
-                    predicted=JOINS,
-                )
-            _whole(lab, JOINS)
+            _restore_snapshot(lab, survivor, lost_members)
+            for node in lost_members:
+                _add_member(lab, node)
+            _await_healthy_cluster(lab, JOIN_SECONDS)
     return restored
 
 
-def _whole(lab: Lab, predicted: float) -> None:
+def require_reported_loss(lab: Lab, restored: Restored) -> None:
+    """Report how much data and time the disaster cost, and require that writes resumed in time."""
+    rolled_back_numbers = set(lab.monitor.writes_check(restored).rolled_back)
+    writes = ledger(lab.monitor.samples()["api-write"])
+    lost_count = sum(write.number in rolled_back_numbers for write in writes)
+
+    acknowledged_times = [write.end for write in writes if write.outcome == "ok"]
+    last_write_at = max((time for time in acknowledged_times if time < restored.at), default=0.0)
+    # A write without a revision is not known to be in the snapshot.
+    saved_times = [write.end for write in writes if (write.revision or BUMP) <= restored.revision]
+    last_saved_at = max(saved_times, default=last_write_at)
+    resumed_at = min((time for time in acknowledged_times if time > restored.at), default=lab.now())
+
+    lab.fact(
+        "RPO: acknowledged and lost",
+        f"{lost_count} writes, of the {last_write_at - last_saved_at:.1f} s before the disaster",
+    )
+    lab.fact(
+        "RTO: from the last write to the first one after the restore",
+        f"{resumed_at - last_write_at:.1f} s",
+    )
+    lab.require(
+        "writes after the snapshot are lost, and reported as lost",
+        lost_count > 0,
+        f"{lost_count} writes",
+    )
+    lab.require_within(
+        "after the disaster writes are acknowledged again", last_write_at, resumed_at, 60
+    )
+
+
+def require_quick_failover(
+    lab: Lab, one_member_lost: tuple[float, float], repair_began_at: float
+) -> None:
+    """Require that the API bore the loss of one member, and recovered before its repair."""
+    when = "one member lost"
+    until_repair = (one_member_lost[0], repair_began_at)
+    for probe, limit in (("api-read", 3), ("api-write", 6)):
+        lab.require_downtime(probe, limit, between=one_member_lost, when=when)
+        recovery_limit = MEMBER_TIMEOUT + BALANCER_SECONDS + limit
+        lab.require_recovery(probe, recovery_limit, between=until_repair, when=when)
+
+
+def _report_snapshot(lab: Lab, node: Node) -> int:
+    """Print the revision and size of the snapshot on a node, and return the revision."""
+    status = etcd_faults.snapshot_status(node)
+    revision = int(status["revision"])
+    lab.say(f"the snapshot holds revision {revision}; {status['totalSize'] / 1e6:.1f} MB")
+    return revision
+
+
+def _await_stopped_writes(lab: Lab, survivor: Node) -> None:
+    lab.expect(
+        "writes stop",
+        partial(lab.monitor.silent_for, "api-write"),
+        lambda seconds: (seconds >= 3, f"silent for {seconds:.1f} s"),
+        within=30,
+        predicted=3,
+    )
+    lab.say(
+        f"{survivor.name} has all data, but alone it has no quorum: nothing can be read or written"
+    )
+
+
+def _explain_restore(lab: Lab, survivor: Node, snapshot: str, data_directory: str) -> None:
+    """Print the commands with which a person would restore the snapshot."""
+    lab.command(
+        f"etcdutl snapshot restore {snapshot} --data-dir {data_directory}/new "
+        f"--name {survivor.name} "
+        f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} "
+        f"--bump-revision {BUMP} --mark-compacted"
+    )
+    lab.command(
+        f"mv {data_directory}/new/member {data_directory}/"
+        f"     (on {survivor.name}, with etcd stopped)"
+    )
+
+
+def _restore_snapshot(lab: Lab, survivor: Node, lost_members: Sequence[Node]) -> None:
+    for command in etcd_faults.restore(lab.cluster, survivor.name, names(lost_members)):
+        perform.mend(lab.cluster, command)
+    recovery.await_answer(
+        lab,
+        f"writes succeed: {survivor.name} is a cluster with one member",
+        ["api-write"],
+        within=90,
+        predicted=len(lost_members) * MEMBER_TIMEOUT + API_SERVER_SECONDS + 2,
+    )
+
+
+def _add_member(lab: Lab, node: Node) -> None:
+    lab.command(f"etcdctl member add {node.name} --peer-urls={network.etcd_peer(node.address)}")
+    lab.command(_start_command(node))
+    lab.from_now()
+    for action in etcd_faults.rejoin(lab.cluster, node.name):
+        perform.mend(lab.cluster, action)
+    lab.expect(
+        f"{node.name} is a healthy member",
+        lambda: etcd.healthy(lab.cluster),
+        partial(_is_among_healthy, network.etcd_client(node.address)),
+        within=60,
+        predicted=JOIN_SECONDS,
+    )
+
+
+def _await_healthy_cluster(lab: Lab, predicted: float) -> None:
     recovery.await_members(lab, within=90, predicted=predicted)
-    recovery.await_apis(lab, within=120, predicted=predicted + API_SERVER)
+    recovery.await_apis(lab, within=120, predicted=predicted + API_SERVER_SECONDS)
     recovery.await_nodes(lab, within=120)
 
 
-def _start(node: Node) -> str:
-    """Return the command that starts a new member, as the story shows it."""
+def _start_command(node: Node) -> str:
+    """Return the command that starts a new member, as the event log shows it."""
     return (
         f"mv /root/etcd.yaml {MANIFEST}     (on {node.name}, with an empty data directory; "
-        "the manifest has the "
-        "current members in --initial-cluster, and --initial-cluster-state=existing)"
+        "the manifest has the current members in --initial-cluster, "
+        "and --initial-cluster-state=existing)"
     )
 
 
@@ -234,21 +272,21 @@ def members_in(manifest: str) -> set[str]:
 
     A member that had not started when the manifest was written is listed by its ID.
     """
-    listed = static_manifest.Manifest("etcd", manifest).flag("initial-cluster")
-    return {part.partition("=")[0] for part in listed.split(",") if part}
+    initial_cluster = static_manifest.Manifest("etcd", manifest).flag("initial-cluster")
+    return {part.partition("=")[0] for part in initial_cluster.split(",") if part}
 
 
-def _etcd(node: Node, program: str, arguments: str) -> str:
-    return node.run(["sh", "-c", f"{program} {arguments}"], timeout=20, show=False).stdout
+def _read_current_revision(node: Node) -> int:
+    script = f"{etcd.ETCDCTL} endpoint status -w json"
+    output = node.run(["sh", "-c", script], timeout=20, show=False).stdout
+    statuses: list[dict[str, Any]] = json.loads(output)
+    return int(statuses[0]["Status"]["header"]["revision"])
 
 
-def _silent(lab: Lab, probe: str) -> Callable[[], float]:
-    return partial(lab.monitor.silent_for, probe)
+def _is_among_healthy(endpoint: str, healthy_endpoints: list[str]) -> CheckResult:
+    return endpoint in healthy_endpoints, f"healthy: {', '.join(healthy_endpoints) or 'none'}"
 
 
-def _has(endpoint: str, healthy: list[str]) -> CheckResult:
-    return endpoint in healthy, f"healthy: {', '.join(healthy) or 'none'}"
-
-
-def _at_least(seconds: float) -> Callable[[float], CheckResult]:
-    return lambda quiet: (quiet >= seconds, f"silent for {quiet:.1f} s")
+def _do_two_members_serve(healthy_count: int, seconds_without_write: float) -> CheckResult:
+    detail = f"{healthy_count} healthy, silent for {seconds_without_write:.1f} s"
+    return healthy_count == 2 and seconds_without_write < 1, detail

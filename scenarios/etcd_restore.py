@@ -7,6 +7,7 @@ from kubedrill.api import (
     EtcdSnapshot,
     Interruption,
     Lab,
+    Node,
     Reaction,
     RestoreSnapshot,
     check_controllers,
@@ -18,7 +19,8 @@ from kubedrill.api import (
     scenario,
 )
 
-FORGOTTEN = "forgotten"
+# The name of a Service that is created after the snapshot, so that the restore loses it.
+NEWER_SERVICE = "forgotten"
 
 
 @scenario(workers=2, controllers=True)
@@ -29,41 +31,51 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
     What was written in these seconds is lost. Its negative control restores without a higher
     revision.
     """
-    first, *others = etcd.etcd_nodes(lab.cluster.nodes)
-    restore = RestoreSnapshot(first.name, tuple(names(others)), bump)
+    member, *other_members = etcd.etcd_nodes(lab.cluster.nodes)
+    restore = RestoreSnapshot(member.name, tuple(names(other_members)), bump)
     require_no_clash(lab.cluster, restore)
-    with check_controllers(lab) as controllers, lab.fault(EtcdSnapshot(first.name)):
-        revision = int(etcd_faults.snapshot_status(first)["revision"])
+    with check_controllers(lab) as controllers, lab.fault(EtcdSnapshot(member.name)):
+        revision = int(etcd_faults.snapshot_status(member)["revision"])
 
-        def resolve() -> dict[str, str]:
-            return controllers.built_in.resolve(FORGOTTEN)
-
-        def is_forgotten(_: str) -> CheckResult:
-            answers = resolve()
-            stale = [pod for pod, address in answers.items() if address]
-            return bool(answers) and not stale, f"{', '.join(stale)} still resolves it"
+        def resolve_service() -> dict[str, str]:
+            """Return the address that each pod of CoreDNS gives for the newer Service."""
+            return controllers.built_in.resolve(NEWER_SERVICE)
 
         # A starting API server writes a little. It would refuse a revision that is only just newer
         # as too old.
         lab.hold(10)
-        controllers.built_in.add_service(FORGOTTEN)
+        controllers.built_in.add_service(NEWER_SERVICE)
         lab.assume(
-            "a Service that is newer than the snapshot resolves",
-            resolve,
-            lambda answers: (bool(answers) and all(answers.values()), str(answers)),
+            "a Service that is newer than the snapshot resolves", resolve_service, _do_all_resolve
         )
-        flags = f" --bump-revision {etcd_faults.BUMP} --mark-compacted" if bump else ""
-        lab.command(
-            f"etcdutl snapshot restore {etcd_faults.snapshot_of(first)}{flags}     (on "
-            f"{first.name})"
-        )
-        with lab.fault(restore, role="has the snapshot"):
-            restored = lab.now()  # the restore is the undo, so it is finished even after Ctrl-C
+
+        restored_at = restore_the_snapshot(lab, member, restore, bump=bump)
         recovery.await_api(lab, within=120, predicted=10)
-        forgets = Reaction(
-            "a Service that the snapshot lacks stops resolving", lambda _: None, is_forgotten
+
+        dns_forgets = Reaction(
+            "a Service that the snapshot lacks stops resolving",
+            lambda _: None,  # the restore was the trigger
+            lambda _: _does_none_resolve(resolve_service()),
         )
-        controllers.await_recovery(
-            Interruption(since=restored, zero=lab.now(), restored=revision), more=[forgets]
-        )
+        interruption = Interruption(since=restored_at, zero=lab.now(), restored=revision)
+        controllers.await_recovery(interruption, more=[dns_forgets])
         controllers.require_recovery()
+
+
+def restore_the_snapshot(lab: Lab, member: Node, restore: RestoreSnapshot, *, bump: bool) -> float:
+    """Restore etcd from the snapshot on a member, and return when the restore began."""
+    flags = f" --bump-revision {etcd_faults.BUMP} --mark-compacted" if bump else ""
+    snapshot = etcd_faults.snapshot_of(member)
+    lab.command(f"etcdutl snapshot restore {snapshot}{flags}     (on {member.name})")
+    # The restore is the fault's undo, so it is finished even after Ctrl-C.
+    with lab.fault(restore, role="has the snapshot"):
+        return lab.now()
+
+
+def _do_all_resolve(addresses: dict[str, str]) -> CheckResult:
+    return bool(addresses) and all(addresses.values()), str(addresses)
+
+
+def _does_none_resolve(addresses: dict[str, str]) -> CheckResult:
+    stale_pods = [pod for pod, address in addresses.items() if address]
+    return bool(addresses) and not stale_pods, f"{', '.join(stale_pods)} still resolves it"

@@ -1,10 +1,9 @@
-"""The holder of a Lease stands still, as in a long pause of its garbage collector or of its VM,
-and wakes later.
-"""
+"""The holder of a Lease stands still and wakes later, as in a long pause of its VM or its GC."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from contextlib import AbstractContextManager
 
 from kubedrill.api import (
     FreezePod,
@@ -28,30 +27,36 @@ def frozen_leader(lab: Lab, *, with_standbys: bool = False) -> None:
     """
     with check_controllers(lab) as controllers:
         leaders = Leaders(lab, controllers)
-        chosen = _choose(leaders.list_all())
-        lab.assume_true(
-            "a pod of yours holds a Lease, or there are several control planes",
-            bool(chosen),
-            ", ".join(leader.lease for leader in chosen) or "neither",
-        )
-        frozen = {leader.pod for leader in chosen}
-        for leader in chosen:
-            lab.say(
-                f"{leader.pod} holds the Lease {leader.lease}, which lasts {leader.duration:g} s"
-            )
-            frozen.update(leader.standbys if with_standbys else ())
-        pods = [pod for pod in lab.read(lab.api.pods) if f"{pod.namespace}/{pod.name}" in frozen]
-        with lab.fault(
-            *(FreezePod(pod.node, pod.namespace, pod.name) for pod in pods), role="holds a Lease"
-        ):
-            interruption = Interruption(since=lab.now(), zero=lab.now(), frozen=tuple(frozen))
-            controllers.await_recovery(
-                interruption, more=[leaders.expect_takeover(leader) for leader in chosen]
-            )
-        controllers.add_reactions([leaders.expect_standing_down(leader) for leader in chosen])
+        victims = choose_victims(lab, leaders.list_all())
+        frozen_pods = {leader.pod for leader in victims}
+        if with_standbys:
+            for leader in victims:
+                frozen_pods.update(leader.standbys)
+
+        with freeze_pods(lab, frozen_pods):
+            interruption = Interruption(since=lab.now(), zero=lab.now(), frozen=tuple(frozen_pods))
+            takeovers = [leaders.expect_takeover(leader) for leader in victims]
+            controllers.await_recovery(interruption, more=takeovers)
+        controllers.add_reactions([leaders.expect_standing_down(leader) for leader in victims])
         controllers.require_recovery(counts_restarts=False)  # client-go stands down by exiting
 
 
-def _choose(leaders: Sequence[Leader]) -> list[Leader]:
-    own = [leader for leader in leaders if is_users(leader.pod)]
-    return own or [leader for leader in leaders if leader.standbys]
+def choose_victims(lab: Lab, leaders: Sequence[Leader]) -> list[Leader]:
+    """Return the user's own leaders, or else all leaders that have a standby."""
+    users_leaders = [leader for leader in leaders if is_users(leader.pod)]
+    victims = users_leaders or [leader for leader in leaders if leader.standbys]
+    lab.assume_true(
+        "a pod of yours holds a Lease, or there are several control planes",
+        bool(victims),
+        ", ".join(leader.lease for leader in victims) or "neither",
+    )
+    for leader in victims:
+        lab.say(f"{leader.pod} holds the Lease {leader.lease}, which lasts {leader.duration:g} s")
+    return victims
+
+
+def freeze_pods(lab: Lab, full_names: Collection[str]) -> AbstractContextManager[None]:
+    """Keep pods frozen for a block. Each is named as NAMESPACE/NAME."""
+    pods = [pod for pod in lab.read(lab.api.pods) if f"{pod.namespace}/{pod.name}" in full_names]
+    faults = [FreezePod(pod.node, pod.namespace, pod.name) for pod in pods]
+    return lab.fault(*faults, role="holds a Lease")

@@ -9,6 +9,7 @@ from kubedrill.api import (
     Fault,
     FillDisk,
     Lab,
+    Node,
     NotUndone,
     PodSnapshot,
     checks,
@@ -29,45 +30,61 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
 
     Its negative control leaves the disk full.
     """
-    leader = lab.control_planes()[0]
+    plane = lab.control_planes()[0]
     lab.say(
         "prediction: no container can start, because each needs new files; "
         "etcd goes on in space that it already has"
     )
     lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
-    lab.expect("a pod of hello is ready", lambda: lab.pods("hello"), _one, within=90)
+    lab.expect("a pod of hello is ready", lambda: lab.pods("hello"), _is_one_running, within=90)
     # No pod samples from inside: it would write its log to the disk that is going to be full.
     lab.baseline(4, inside=None)
-    fill: Fault = FillDisk(leader.name)
-    # An external etcd has its file on another node.
-    if manifest := static_manifest.find(leader, "etcd"):
-        file = f"{etcd.DataDirectory.of(manifest).on_node}/member/snap/db"
-        leader.run(["sh", "-c", ALLOCATE, "sh", file], timeout=60)
+    allocate_etcd_file(plane)
+
+    fill: Fault = FillDisk(plane.name)
     with lab.fault(fill if healed else NotUndone(fill)):
-        left = leader.run(["df", "--output=avail", "/var/lib"], timeout=60).stdout.split()[-1]
-        lab.require("the disk is full", left == "0", f"{left} KiB available")
-        told = leader.run(
-            [
-                "sh",
-                "-c",
-                "echo x >/var/lib/kubedrill/one-more 2>&1; cat /var/lib/kubedrill/one-more",
-            ],
-            check=False,
-            timeout=60,
-        )
-        lab.require(
-            "no new file can be written", told.stdout.strip() != "x", told.output.strip()[-120:]
-        )
-        lab.apply(workload.deployment("late", 1, everywhere=True))
-        lab.hold(3)
-        pods = lab.read(lambda: lab.pods("late"))
-        lab.require(
-            "no new pod starts while the disk is full",
-            not any(pod.ready for pod in pods),
-            _words(pods),
-        )
+        require_full_disk(lab, plane)
+        require_no_new_pod(lab)
+    require_recovery(lab)
+
+    lab.verify()
+    lab.require_writes()
+
+
+def allocate_etcd_file(plane: Node) -> None:
+    """Fill the holes in etcd's file, unless etcd runs on nodes of its own."""
+    manifest = static_manifest.find(plane, "etcd")
+    if manifest:
+        file = f"{etcd.DataDirectory.of(manifest).on_node}/member/snap/db"
+        plane.run(["sh", "-c", ALLOCATE, "sh", file], timeout=60)
+
+
+def require_full_disk(lab: Lab, plane: Node) -> None:
+    """Require that no space is left, and that writing a file fails."""
+    free_kib = plane.run(["df", "--output=avail", "/var/lib"], timeout=60).stdout.split()[-1]
+    lab.require("the disk is full", free_kib == "0", f"{free_kib} KiB available")
+    write_and_read = "echo x >/var/lib/kubedrill/one-more 2>&1; cat /var/lib/kubedrill/one-more"
+    result = plane.run(["sh", "-c", write_and_read], check=False, timeout=60)
+    has_failed = result.stdout.strip() != "x"
+    lab.require("no new file can be written", has_failed, result.output.strip()[-120:])
+
+
+def require_no_new_pod(lab: Lab) -> None:
+    """Create the Deployment `late`, and require that its pod does not start."""
+    lab.apply(workload.deployment("late", 1, everywhere=True))
+    lab.hold(3)
+    pods = lab.read(lambda: lab.pods("late"))
+    has_started = any(pod.ready for pod in pods)
+    lab.require("no new pod starts while the disk is full", not has_started, _describe(pods))
+
+
+def require_recovery(lab: Lab) -> None:
+    """Require that the pod of `late` starts after all, and that the API accepts writes."""
     lab.require_seen(
-        "the new pod starts once the disk has space", lambda: lab.pods("late"), _one, within=90
+        "the new pod starts once the disk has space",
+        lambda: lab.pods("late"),
+        _is_one_running,
+        within=90,
     )
     lab.require_seen(
         "writes succeed",
@@ -75,13 +92,11 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
         lambda works: (works, "writes succeed" if works else "writes fail"),
         within=60,
     )
-    lab.verify()
-    lab.require_writes()
 
 
-def _one(pods: Sequence[PodSnapshot]) -> CheckResult:
+def _is_one_running(pods: Sequence[PodSnapshot]) -> CheckResult:
     return checks.pods_running(pods, 1)
 
 
-def _words(pods: Sequence[PodSnapshot]) -> str:
+def _describe(pods: Sequence[PodSnapshot]) -> str:
     return ", ".join(f"{pod.name} {pod.phase}" for pod in pods) or "no pod yet"

@@ -24,15 +24,15 @@ from kubedrill.api import (
 )
 
 # Seconds. HAProxy removes a server after 2 failed checks, 0.5 s apart.
-BALANCER = 1.5
+BALANCER_SECONDS = 1.5
 # Seconds for which API servers send every third request to a dead member of an external etcd. Their
 # client takes the members in turn, and gives a connection up only after this time without an
 # acknowledgement. No flag changes that (keepaliveTimeout in
 # k8s.io/apiserver/pkg/storage/storagebackend/factory).
-GIVE_UP = 10
+GIVE_UP_SECONDS = 10
 # Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for
 # its timeout.
-KILL = 2
+KILL_SECONDS = 2
 # The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
 # The part of the run for which the limits hold. Without quorum, the API must be down.
@@ -41,7 +41,9 @@ DEAD_SERVER = (
     "nothing closes their connections to a dead node: "
     "client-go pings after 30 s of silence, and gives up 15 s later"
 )
-DEAD_MEMBER = f"for {GIVE_UP} s, API servers send every third request to the dead etcd member"
+DEAD_MEMBER = (
+    f"for {GIVE_UP_SECONDS} s, API servers send every third request to the dead etcd member"
+)
 # What dies first if etcd has nodes of its own.
 BOTH_NODES = "etcd's leader and a control-plane node"
 
@@ -83,7 +85,7 @@ class FailoverSetup:
     @property
     def give_up_seconds(self) -> float:
         """For how long API servers go on using a dead member of etcd."""
-        return GIVE_UP if self.has_external_etcd else 0
+        return GIVE_UP_SECONDS if self.has_external_etcd else 0
 
 
 @scenario(control_planes=3, workers=2, endpoint=True)
@@ -178,9 +180,13 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
     followers = [member for member in setup.members if member != leader]
     lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
     with lab.fault(*(KillNode(follower) for follower in followers), role="etcd loses its quorum"):
-        for what, probe in (("writes stop", "api-write"), ("reads stop", "api-read")):
+        for expectation, probe in (("writes stop", "api-write"), ("reads stop", "api-read")):
             lab.expect(
-                what, partial(lab.monitor.silent_for, probe), _has_stopped, within=30, predicted=3
+                expectation,
+                partial(lab.monitor.silent_for, probe),
+                _has_stopped,
+                within=30,
+                predicted=3,
             )
         lab.hold(5)
         seconds_without_writes = lab.monitor.silent_for("api-write")
@@ -194,15 +200,13 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
 
 
 def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) -> None:
-    """Limit what clients and controllers saw while one member of etcd was down,
-    and write the drill's summary.
-    """
+    """Limit the outages while one member of etcd was down, and write the drill's summary."""
     api_recovery = 0.0
     for probe, seconds in (("api-read", 3), ("api-write", 6)):
         limit = setup.give_up_seconds + seconds
-        api_recovery = max(
-            api_recovery, lab.require_recovery(probe, limit + KILL, between=during, when=ONE_DOWN)
-        )
+        recovery_limit = limit + KILL_SECONDS
+        probe_recovery = lab.require_recovery(probe, recovery_limit, between=during, when=ONE_DOWN)
+        api_recovery = max(api_recovery, probe_recovery)
         lab.require_downtime(probe, limit, between=during, when=ONE_DOWN)
     lab.require_downtime("service", 2, between=during, when=ONE_DOWN)
 
@@ -240,16 +244,14 @@ def negative_control(lab: Lab) -> None:
 
 
 def await_failover(lab: Lab, setup: FailoverSetup) -> None:
-    """Wait until the API, etcd, the controller manager and the scheduler work without
-    the dead node.
-    """
+    """Wait until the API, etcd and the controllers work without the dead node."""
     timers = setup.timers
     recovery.blame_election(lab, timers)
     recovery.await_api(
         lab,
         "the API responds through the load balancer",
         within=30 + setup.election_seconds,
-        predicted=max(BALANCER, timers.etcd_election),
+        predicted=max(BALANCER_SECONDS, timers.etcd_election),
     )
     lab.expect(
         "etcd has another leader",
@@ -286,9 +288,7 @@ def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> N
 
 
 def _schedule_a_third_pod(lab: Lab, setup: FailoverSetup) -> None:
-    """Scale hello up and wait for the new pod,
-    which shows that the controller manager and the scheduler work.
-    """
+    """Scale hello up. Its new pod shows that the controller manager and the scheduler work."""
     takeover = setup.timers.takeover
     # Scale once: kubectl in a loop would take the cores that a new controller manager needs.
     scale = partial(

@@ -16,67 +16,82 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
     Its negative control breaks the pod network during the checks.
     """
     # Two nodes are enough: with a single worker, the control plane is the other one.
-    everywhere = len(lab.workers()) == 1
-    first, second = workload.run_hello(lab, 2, everywhere=everywhere)
-    lab.assume_true(
-        "the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}"
-    )
+    uses_control_plane = len(lab.workers()) == 1
+    client, server = workload.run_hello(lab, 2, everywhere=uses_control_plane)
+    nodes = f"{client.node}, {server.node}"
+    lab.assume_true("the pods are on different nodes", client.node != server.node, nodes)
     lab.baseline(5)
     with lab.fault(broken) if broken else contextlib.nullcontext():
-        _look(lab, first, second)
+        require_working_network(lab, client, server)
     lab.verify()
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
     lab.require_no_failure("pod-dns")
 
 
-def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
+def require_working_network(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
     """Repeat the checks that the course does by hand."""
-    wait = round(5 * lab.patience)
-    family, host, record = (
-        ("-6 ", f"[{second.ip}]", " AAAA") if ":" in second.ip else ("", second.ip, "")
-    )
-    pinged = lab.in_pod(
-        first.name, f"nping {family}--tcp-connect -c 3 -p {workload.PORT} {second.ip}", check=False
-    ).stdout
+    timeout = round(5 * lab.patience)
+    is_ipv6 = ":" in server.ip
+    _require_tcp(lab, client, server, is_ipv6=is_ipv6)
+    _require_http(lab, client, server, timeout, is_ipv6=is_ipv6)
+    _require_api(lab, client, timeout)
+    _require_dns(lab, client, is_ipv6=is_ipv6)
+
+
+def _require_tcp(lab: Lab, client: PodSnapshot, server: PodSnapshot, *, is_ipv6: bool) -> None:
+    nping = "nping -6" if is_ipv6 else "nping"
+    command = f"{nping} --tcp-connect -c 3 -p {workload.PORT} {server.ip}"
+    output = lab.in_pod(client.name, command, check=False).stdout
     lab.require(
         "nping from pod to pod across nodes loses nothing",
-        "Failed: 0 (0.00%)" in pinged,
-        _lost(pinged),
+        "Failed: 0 (0.00%)" in output,
+        _find_failure_count(output),
     )
-    answer = lab.in_pod(
-        first.name, f"curl -sS -m {wait} http://{host}:{workload.PORT}/", check=False
-    ).stdout
+
+
+def _require_http(
+    lab: Lab, client: PodSnapshot, server: PodSnapshot, timeout: int, *, is_ipv6: bool
+) -> None:
+    host = f"[{server.ip}]" if is_ipv6 else server.ip
+    command = f"curl -sS -m {timeout} http://{host}:{workload.PORT}/"
+    response = lab.in_pod(client.name, command, check=False).stdout
     lab.require(
         "an HTTP request from pod to pod is served by that pod",
-        second.name in answer,
-        answer.strip(),
+        server.name in response,
+        response.strip(),
     )
-    version = lab.in_pod(
-        first.name, f"curl -sS -k -m {wait} https://kubernetes.default/version", check=False
-    ).stdout
+
+
+def _require_api(lab: Lab, client: PodSnapshot, timeout: int) -> None:
+    command = f"curl -sS -k -m {timeout} https://kubernetes.default/version"
+    response = lab.in_pod(client.name, command, check=False).stdout
     lab.require(
         "a pod reaches the API: curl -k https://kubernetes.default",
-        lab.cluster.spec.version() in version,
-        _version(version),
+        lab.cluster.spec.version() in response,
+        _parse_version(response),
     )
-    address = lab.kubectl(
+
+
+def _require_dns(lab: Lab, client: PodSnapshot, *, is_ipv6: bool) -> None:
+    cluster_ip = lab.kubectl(
         "get", "service", "hello", "--namespace", lab.namespace, "-o", "jsonpath={.spec.clusterIP}"
     ).stdout
-    host = f"hello.{lab.namespace}.svc.{lab.cluster.spec.domain}"
-    found = lab.in_pod(first.name, f"dig +short {host}{record}", check=False).stdout
+    name = f"hello.{lab.namespace}.svc.{lab.cluster.spec.domain}"
+    query = f"{name} AAAA" if is_ipv6 else name
+    addresses = lab.in_pod(client.name, f"dig +short {query}", check=False).stdout
     lab.require(
         "DNS gives a pod the Service's address",
-        found.split() == [address],
-        f"{found.strip() or 'no address'}, expected {address}",
+        addresses.split() == [cluster_ip],
+        f"{addresses.strip() or 'no address'}, expected {cluster_ip}",
     )
 
 
-def _lost(output: str) -> str:
+def _find_failure_count(output: str) -> str:
     return next((line.strip() for line in output.splitlines() if "Failed:" in line), "no response")
 
 
-def _version(output: str) -> str:
+def _parse_version(output: str) -> str:
     try:
         return str(json.loads(output)["gitVersion"])
     except (ValueError, KeyError):

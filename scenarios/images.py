@@ -1,7 +1,6 @@
-"""A new version has an image that no node can pull: users notice nothing,
-and the drill finds the cause and fixes it.
+"""A new version has an image that no node can pull, and users notice nothing.
 
-Then the nodes pull another image through a cache.
+The drill finds the cause and fixes it. Then the nodes pull another image through a cache.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ import base64
 import json
 import platform
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -34,32 +33,35 @@ from kubedrill.api import (
 )
 
 # An image of a registry that does not exist (RFC 6762 keeps .local out of the DNS).
-NEW = "kubedrill.local/hello:2"
+MISSING_IMAGE = "kubedrill.local/hello:2"
+LIST_MISSING_IMAGE = "crictl images | grep kubedrill.local/hello"
 PROGRAM = "/usr/local/bin/hello"
-WAITING = ("ErrImagePull", "ImagePullBackOff")
+PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
 # Seconds until the pull fails. The kubelet resolves the name of the registry at once, and the
 # resolver takes this long to say that the name is unknown.
-PULL = 3
+PULL_SECONDS = 3
 # Seconds. While the kubelet backs off (10 s, then twice as long each time, at most 300 s), it
 # checks the pod every 10 to 15 s. It looks for a local image before it tries to pull, so loading
 # the image shortens the wait to this time.
-LOOK = 15
-START = 2
-# An image of a registry that exists only in the lab (RFC 6761 reserves .test for such names). A
-# second registry in the lab is its cache.
-SOURCE = "kubedrill.test"
-PULLED = f"{SOURCE}/hello:3"
-UPSTREAM, CACHE = ("upstream", 5010), ("cache", 5011)
+RECHECK_SECONDS = 15
+START_SECONDS = 2
+# A registry that exists only in the cluster (RFC 6761 reserves .test for such names). A second
+# registry in the cluster is its cache.
+TEST_REGISTRY = "kubedrill.test"
+CACHED_IMAGE = f"{TEST_REGISTRY}/hello:3"
+UPSTREAM_PORT = 5010
+CACHE_PORT = 5011
+REPLICAS = 2
 
 
 @dataclass(frozen=True)
 class PulledPod:
-    """A pod of the Deployment. `waits` is the reason why its container is not running, or ''."""
+    """A pod of the Deployment. `waiting_reason` says why its container is not running, or is ''."""
 
     name: str
     node: str
     image: str
-    waits: str
+    waiting_reason: str
     ready: bool
 
 
@@ -74,234 +76,276 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
     In its negative controls, nobody loads the image, or no node is told to use the cluster's
     registry.
     """
-    workload.run_hello(lab, 2)
+    workload.run_hello(lab, REPLICAS)
     nodes = [*lab.control_planes(), *lab.workers()]
     lab.baseline(5)
 
-    with lab.fault(VisitingImage(tuple(names(nodes)), NEW)):
-        lab.command(f"kubectl set image deployment/hello hello={NEW}")
-        began = lab.from_now()
-        _set(lab, NEW)
-        stuck = lab.expect(
-            "the pod of the new version waits for its image",
-            lambda: _pods(lab),
-            _one(lambda pod: pod.image == NEW and pod.waits in WAITING),
-            within=60,
-            predicted=PULL,
-        )
-        pod = next(pod for pod in stuck if pod.waits in WAITING)
-        _diagnosed(lab, pod)
-        lab.expect(
-            "the kubelet waits longer before each new pull (ImagePullBackOff)",
-            lambda: _pods(lab),
-            _one(lambda pod: pod.waits == "ImagePullBackOff"),
-            within=60,
-            predicted=LOOK,
-        )
-        serving = [pod for pod in _pods(lab) if pod.ready]
-        old = [pod.image for pod in serving]
-        lab.require(
-            "the old version serves with all its pods",
-            old == [HELLO_IMAGE] * 2,
-            ", ".join(old) or "none",
-        )
-        status = lab.kubectl(
-            "rollout",
-            "status",
-            "--namespace",
-            workload.NAMESPACE,
-            "deployment/hello",
-            "--timeout=3s",
-            check=False,
-        )
-        lab.command("kubectl rollout status deployment/hello --timeout=3s")
-        lab.require(
-            "kubectl reports that the rollout makes no progress",
-            status.status != 0,
-            status.output.strip().splitlines()[0][:160],
-        )
-        if loaded:
-            lab.say(
-                "repair it without a registry: "
-                "build the image on your machine, and load it on every node"
-            )
-            lab.command(f"invoke load hello-2.tar --name {lab.cluster.spec.name}")
-            _load(lab, next(pod for pod in serving))
-        lab.from_now()
-        lab.expect(
-            "the new version is rolled out",
-            lambda: _pods(lab),
-            _all_ready(NEW, 2),
-            within=90,
-            predicted=LOOK + 2 * START,
-        )
-        lab.fact("from the new version to its last pod", f"{lab.now() - began:.1f} s")
-        lab.command(f"crictl images | grep {NEW.rpartition(':')[0]}     (on {pod.node})")
-        having = [node.name for node in nodes if _has(node)]
-        lab.require("every node has the image", having == names(nodes), ", ".join(having) or "none")
-        lab.command("kubectl rollout undo deployment/hello")
-        lab.from_now()
-        _set(lab, HELLO_IMAGE)
-        lab.expect(
-            "the old version is back",
-            lambda: _pods(lab),
-            _all_ready(HELLO_IMAGE, 2),
-            within=90,
-            predicted=2 * START + 4,
-        )
-    _pulled_through(lab, nodes, pointed=pointed)
+    roll_out_a_missing_image(lab, nodes, repair=loaded)
+    roll_out_through_a_cache(lab, nodes, pointed=pointed)
     lab.hold(3)
 
     lab.verify()
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
-    left = [
-        f"{image} on {node.name}" for node in nodes for image in (NEW, PULLED) if _has(node, image)
-    ]
-    lab.require("no node has the images any more", not left, ", ".join(left) or "none")
+    require_no_leftover_images(lab, nodes)
 
 
-def _pulled_through(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
+def roll_out_a_missing_image(lab: Lab, nodes: Sequence[Node], *, repair: bool) -> None:
+    """Roll out an image that no node can pull, load it on the nodes, and roll back."""
+    # The undo of this fault removes the image from the nodes.
+    with lab.fault(VisitingImage(tuple(names(nodes)), MISSING_IMAGE)):
+        began_at = _start_rollout(lab, MISSING_IMAGE)
+        stuck_pod = _await_failed_pull(lab)
+        _diagnose(lab, stuck_pod)
+        serving_pods = _require_stalled_rollout(lab)
+        if repair:
+            _build_and_load(lab, serving_pods)
+        lab.from_now()
+        _await_rollout(
+            lab,
+            "the new version is rolled out",
+            MISSING_IMAGE,
+            within=90,
+            predicted=RECHECK_SECONDS + 2 * START_SECONDS,
+        )
+        lab.fact("from the new version to its last pod", f"{lab.now() - began_at:.1f} s")
+        lab.command(f"{LIST_MISSING_IMAGE}     (on {stuck_pod.node})")
+        holders = [node.name for node in nodes if _has_image(node, MISSING_IMAGE)]
+        lab.require(
+            "every node has the image", holders == names(nodes), ", ".join(holders) or "none"
+        )
+        _roll_back(lab, "the old version is back")
+
+
+def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
     """Roll out an image that the nodes pull through a cache.
 
-    Of two registries in the lab, one has the image. The other starts empty, and fetches from the
-    first what nodes request.
+    Of two registries in the cluster, one has the image. The other starts empty, and fetches from
+    the first what nodes request.
+
+    Args:
+        pointed: whether the nodes are told to use the cache.
     """
-    place, way = registry.host(lab.cluster.nodes), lab.cluster.proxy
-    upstream = Registry(UPSTREAM[0], place.address, UPSTREAM[1])
-    cache = Registry(CACHE[0], place.address, CACHE[1], upstream.url)
-    asking = tuple(names(nodes))
+    host = registry.host(lab.cluster.nodes)
+    upstream = Registry("upstream", host.address, UPSTREAM_PORT)
+    cache = Registry("cache", host.address, CACHE_PORT, upstream.url)
+    node_names = tuple(names(nodes))
     with lab.fault(
-        VisitingRegistry(place.name, (upstream.name, cache.name), asking, SOURCE),
-        VisitingImage(asking, PULLED),
+        VisitingRegistry(host.name, (upstream.name, cache.name), node_names, TEST_REGISTRY),
+        VisitingImage(node_names, CACHED_IMAGE),
     ):
-        for item in (upstream, cache):
-            lab.command(f"systemctl start {item.unit}     (on {place.name}, port {item.port})")
-            registry.serve(place, item, lab.say)
-        with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-            push.push(
-                _made(lab, _pods(lab)[0], PULLED, Path(directory)),
-                upstream.url,
-                "hello",
-                "3",
-                lab.say,
-                way,
-            )
+        for server in (upstream, cache):
+            lab.command(f"systemctl start {server.unit}     (on {host.name}, port {server.port})")
+            registry.serve(host, server, lab.say)
+        _build_and_push(lab, upstream)
         if pointed:
-            lab.command(
-                f"cat {registry.CERTS}/{SOURCE}/hosts.toml: {cache.url}     (on every node)"
-            )
-            registry.point(nodes, SOURCE, None, cache)
-        having = [
-            *(node.name for node in nodes if _has(node, PULLED)),
-            *push.catalog(cache.url, lab.say, way),
-        ]
-        lab.require(
-            "only the upstream registry has the image, no node and no cache",
-            not having and push.catalog(upstream.url, lab.say, way) == ["hello"],
-            ", ".join(having) or "none",
-        )
-        lab.command(f"kubectl set image deployment/hello hello={PULLED}")
-        began = lab.from_now()
-        _set(lab, PULLED)
-        lab.expect(
+            hosts_file = f"{registry.CERTS}/{TEST_REGISTRY}/hosts.toml"
+            lab.command(f"cat {hosts_file}: {cache.url}     (on every node)")
+            registry.point(nodes, TEST_REGISTRY, None, cache)
+        _require_image_only_upstream(lab, nodes, upstream, cache)
+
+        began_at = _start_rollout(lab, CACHED_IMAGE)
+        _await_rollout(
+            lab,
             "the version that no node had is rolled out",
-            lambda: _pods(lab),
-            _all_ready(PULLED, 2),
+            CACHED_IMAGE,
             within=60,
-            predicted=2 * (1 + START),
+            predicted=2 * (1 + START_SECONDS),
         )
-        lab.fact(
-            "pulled through the cluster's registry and rolled out",
-            f"after {lab.now() - began:.1f} s",
-        )
-        kept = push.catalog(cache.url, lab.say, way)
-        lab.require("the cache has the image now", kept == ["hello"], ", ".join(kept) or "nothing")
-        without = next(node for node in nodes if not _has(node, PULLED))
-        lab.command(f"systemctl stop {upstream.unit}     (on {place.name})")
-        place.run(["systemctl", "stop", upstream.unit])
-        lab.command(f"crictl pull {PULLED}     (on {without.name})")
-        pulled = without.run(["crictl", "pull", PULLED], check=False, timeout=90)
+        seconds = lab.now() - began_at
+        lab.fact("pulled through the cluster's registry and rolled out", f"after {seconds:.1f} s")
+        catalog = _read_catalog(lab, cache)
         lab.require(
-            f"{without.name} pulls the image from the cache while the upstream registry is down",
-            pulled.status == 0 and _has(without, PULLED),
-            " ".join(pulled.output.split())[-160:],
+            "the cache has the image now", catalog == ["hello"], ", ".join(catalog) or "nothing"
         )
-        lab.command("kubectl rollout undo deployment/hello")
-        lab.from_now()
-        _set(lab, HELLO_IMAGE)
-        lab.expect(
-            "the old version is back once more",
-            lambda: _pods(lab),
-            _all_ready(HELLO_IMAGE, 2),
-            within=90,
-            predicted=2 * START + 4,
-        )
+        _require_pull_without_upstream(lab, nodes, host, upstream)
+        _roll_back(lab, "the old version is back once more")
 
 
-def _diagnosed(lab: Lab, pod: PulledPod) -> None:
-    """Find the cause as a person would: in the pod's status, its events,
-    and the container runtime of its node.
-    """
-    lab.command(f"kubectl get pods: {pod.name} is {pod.waits}")
+def require_no_leftover_images(lab: Lab, nodes: Sequence[Node]) -> None:
+    """Require that the undo has removed both of the drill's images from all nodes."""
+    leftovers = []
+    for node in nodes:
+        for image in (MISSING_IMAGE, CACHED_IMAGE):
+            if _has_image(node, image):
+                leftovers.append(f"{image} on {node.name}")
+    lab.require("no node has the images any more", not leftovers, ", ".join(leftovers) or "none")
+
+
+def _await_failed_pull(lab: Lab) -> PulledPod:
+    """Wait until a pod of the new version cannot pull its image, and return that pod."""
+
+    def is_stuck(pod: PulledPod) -> bool:
+        return pod.image == MISSING_IMAGE and pod.waiting_reason in PULL_ERRORS
+
+    pods = lab.expect(
+        "the pod of the new version waits for its image",
+        lambda: _list_pods(lab),
+        lambda pods: (any(is_stuck(pod) for pod in pods), _describe(pods)),
+        within=60,
+        predicted=PULL_SECONDS,
+    )
+    return next(pod for pod in pods if pod.waiting_reason in PULL_ERRORS)
+
+
+def _diagnose(lab: Lab, pod: PulledPod) -> None:
+    """Find the cause as a person would: in the pod's status, its events, and its node's runtime."""
+    lab.command(f"kubectl get pods: {pod.name} is {pod.waiting_reason}")
     lab.command(f"kubectl get events --field-selector involvedObject.name={pod.name},reason=Failed")
-    event = lab.expect(
+    events = lab.expect(
         "an event names the image, and says why the pull failed",
-        lambda: _failed(lab, pod),
-        lambda said: (NEW in said and "ailed to" in said, said[-200:] or "no event yet"),
+        lambda: _read_failure_events(lab, pod),
+        _do_events_explain_pull,
         within=20,
     )
-    lab.require("the events name the image", NEW in event, " ".join(event.split())[-200:])
+    lab.require("the events name the image", MISSING_IMAGE in events, _one_line(events)[-200:])
     node = lab.node(pod.node)
-    lab.command(
-        f"crictl images | grep {NEW.rpartition(':')[0]}; crictl pull {NEW}     (on {pod.node})"
-    )
-    pulled = node.run(["crictl", "pull", NEW], check=False, timeout=90)
+    lab.command(f"{LIST_MISSING_IMAGE}; crictl pull {MISSING_IMAGE}     (on {pod.node})")
+    pull = node.run(["crictl", "pull", MISSING_IMAGE], check=False, timeout=90)
     lab.require(
         "containerd on the node agrees: it does not have the image, and cannot pull it",
-        pulled.status != 0 and not _has(node),
-        " ".join(pulled.output.split())[-160:],
+        pull.status != 0 and not _has_image(node, MISSING_IMAGE),
+        _one_line(pull.output)[-160:],
     )
 
 
-def _load(lab: Lab, pod: PulledPod) -> None:
-    """Build an image of the running program, and load it as `invoke load` does."""
+def _require_stalled_rollout(lab: Lab) -> list[PulledPod]:
+    """Require that the old version serves while the rollout is stuck. Return the serving pods."""
+    lab.expect(
+        "the kubelet waits longer before each new pull (ImagePullBackOff)",
+        lambda: _list_pods(lab),
+        _does_one_back_off,
+        within=60,
+        predicted=RECHECK_SECONDS,
+    )
+    serving_pods = [pod for pod in _list_pods(lab) if pod.ready]
+    serving_images = [pod.image for pod in serving_pods]
+    lab.require(
+        "the old version serves with all its pods",
+        serving_images == [HELLO_IMAGE] * REPLICAS,
+        ", ".join(serving_images) or "none",
+    )
+    deployment = ("--namespace", workload.NAMESPACE, "deployment/hello")
+    rollout = lab.kubectl("rollout", "status", *deployment, "--timeout=3s", check=False)
+    lab.command("kubectl rollout status deployment/hello --timeout=3s")
+    lab.require(
+        "kubectl reports that the rollout makes no progress",
+        rollout.status != 0,
+        rollout.output.strip().splitlines()[0][:160],
+    )
+    return serving_pods
+
+
+def _require_image_only_upstream(
+    lab: Lab, nodes: Sequence[Node], upstream: Registry, cache: Registry
+) -> None:
+    copies = [node.name for node in nodes if _has_image(node, CACHED_IMAGE)]
+    copies += _read_catalog(lab, cache)
+    lab.require(
+        "only the upstream registry has the image, no node and no cache",
+        not copies and _read_catalog(lab, upstream) == ["hello"],
+        ", ".join(copies) or "none",
+    )
+
+
+def _require_pull_without_upstream(
+    lab: Lab, nodes: Sequence[Node], host: Node, upstream: Registry
+) -> None:
+    """Stop the upstream registry on its host, and pull the image on a node that lacks it."""
+    node = next(node for node in nodes if not _has_image(node, CACHED_IMAGE))
+    lab.command(f"systemctl stop {upstream.unit}     (on {host.name})")
+    host.run(["systemctl", "stop", upstream.unit])
+    lab.command(f"crictl pull {CACHED_IMAGE}     (on {node.name})")
+    pull = node.run(["crictl", "pull", CACHED_IMAGE], check=False, timeout=90)
+    lab.require(
+        f"{node.name} pulls the image from the cache while the upstream registry is down",
+        pull.status == 0 and _has_image(node, CACHED_IMAGE),
+        _one_line(pull.output)[-160:],
+    )
+
+
+def _start_rollout(lab: Lab, image: str) -> float:
+    """Give the Deployment another image, and return the time of the run."""
+    lab.command(f"kubectl set image deployment/hello hello={image}")
+    began_at = lab.from_now()
+    _set_image(lab, image)
+    return began_at
+
+
+def _roll_back(lab: Lab, expectation: str) -> None:
+    lab.command("kubectl rollout undo deployment/hello")
+    lab.from_now()
+    _set_image(lab, HELLO_IMAGE)
+    _await_rollout(lab, expectation, HELLO_IMAGE, within=90, predicted=2 * START_SECONDS + 4)
+
+
+def _await_rollout(
+    lab: Lab, expectation: str, image: str, *, within: float, predicted: float
+) -> None:
+    lab.expect(
+        expectation,
+        lambda: _list_pods(lab),
+        lambda pods: _do_all_run(pods, image),
+        within=within,
+        predicted=predicted,
+    )
+
+
+def _build_and_load(lab: Lab, serving_pods: Sequence[PulledPod]) -> None:
+    """Build the missing image from a serving pod's program, and load it as `invoke load` does."""
+    lab.say(
+        "repair it without a registry: build the image on your machine, and load it on every node"
+    )
+    lab.command(f"invoke load hello-2.tar --name {lab.cluster.spec.name}")
+    pod = next(iter(serving_pods))
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-        load.archive(_made(lab, pod, NEW, Path(directory)), lab.cluster.nodes)
+        archive = _build_archive(lab, pod, MISSING_IMAGE, Path(directory))
+        load.archive(archive, lab.cluster.nodes)
 
 
-def _made(lab: Lab, pod: PulledPod, image: str, directory: Path) -> Path:
+def _build_and_push(lab: Lab, upstream: Registry) -> None:
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+        archive = _build_archive(lab, _list_pods(lab)[0], CACHED_IMAGE, Path(directory))
+        push.push(archive, upstream.url, "hello", "3", lab.say, lab.cluster.proxy)
+
+
+def _read_catalog(lab: Lab, server: Registry) -> list[str]:
+    return push.catalog(server.url, lab.say, lab.cluster.proxy)
+
+
+def _build_archive(lab: Lab, pod: PulledPod, image: str, directory: Path) -> Path:
     """Return the archive of a new image that contains the program of a running pod.
 
     A label file makes the image different from all existing ones.
     """
     node = lab.node(pod.node)
-    find = (
+    print_program = (
         f"id=$(crictl ps --quiet --label io.kubernetes.pod.name={pod.name} --name hello) && "
         "pid=$(crictl inspect --output go-template --template '{{.info.pid}}' $id) && base64 -w 0 "
         "/proc/$pid/exe"
     )
-    program = base64.b64decode(node.run(["sh", "-c", find], show=False, timeout=60).stdout)
-    binary, label, archive = directory / "hello", directory / "label", directory / "hello.tar"
-    binary.write_bytes(program)
+    encoded_program = node.run(["sh", "-c", print_program], show=False, timeout=60).stdout
+    binary = directory / "hello"
+    binary.write_bytes(base64.b64decode(encoded_program))
+    label = directory / "label"
     label.write_text(f"{image}\n")
-    oci.archive(
-        oci.Image(image, {PROGRAM: binary, "/label": label}, [PROGRAM]), platform.machine(), archive
-    )
+    contents = oci.Image(image, {PROGRAM: binary, "/label": label}, [PROGRAM])
+    archive = directory / "hello.tar"
+    oci.archive(contents, platform.machine(), archive)
     return archive
 
 
-def _set(lab: Lab, image: str) -> None:
+def _set_image(lab: Lab, image: str) -> None:
     lab.kubectl(
         "set", "image", "--namespace", workload.NAMESPACE, "deployment/hello", f"hello={image}"
     )
 
 
-def _has(node: Node, image: str = NEW) -> bool:
+def _has_image(node: Node, image: str) -> bool:
     return bool(node.run(listed_image(image).split(), show=False).stdout.strip())
 
 
-def _failed(lab: Lab, pod: PulledPod) -> str:
+def _read_failure_events(lab: Lab, pod: PulledPod) -> str:
     return lab.kubectl(
         "get",
         "events",
@@ -314,48 +358,53 @@ def _failed(lab: Lab, pod: PulledPod) -> str:
     ).stdout
 
 
-def _pods(lab: Lab) -> list[PulledPod]:
+def _list_pods(lab: Lab) -> list[PulledPod]:
     text = lab.kubectl(
         "get", "pods", "--namespace", workload.NAMESPACE, "--selector", "app=hello", "-o", "json"
     ).stdout
-    return pods_of(text)
+    return parse_pods(text)
 
 
-def pods_of(text: str) -> list[PulledPod]:
+def parse_pods(text: str) -> list[PulledPod]:
     """Return the pods in kubectl's JSON, without those that are terminating."""
-    found = []
+    pods = []
     for item in json.loads(text)["items"]:
         if "deletionTimestamp" in item["metadata"]:
             continue
         statuses: Sequence[Any] = item["status"].get("containerStatuses") or [{}]
         state = statuses[0].get("state") or {}
-        found.append(
-            PulledPod(
-                item["metadata"]["name"],
-                item["spec"].get("nodeName", ""),
-                item["spec"]["containers"][0]["image"],
-                (state.get("waiting") or {}).get("reason", ""),
-                bool(statuses[0].get("ready")),
-            )
+        pod = PulledPod(
+            name=item["metadata"]["name"],
+            node=item["spec"].get("nodeName", ""),
+            image=item["spec"]["containers"][0]["image"],
+            waiting_reason=(state.get("waiting") or {}).get("reason", ""),
+            ready=bool(statuses[0].get("ready")),
         )
-    return found
+        pods.append(pod)
+    return pods
 
 
-def _one(wanted: Callable[[PulledPod], bool]) -> Callable[[list[PulledPod]], CheckResult]:
-    return lambda pods: (any(map(wanted, pods)), _told(pods))
+def _do_events_explain_pull(events: str) -> CheckResult:
+    # The messages have "Failed to" or "failed to".
+    return MISSING_IMAGE in events and "ailed to" in events, events[-200:] or "no event yet"
 
 
-def _all_ready(image: str, count: int) -> Callable[[list[PulledPod]], CheckResult]:
-    return lambda pods: (
-        len(pods) == count and all(pod.ready and pod.image == image for pod in pods),
-        _told(pods),
-    )
+def _does_one_back_off(pods: Sequence[PulledPod]) -> CheckResult:
+    return any(pod.waiting_reason == "ImagePullBackOff" for pod in pods), _describe(pods)
 
 
-def _told(pods: list[PulledPod]) -> str:
-    return (
-        ", ".join(
-            f"{pod.image} {pod.waits or ('ready' if pod.ready else 'not ready')}" for pod in pods
-        )
-        or "none"
-    )
+def _do_all_run(pods: Sequence[PulledPod], image: str) -> CheckResult:
+    are_ready = len(pods) == REPLICAS and all(pod.ready and pod.image == image for pod in pods)
+    return are_ready, _describe(pods)
+
+
+def _describe(pods: Sequence[PulledPod]) -> str:
+    descriptions = []
+    for pod in pods:
+        readiness = "ready" if pod.ready else "not ready"
+        descriptions.append(f"{pod.image} {pod.waiting_reason or readiness}")
+    return ", ".join(descriptions) or "none"
+
+
+def _one_line(text: str) -> str:
+    return " ".join(text.split())

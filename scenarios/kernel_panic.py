@@ -1,4 +1,4 @@
-"""A kernel panics: the machine stays on, answers nothing, and does not restart by itself."""
+"""A kernel panics: the machine stays on, responds to nothing, and does not restart by itself."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ def kernel_panic(lab: Lab, *, healed: bool = True) -> None:
 
     Its negative control does not reset the VM.
     """
-    leader = lab.control_planes()[0]
+    plane = lab.control_planes()[0]
     workload.run_hello(lab, 1)
     lab.baseline(4)
-    panic: Fault = KernelPanic(leader.name)
+    panic: Fault = KernelPanic(plane.name)
     with lab.fault(panic if healed else NotUndone(panic)):
         lab.require_seen(
             "the API is silent",
@@ -25,12 +25,12 @@ def kernel_panic(lab: Lab, *, healed: bool = True) -> None:
         )
         lab.require_seen(
             "the serial console shows the panic",
-            leader.console,
+            plane.console,
             lambda text: ("Kernel panic" in text, text[-100:]),
             within=60,
         )
-        lab.require("the VM is still on", leader.state() == "running", leader.state())
-    serves = recovery.require(lab, within=120)
-    if serves:  # without the API nobody can read the writes back
+        lab.require("the VM is still on", plane.state() == "running", plane.state())
+    is_api_back = recovery.require(lab, within=120)
+    if is_api_back:  # without the API nobody can read the writes back
         lab.verify()
         lab.require_writes()

@@ -1,6 +1,4 @@
-"""All workers lose their heartbeats, and Kubernetes takes their healthy pods out of
-every Service.
-"""
+"""All workers lose their heartbeats, and Kubernetes takes their healthy pods out of Services."""
 
 from __future__ import annotations
 
@@ -27,11 +25,11 @@ from kubedrill.api import (
 
 MANAGER = "kube-controller-manager"
 # Seconds from a change of a pod until kube-proxy on each node has followed it.
-PROXY = 5
+PROXY_SECONDS = 5
 # Seconds for which the drill lets the outage last.
-OUTAGE = 8
+OUTAGE_SECONDS = 8
 # Seconds that a kubelet may take to report its node, and then its pods, as ready again.
-REPORTS = 20
+REPORT_SECONDS = 20
 
 Window = tuple[float, float]
 
@@ -44,29 +42,33 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     Its negative control leaves the controller manager running.
     """
     timers = recovery.read_timers(lab)
-    managers = [RemoveStaticPod(node, MANAGER) for node in names(lab.control_planes())]
-    require_no_clash(lab.cluster, *managers)
+    stop_managers = [RemoveStaticPod(node, MANAGER) for node in names(lab.control_planes())]
+    require_no_clash(lab.cluster, *stop_managers)
     for worker in names(lab.workers()):
-        bystanders.assume_killable(lab, worker, OUTAGE + REPORTS)
+        bystanders.assume_killable(lab, worker, OUTAGE_SECONDS + REPORT_SECONDS)
     workload.run_hello(lab, 2)
     lab.baseline(5)
 
-    frozen, thawed = lose_all_endpoints(lab, timers)
-    guarded = freeze_under_a_watchdog(lab, timers, managers if watchdog else [])
+    frozen_at, thawed_at = lose_all_endpoints(lab, timers)
+    second_freeze = freeze_under_a_watchdog(lab, timers, stop_managers if watchdog else [])
 
     lab.verify()
-    limit, when = REPORTS + PROXY, "after the kubelets went on"
-    took = lab.require_recovery("pod-service", limit, between=(thawed, guarded[0]), when=when)
-    when = (
-        "while the controller manager is stopped" if watchdog else "while the kubelets hang again"
+    recovery_seconds = lab.require_recovery(
+        "pod-service",
+        REPORT_SECONDS + PROXY_SECONDS,
+        between=(thawed_at, second_freeze[0]),
+        when="after the kubelets went on",
     )
-    lab.require_downtime("pod-service", 0, between=guarded, when=when)
-    lab.summary = sum_up(lab, (frozen, thawed), took)
+    when = "while the kubelets hang again"
+    if watchdog:
+        when = "while the controller manager is stopped"
+    lab.require_downtime("pod-service", 0, between=second_freeze, when=when)
+    lab.summary = sum_up(lab, (frozen_at, thawed_at), recovery_seconds)
 
 
 def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
     """Freeze the kubelets until their pods have left the Service. Return when they were frozen."""
-    frozen = lab.now()
+    frozen_at = lab.now()
     with freeze_kubelets(lab):
         lab.expect(
             "no pod of hello counts as ready, although all of them serve",
@@ -75,27 +77,30 @@ def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
             within=2 * timers.not_ready + 20,
             predicted=timers.not_ready,
         )
-        unready = lab.now()
-        lab.hold(OUTAGE)
-        recovery.blame_cluster(lab, unready, "no pod on a worker counted as ready")
-        thawed = lab.now()
+        unready_at = lab.now()
+        lab.hold(OUTAGE_SECONDS)
+        recovery.blame_cluster(lab, unready_at, "no pod on a worker counted as ready")
+        thawed_at = lab.now()
     await_recovery(lab)
-    return frozen, thawed
+    return frozen_at, thawed_at
 
 
 def freeze_under_a_watchdog(
-    lab: Lab, timers: Timers, managers: Sequence[RemoveStaticPod]
+    lab: Lab, timers: Timers, stop_managers: Sequence[RemoveStaticPod]
 ) -> Window:
-    """Freeze the kubelets for as long again, while nobody judges their heartbeats.
+    """Freeze the kubelets again, while no controller manager judges their heartbeats.
 
-    Return that time.
+    Return when this act began and ended.
     """
     lab.say("again, but with the controller manager stopped, as Gardener's watchdog would")
-    start = lab.now()
-    with lab.fault(*managers, role="marks silent nodes") if managers else contextlib.nullcontext():
+    began_at = lab.now()
+    with contextlib.ExitStack() as watchdog:
+        if stop_managers:
+            watchdog.enter_context(lab.fault(*stop_managers, role="marks silent nodes"))
         with freeze_kubelets(lab):
-            lab.hold((timers.node_grace + timers.node_monitor + PROXY) / lab.cluster.slow)
-        lab.hold(2)  # a kubelet that wakes may report its runtime as down, until its next look
+            seconds_to_outage = timers.node_grace + timers.node_monitor + PROXY_SECONDS
+            lab.hold(seconds_to_outage / lab.cluster.slow)
+        lab.hold(2)  # a kubelet that wakes may report its runtime as down, until its next check
         recovery.await_nodes(lab, within=60)
     have_leaders = partial(checks.led_since, since=time.time())
     lab.expect(
@@ -104,9 +109,9 @@ def freeze_under_a_watchdog(
         have_leaders,
         within=60 + timers.takeover,
     )
-    lab.hold(timers.node_monitor)  # its first look at the nodes
+    lab.hold(timers.node_monitor)  # until the controller manager has checked the nodes once
     await_recovery(lab)
-    return start, lab.now()
+    return began_at, lab.now()
 
 
 def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
@@ -119,29 +124,28 @@ def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
 
 
 def await_recovery(lab: Lab) -> None:
-    """Wait until all nodes and pods count as ready,
-    and requests have shown whether they succeed.
-    """
+    """Wait until all nodes and pods are ready, and requests have shown whether they succeed."""
     recovery.await_nodes(lab, within=60)
     workload.await_hello(lab, 2)
     lab.await_watched()
     recovery.await_requests(lab)
 
 
-def sum_up(lab: Lab, freeze: Window, took: float) -> str:
+def sum_up(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
     """Say when the outage began and ended, and what the watchdog made of it."""
-    frozen, thawed = freeze
-    starts = [start for start, end in lab.figures("pod-service").windows if start < thawed < end]
-    if not starts:
+    frozen_at, thawed_at = freeze
+    outages = lab.figures("pod-service").windows
+    outage_starts = [start for start, end in outages if start < thawed_at < end]
+    if not outage_starts:
         lab.doubts.append("no pod counted as ready, but no outage was seen")
         return ""
     return (
-        f"every request failed from {starts[0] - frozen:.0f} s after the kubelets hung until "
-        f"{took:.0f} s after they went on; "
+        f"every request failed from {outage_starts[0] - frozen_at:.0f} s after the kubelets hung "
+        f"until {recovery_seconds:.0f} s after they went on; "
         "with the controller manager stopped, the drill's Service lost none"
     )
 
 
 def _none_is_ready(pods: Sequence[PodSnapshot]) -> CheckResult:
-    ready = [pod.name for pod in pods if pod.ready]
-    return not ready, f"ready: {', '.join(ready)}"
+    ready_pods = [pod.name for pod in pods if pod.ready]
+    return not ready_pods, f"ready: {', '.join(ready_pods)}"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, Runbook, RunbookCheck, scenario, workload
 
 # Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
-WRITES = 6
+WRITE_PAUSE_LIMIT = 6
 # Seconds for which an evicted pod serves on, so that each kube-proxy drops it first.
-LINGER = 10
+LINGER_SECONDS = 10
 
 
 @scenario(control_planes=3, workers=2, endpoint=True, runbook=True)
@@ -20,8 +20,8 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
     """
     with RunbookCheck(lab, runbook) as check:
         lab.apply(workload.budget("hello", 1))
-        workload.run_hello(lab, 2, linger=f"{LINGER}s", grace=2 * LINGER)
-        lab.probe_limits.linger = LINGER
+        workload.run_hello(lab, 2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
+        lab.probe_limits.linger = LINGER_SECONDS
         check.measure_baseline()
         check.run_runbook()
         check.await_whole_cluster()
@@ -30,8 +30,9 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
     check.require_quorum()
     # The only API server is down whenever it restarts.
     has_spare_servers = len(lab.control_planes()) > 1
-    check.require_limits(
-        {"api-write": WRITES, "pod-service": 0} if has_spare_servers else {"pod-service": 0}
-    )
+    if has_spare_servers:
+        check.require_limits({"api-write": WRITE_PAUSE_LIMIT, "pod-service": 0})
+    else:
+        check.require_limits({"pod-service": 0})
     check.require_evidence()
     check.sum_up()

@@ -1,10 +1,9 @@
-"""A thousand nodes: how fast pods are placed on them,
-and how fast the pods of dead nodes are replaced.
-"""
+"""A thousand nodes: how fast pods are placed, and how fast those of dead nodes are replaced."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kubedrill.api import (
@@ -20,18 +19,17 @@ from kubedrill.api import (
 )
 
 # Requests per second of the ReplicaSet controller, each of which creates a pod
-# (kube-controller-manager,
-# --kube-api-qps).
-PODS_A_SECOND = 20
+# (kube-controller-manager, --kube-api-qps).
+PODS_PER_SECOND = 20
 # Nodes whose pods may be evicted per second (--node-eviction-rate): the larger the cluster, the
 # longer the wait.
-EVICTED_A_SECOND = 0.1
-TOLERATE = 5
-DEAD = 5
+EVICTED_NODES_PER_SECOND = 0.1
+TOLERATION_SECONDS = 5
+DEAD_NODE_COUNT = 5
 
 
 @scenario(workers=1, hollow=1000)
-def many_nodes(lab: Lab, *, tolerate: int = TOLERATE) -> None:
+def many_nodes(lab: Lab, *, tolerate: int = TOLERATION_SECONDS) -> None:
     """Run a thousand pods on a thousand hollow nodes, then let five nodes die:
     their pods are replaced on others.
 
@@ -39,110 +37,121 @@ def many_nodes(lab: Lab, *, tolerate: int = TOLERATE) -> None:
         tolerate: seconds that pods stay bound to a dead node. The negative control leaves this at
             Kubernetes' 300.
     """
-    count = len(lab.api.hollow())
-    lab.assume_true(
-        "the cluster has its hollow nodes", count == lab.cluster.spec.hollow > 2 * DEAD, count
-    )
+    node_count = len(lab.api.hollow())
+    has_all_nodes = node_count == lab.cluster.spec.hollow > 2 * DEAD_NODE_COUNT
+    lab.assume_true("the cluster has its hollow nodes", has_all_nodes, node_count)
     workload.run_hello(lab, 1)
     lab.baseline(5)
-    lab.from_now()
-    lab.command(
-        f"kubectl --namespace {workload.NAMESPACE} create deployment many --replicas={count} ..."
-    )
-    lab.apply(many(count, tolerate))
-    placed = lab.expect(
-        f"{count} pods are placed and run",
-        lambda: lab.pods("many"),
-        lambda pods: _running(pods, count),
-        within=6 * count / PODS_A_SECOND + 60,
-        every=1,
-        predicted=count / PODS_A_SECOND,
-    )
-    crowded = max(_by_node(placed).values())
-    lab.require(
-        "pods are spread: no node has more than 3", crowded <= 3, f"at most {crowded} on one node"
-    )
-    dead = tuple(sorted({pod.node for pod in placed})[:DEAD])
-    theirs = sum(pod.node in dead for pod in placed)
 
-    timers = recovery.read_timers(lab)
-    noticed = timers.not_ready
-    recovery.say_own_toleration(lab, timers, tolerate)
-    with lab.fault(SilenceHollowNodes(dead), role="have pods of the Deployment"):
-        lab.expect(
-            f"{DEAD} nodes are NotReady",
-            lab.api.hollow,
-            lambda found: _unready(found, dead),
-            within=3 * noticed,
-            every=1,
-            predicted=noticed,
-        )
-        # Calculated for the drill's own pods, even if the negative control passes another
-        # `tolerate`.
-        last = noticed + (DEAD - 1) / EVICTED_A_SECOND + TOLERATE
-        replaced = lab.require_seen(
-            f"the {theirs} pods of {DEAD} dead nodes are replaced on others within "
-            f"{2 * last:.0f} s "
-            f"({last:.0f} s predicted)",
-            lambda: lab.pods("many"),
-            lambda pods: _elsewhere(pods, dead, count),
-            within=2 * last,
-        )
-        lab.fact("pods replaced", f"{theirs}" if replaced else "not all")
-    _held(lab)
+    pods = place_a_pod_per_node(lab, node_count, tolerate)
+    lose_some_nodes(lab, pods, node_count, tolerate)
+    report_control_plane_size(lab)
+
     lab.verify()
     lab.require_downtime("api-read", 2)
     lab.require_downtime("api-write", 2)
     lab.require_writes()
 
 
-def _held(lab: Lab) -> None:
+def place_a_pod_per_node(lab: Lab, count: int, tolerate: int) -> Sequence[PodSnapshot]:
+    """Run as many pods as there are hollow nodes, require that they are spread, and return them."""
+    lab.from_now()
+    lab.command(
+        f"kubectl --namespace {workload.NAMESPACE} create deployment many --replicas={count} ..."
+    )
+    lab.apply(hollow_deployment(count, tolerate))
+    pods = lab.expect(
+        f"{count} pods are placed and run",
+        lambda: lab.pods("many"),
+        lambda pods: _are_running(pods, count),
+        within=6 * count / PODS_PER_SECOND + 60,
+        every=1,
+        predicted=count / PODS_PER_SECOND,
+    )
+    most_pods = max(Counter(pod.node for pod in pods).values())
+    lab.require(
+        "pods are spread: no node has more than 3",
+        most_pods <= 3,
+        f"at most {most_pods} on one node",
+    )
+    return pods
+
+
+def lose_some_nodes(lab: Lab, pods: Sequence[PodSnapshot], count: int, tolerate: int) -> None:
+    """Silence some nodes that have pods, and require that these pods are replaced in time."""
+    used_nodes = sorted({pod.node for pod in pods})
+    dead_nodes = tuple(used_nodes[:DEAD_NODE_COUNT])
+    lost_count = sum(pod.node in dead_nodes for pod in pods)
+    timers = recovery.read_timers(lab)
+    recovery.say_own_toleration(lab, timers, tolerate)
+    with lab.fault(SilenceHollowNodes(dead_nodes), role="have pods of the Deployment"):
+        lab.expect(
+            f"{DEAD_NODE_COUNT} nodes are NotReady",
+            lab.api.hollow,
+            lambda readiness: _are_only_dead_nodes_unready(readiness, dead_nodes),
+            within=3 * timers.not_ready,
+            every=1,
+            predicted=timers.not_ready,
+        )
+        # The prediction uses the drill's toleration, even if the negative control passes another.
+        eviction_seconds = (DEAD_NODE_COUNT - 1) / EVICTED_NODES_PER_SECOND
+        predicted_seconds = timers.not_ready + eviction_seconds + TOLERATION_SECONDS
+        limit = 2 * predicted_seconds
+        are_replaced = lab.require_seen(
+            f"the {lost_count} pods of {DEAD_NODE_COUNT} dead nodes are replaced on others "
+            f"within {limit:.0f} s ({predicted_seconds:.0f} s predicted)",
+            lambda: lab.pods("many"),
+            lambda pods: _are_ready_elsewhere(pods, dead_nodes, count),
+            within=limit,
+        )
+        lab.fact("pods replaced", f"{lost_count}" if are_replaced else "not all")
+
+
+def report_control_plane_size(lab: Lab) -> None:
     """Report the memory and disk space that the control plane needs.
 
     Both grow with the number of nodes.
     """
-    leader = lab.control_planes()[0]
+    plane = lab.control_planes()[0]
     for program in ("kube-apiserver", "kube-controller-manager", "etcd"):
-        held = usage.program(leader, program)
-        if held is not None:
-            lab.fact(f"{program} holds", f"{held:.0f} MiB")
-    data = usage.etcd_data(leader)
-    if data is not None:
-        lab.fact("etcd's data", f"{data:.0f} MiB")
+        memory_mib = usage.program(plane, program)
+        if memory_mib is not None:
+            lab.fact(f"{program} holds", f"{memory_mib:.0f} MiB")
+    data_mib = usage.etcd_data(plane)
+    if data_mib is not None:
+        lab.fact("etcd's data", f"{data_mib:.0f} MiB")
 
 
-def many(count: int, tolerate: int) -> dict[str, Any]:
+def hollow_deployment(count: int, tolerate: int) -> dict[str, Any]:
     """Return a Deployment with one pod per hollow node."""
-    made = workload.deployment("many", count, tolerate=tolerate, spread=False)
-    spec = made["spec"]["template"]["spec"]
-    spec["nodeSelector"] = {HOLLOW_LABEL: "true"}
-    spec["tolerations"].append({"key": HOLLOW_LABEL, "operator": "Exists", "effect": "NoSchedule"})
-    return made
-
-
-def _by_node(pods: Sequence[PodSnapshot]) -> dict[str, int]:
-    found: dict[str, int] = {}
-    for pod in pods:
-        found[pod.node] = found.get(pod.node, 0) + 1
-    return found
-
-
-def _running(pods: Sequence[PodSnapshot], count: int) -> CheckResult:
-    ready = sum(pod.ready for pod in pods)
-    return (
-        ready >= count,
-        f"{ready} of {count} pods run, {sum(not pod.node for pod in pods)} have no node yet",
+    deployment = workload.deployment("many", count, tolerate=tolerate, spread=False)
+    pod_spec = deployment["spec"]["template"]["spec"]
+    pod_spec["nodeSelector"] = {HOLLOW_LABEL: "true"}
+    pod_spec["tolerations"].append(
+        {"key": HOLLOW_LABEL, "operator": "Exists", "effect": "NoSchedule"}
     )
+    return deployment
 
 
-def _unready(found: Any, dead: Sequence[str]) -> CheckResult:
-    silent = [name for name in dead if not found[name]]
-    others = sum(not ready for name, ready in found.items() if name not in dead)
-    return len(silent) == len(
-        dead
-    ) and not others, f"NotReady: {len(silent)} of {len(dead)}, and {others} others"
+def _are_running(pods: Sequence[PodSnapshot], count: int) -> CheckResult:
+    ready_count = sum(pod.ready for pod in pods)
+    pending_count = sum(not pod.node for pod in pods)
+    detail = f"{ready_count} of {count} pods run, {pending_count} have no node yet"
+    return ready_count >= count, detail
 
 
-def _elsewhere(pods: Sequence[PodSnapshot], dead: Sequence[str], count: int) -> CheckResult:
-    ready = sum(pod.ready and not pod.deleting and pod.node not in dead for pod in pods)
-    return ready >= count, f"{ready} of {count} pods run on nodes that live"
+def _are_only_dead_nodes_unready(
+    readiness: Mapping[str, bool], dead_nodes: Sequence[str]
+) -> CheckResult:
+    unready_nodes = {name for name, is_ready in readiness.items() if not is_ready}
+    dead_count = sum(not readiness[name] for name in dead_nodes)
+    other_count = len(unready_nodes.difference(dead_nodes))
+    detail = f"NotReady: {dead_count} of {len(dead_nodes)}, and {other_count} others"
+    return dead_count == len(dead_nodes) and not other_count, detail
+
+
+def _are_ready_elsewhere(
+    pods: Sequence[PodSnapshot], dead_nodes: Sequence[str], count: int
+) -> CheckResult:
+    ready_count = sum(pod.ready and not pod.deleting and pod.node not in dead_nodes for pod in pods)
+    return ready_count >= count, f"{ready_count} of {count} pods run on nodes that live"

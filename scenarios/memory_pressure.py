@@ -23,18 +23,19 @@ from kubedrill.api import (
     workload,
 )
 
-PRIORITY = "kubedrill-important"
-EVICTED = "pod is evicted successfully"
-PRESSURE = "node.kubernetes.io/memory-pressure"
+PRIORITY_CLASS = "kubedrill-important"
+EVICTION_MESSAGE = "pod is evicted successfully"
+PRESSURE_TAINT = "node.kubernetes.io/memory-pressure"
+MIB = 1024 * 1024
 
 
 class Tenant(NamedTuple):
-    """A pod on the node: the MiB that it uses, and its resources."""
+    """A pod that holds memory on the node."""
 
     name: str
-    uses: int
+    used_mib: int
     resources: dict[str, dict[str, str]]
-    important: bool = False
+    is_important: bool = False
 
 
 # In the order of their eviction. The kubelet first takes pods that use more than they request; of
@@ -43,7 +44,7 @@ class Tenant(NamedTuple):
 TENANTS = (
     Tenant("best-effort", 50, {}),
     Tenant("burstable", 50, {"requests": {"memory": "30Mi"}}),
-    Tenant("burstable-important", 100, {"requests": {"memory": "20Mi"}}, important=True),
+    Tenant("burstable-important", 100, {"requests": {"memory": "20Mi"}}, is_important=True),
     Tenant("guaranteed", 50, {"limits": {"memory": "80Mi", "cpu": "200m"}}),
 )
 
@@ -56,111 +57,141 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
     Args:
         priority: whether the pod that uses most has a higher priority; False is a negative control.
     """
-    spec, workers = lab.cluster.spec, names(lab.workers())
-    sized = [name for name in workers if spec.settings(name.removeprefix(f"{spec.name}-")).memory]
+    node = choose_worker(lab)
+    workload.run_hello(lab, 2)
+    other_worker = next(name for name in names(lab.workers()) if name != node)
+    lab.baseline(5, inside=other_worker)
+
+    run_tenants(lab, node, priority=priority)
+    evicted_names = fill_the_memory(lab, node)
+    await_end_of_pressure(lab, node)
+
+    lab.verify()
+    is_in_order = evicted_names == [tenant.name for tenant in TENANTS]
+    lab.require(
+        "pods are evicted in the order of QoS and priority", is_in_order, ", ".join(evicted_names)
+    )
+    # An eviction for memory has no grace period, so a few requests may still go to the pod of hello
+    # that is gone.
+    lab.require_failures("service", 5)
+
+
+def choose_worker(lab: Lab) -> str:
+    """Return a worker with limited memory, whose pods may be evicted."""
+    spec = lab.cluster.spec
+    limited_workers = []
+    for name in names(lab.workers()):
+        short_name = name.removeprefix(f"{spec.name}-")
+        if spec.settings(short_name).memory:
+            limited_workers.append(name)
     lab.assume_true(
         "a worker has a size",
-        bool(sized),
-        ", ".join(sized) or "none has `memory` in the configuration",
+        bool(limited_workers),
+        ", ".join(limited_workers) or "none has `memory` in the configuration",
     )
-    node = lab.target(lab.aim(sized) or Target(sized[-1], "has a size")).node
-    bystanders.assume_drainable(lab, node)
-    workload.run_hello(lab, 2)
-    lab.baseline(5, inside=next(name for name in workers if name != node))
-    important = {
+    victim = lab.target(lab.aim(limited_workers) or Target(limited_workers[-1], "has a size"))
+    bystanders.assume_drainable(lab, victim.node)
+    return victim.node
+
+
+def run_tenants(lab: Lab, node: str, *, priority: bool) -> None:
+    """Run the tenants on a node, and wait until its kubelet knows how much memory they use."""
+    priority_class = {
         "apiVersion": "scheduling.k8s.io/v1",
         "kind": "PriorityClass",
-        "metadata": {"name": PRIORITY},
+        "metadata": {"name": PRIORITY_CLASS},
+        "value": 1000,
     }
     # A pod keeps its priority when the class is gone.
-    with lab.fault(
-        Objects(to_yaml([{**important, "value": 1000}])), role="a PriorityClass for a new pod"
-    ):
+    with lab.fault(Objects(to_yaml([priority_class])), role="a PriorityClass for a new pod"):
         lab.apply(*(_pod(tenant, node, priority=priority) for tenant in TENANTS))
     lab.assume(
         f"four pods hold memory on {node}",
         lambda: lab.pods("tenant"),
         partial(checks.pods_running, count=4),
     )
-
     lab.assume(
         "the kubelet has measured their memory, by which it ranks them",
-        lambda: _unmeasured(lab, node),
-        lambda left: (not left, ", ".join(left) or "all four"),
+        lambda: _list_unmeasured(lab, node),
+        lambda unmeasured: (not unmeasured, ", ".join(unmeasured) or "all four"),
     )
 
+
+def fill_the_memory(lab: Lab, node: str) -> list[str]:
+    """Fill a node's memory until all tenants are evicted. Return their names in that order."""
     since = lab.node(node).run(["date", "+@%s"], show=False).stdout.strip()
     with lab.fault(FillMemory(node), role="has a size"):
         lab.expect(
-            f"{node} has the taint {PRESSURE}",
+            f"{node} has the taint {PRESSURE_TAINT}",
             lab.api.nodes,
-            lambda nodes: _pressed(nodes, node, wanted=True),
+            lambda nodes: _check_pressure_taint(nodes, node, is_expected=True),
             within=90,
             predicted=10,
         )
-        lab.command(f"journalctl --unit kubelet --grep '{EVICTED}'     (on {node})")
-        evicted = lab.expect(
+        lab.command(f"journalctl --unit kubelet --grep '{EVICTION_MESSAGE}'     (on {node})")
+        return lab.expect(
             "the kubelet has evicted all four pods",
-            lambda: _evicted(lab, node, since),
-            lambda found: (len(found) == len(TENANTS), ", ".join(found) or "none"),
+            lambda: _list_evicted(lab, node, since),
+            lambda evicted: (len(evicted) == len(TENANTS), ", ".join(evicted) or "none"),
             within=180,
             every=1,
         )
+
+
+def await_end_of_pressure(lab: Lab, node: str) -> None:
+    """Wait until the node has lost its taint, and the user's watched pods are back."""
     lab.expect(
         f"{node} takes pods again",
         lab.api.nodes,
-        lambda nodes: _pressed(nodes, node, wanted=False),
+        lambda nodes: _check_pressure_taint(nodes, node, is_expected=False),
         within=90,
     )
     lab.await_watched()
 
-    lab.verify()
-    in_order = evicted == [tenant.name for tenant in TENANTS]
-    lab.require("pods are evicted in the order of QoS and priority", in_order, ", ".join(evicted))
-    # An eviction for memory has no grace period, so a few requests may still go to the pod of hello
-    # that is gone.
-    lab.require_failures("service", 5)
-
 
 def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
-    made = workload.deployment("tenant", 1, spread=False, linger="0s", grace=1)["spec"]["template"]
-    (container,) = made["spec"]["containers"]
-    container["env"].append({"name": "HELLO_MEMORY", "value": str(tenant.uses)})
+    deployment = workload.deployment("tenant", 1, spread=False, linger="0s", grace=1)
+    pod = deployment["spec"]["template"]
+    (container,) = pod["spec"]["containers"]
+    container["env"].append({"name": "HELLO_MEMORY", "value": str(tenant.used_mib)})
     container["resources"] = tenant.resources
-    made["spec"] |= {"nodeName": node, "restartPolicy": "Never"}
-    made["spec"] |= {"priorityClassName": PRIORITY} if tenant.important and priority else {}
-    made["metadata"] |= {"name": tenant.name, "namespace": workload.NAMESPACE}
-    return {"apiVersion": "v1", "kind": "Pod", **made}
+    pod["spec"] |= {"nodeName": node, "restartPolicy": "Never"}
+    if tenant.is_important and priority:
+        pod["spec"]["priorityClassName"] = PRIORITY_CLASS
+    pod["metadata"] |= {"name": tenant.name, "namespace": workload.NAMESPACE}
+    return {"apiVersion": "v1", "kind": "Pod", **pod}
 
 
-def _unmeasured(lab: Lab, node: str) -> list[str]:
+def _list_unmeasured(lab: Lab, node: str) -> list[str]:
     """Return the tenants whose memory the kubelet has yet to see.
 
     It measures each pod every 10 to 15 s.
     """
-    pods = json.loads(
-        lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout
-    )["pods"]
-    ours = [pod for pod in pods if pod["podRef"]["namespace"] == lab.namespace]
-    seen = {pod["podRef"]["name"]: pod.get("memory", {}).get("workingSetBytes", 0) for pod in ours}
-    return [tenant.name for tenant in TENANTS if seen.get(tenant.name, 0) < tenant.uses << 20]
+    summary = lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout
+    used_bytes = {}
+    for pod in json.loads(summary)["pods"]:
+        if pod["podRef"]["namespace"] == lab.namespace:
+            used_bytes[pod["podRef"]["name"]] = pod.get("memory", {}).get("workingSetBytes", 0)
+    return [
+        tenant.name for tenant in TENANTS if used_bytes.get(tenant.name, 0) < tenant.used_mib * MIB
+    ]
 
 
-def _evicted(lab: Lab, node: str, since: str) -> list[str]:
+def _list_evicted(lab: Lab, node: str, since: str) -> list[str]:
     """Return the tenants that the kubelet has evicted, in order.
 
-    The API would not tell that from a kill or an exit.
+    This reads the kubelet's log, since the API does not tell an eviction from a kill or an exit.
     """
-    log = (
-        lab.node(node)
-        .run(["journalctl", "--unit=kubelet", f"--since={since}", "--output=cat"], show=False)
-        .stdout
-    )
-    found = re.findall(f'{EVICTED}" pod="{lab.namespace}/([^"]+)"', log)
-    return [name for name in dict.fromkeys(found) if any(name == tenant.name for tenant in TENANTS)]
+    command = ["journalctl", "--unit=kubelet", f"--since={since}", "--output=cat"]
+    log = lab.node(node).run(command, show=False).stdout
+    evicted_names = re.findall(f'{EVICTION_MESSAGE}" pod="{lab.namespace}/([^"]+)"', log)
+    tenant_names = {tenant.name for tenant in TENANTS}
+    return [name for name in dict.fromkeys(evicted_names) if name in tenant_names]
 
 
-def _pressed(nodes: Sequence[NodeSnapshot], name: str, *, wanted: bool) -> CheckResult:
+def _check_pressure_taint(
+    nodes: Sequence[NodeSnapshot], name: str, *, is_expected: bool
+) -> CheckResult:
     (node,) = (node for node in nodes if node.name == name)
-    has = any(taint.startswith(PRESSURE) for taint in node.taints)
-    return has == wanted, f"taints: {', '.join(node.taints) or 'none'}"
+    has_taint = any(taint.startswith(PRESSURE_TAINT) for taint in node.taints)
+    return has_taint == is_expected, f"taints: {', '.join(node.taints) or 'none'}"

@@ -1,16 +1,17 @@
-"""Network policies: everything is forbidden, then one way is allowed."""
+"""Network policies: all traffic is forbidden, and then one client is allowed."""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
-from kubedrill.api import Lab, Result, scenario, workload
+from kubedrill.api import CheckResult, Lab, Result, scenario, workload
 
-_DENY = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
-_ASK = "curl -sS -m 2 -o /dev/null http://hello/healthz"
+DENY_ALL = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
+REQUEST_HELLO = "curl -sS -m 2 -o /dev/null http://hello/healthz"
 # A request to another namespace, so that only the policy of the client can stop it.
-_LOOK_UP = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
-_DIG_TIMED_OUT = 9
+DNS_QUERY = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
+DIG_TIMED_OUT = 9
 
 
 @scenario(workers=2, kernel=["nfqueue"])
@@ -21,78 +22,95 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     Its negative control has no policies, so everybody gets a response.
     """
     workload.run_hello(lab, 2)
-    lab.apply(*(workload.deployment(name, 1, spread=False) for name in ("friend", "stranger")))
-    client = {
-        name: lab.expect(
-            f"the {name} runs",
-            lambda name=name: lab.pods(name),  # type: ignore[misc]
-            lambda pods: (len(pods) == 1 and pods[0].ready, f"{len(pods)} pods"),
-            within=60,
-        )[0].name
-        for name in ("friend", "stranger")
-    }
-
-    def asks(name: str, *, answered: bool) -> None:
-        lab.expect(
-            f"the {name} gets {'a' if answered else 'no'} response",
-            lambda: lab.in_pod(client[name], _ASK, check=False),
-            lambda result: _answered(result, answered),
-            within=15,
-        )
-
-    asks("stranger", answered=True)
+    client_pods = run_clients(lab)
+    await_outcome(lab, "stranger", client_pods["stranger"], has_response=True)
     lab.baseline(3)
+
     if forbidden:
-        lab.apply(_policy("deny-all", _DENY))
-        for name in client:
-            asks(name, answered=False)
-    first = _first_request(lab)
+        lab.apply(_policy("deny-all", DENY_ALL))
+        for client, pod in client_pods.items():
+            await_outcome(lab, client, pod, has_response=False)
+    dig_status = query_from_a_new_pod(lab)
     if forbidden:
-        lab.apply(
-            _policy(
-                "names",
-                {"podSelector": {}, "egress": [{"ports": [{"port": 53, "protocol": "UDP"}]}]},
-            ),
-            _policy("to-hello", {**_of("friend"), "egress": [{"to": [_of("hello")]}]}),
-            _policy("from-friend", {**_of("hello"), "ingress": [{"from": [_of("friend")]}]}),
-        )
-    asks("friend", answered=True)
-    refused = lab.in_pod(client["stranger"], _ASK, check=False)
+        allow_dns_and_the_friend(lab)
+    await_outcome(lab, "friend", client_pods["friend"], has_response=True)
+    strangers_request = lab.in_pod(client_pods["stranger"], REQUEST_HELLO, check=False)
+
     lab.verify()
     lab.require(
         "the stranger still gets no response",
-        refused.status != 0,
-        refused.output.partition("\n")[0] or "a response",
+        strangers_request.status != 0,
+        strangers_request.output.partition("\n")[0] or "a response",
     )
     lab.require(
         "the first request of a new pod gets no response",
-        first == _DIG_TIMED_OUT,
-        f"dig exited with {first}",
+        dig_status == DIG_TIMED_OUT,
+        f"dig exited with {dig_status}",
     )
 
 
-def _first_request(lab: Lab) -> int:
+def run_clients(lab: Lab) -> dict[str, str]:
+    """Run two clients, the friend and the stranger. Return the name of each one's pod."""
+    clients = ("friend", "stranger")
+    lab.apply(*(workload.deployment(client, 1, spread=False) for client in clients))
+    client_pods = {}
+    for client in clients:
+        pods = lab.expect(
+            f"the {client} runs",
+            partial(lab.pods, client),
+            lambda pods: (len(pods) == 1 and pods[0].ready, f"{len(pods)} pods"),
+            within=60,
+        )
+        client_pods[client] = pods[0].name
+    return client_pods
+
+
+def await_outcome(lab: Lab, client: str, pod: str, *, has_response: bool) -> None:
+    """Wait until a client's request to hello succeeds, or until it fails."""
+
+    def is_as_expected(result: Result) -> CheckResult:
+        has_succeeded = result.status == 0
+        return has_succeeded == has_response, result.output.strip() or "a response"
+
+    lab.expect(
+        f"the {client} gets {'a' if has_response else 'no'} response",
+        lambda: lab.in_pod(pod, REQUEST_HELLO, check=False),
+        is_as_expected,
+        within=15,
+    )
+
+
+def allow_dns_and_the_friend(lab: Lab) -> None:
+    """Let all pods send DNS queries, and let the friend reach hello."""
+    dns_port = {"port": 53, "protocol": "UDP"}
+    lab.apply(
+        _policy("names", {"podSelector": {}, "egress": [{"ports": [dns_port]}]}),
+        _policy("to-hello", {**_select("friend"), "egress": [{"to": [_select("hello")]}]}),
+        _policy("from-friend", {**_select("hello"), "ingress": [{"from": [_select("friend")]}]}),
+    )
+
+
+def query_from_a_new_pod(lab: Lab) -> int:
     """Run a pod that sends a DNS request as soon as it starts. Return the exit status of dig."""
     (hello,) = workload.deployment("newcomer", 1)["spec"]["template"]["spec"]["containers"]
     container = {
         "name": "dig",
         "image": hello["image"],
         "imagePullPolicy": "IfNotPresent",
-        "command": _LOOK_UP,
+        "command": DNS_QUERY,
     }
-    about = {"name": "newcomer", "namespace": workload.NAMESPACE}
-    pod = {"restartPolicy": "Never", "containers": [container]}
-    lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": about, "spec": pod})
-    status = "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}"
-    ended = lab.expect(
+    metadata = {"name": "newcomer", "namespace": workload.NAMESPACE}
+    spec = {"restartPolicy": "Never", "containers": [container]}
+    lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    exit_code = "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}"
+    get_pod = ("--namespace", workload.NAMESPACE, "get", "pod", "newcomer")
+    result = lab.expect(
         "a new pod sends a request and ends",
-        lambda: lab.kubectl(
-            "--namespace", workload.NAMESPACE, "get", "pod", "newcomer", "-o", status, check=False
-        ),
+        lambda: lab.kubectl(*get_pod, "-o", exit_code, check=False),
         lambda result: (result.stdout.isdigit(), result.output.strip() or "not ended"),
         within=60,
     )
-    return int(ended.stdout)
+    return int(result.stdout)
 
 
 def _policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:
@@ -105,9 +123,5 @@ def _policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _of(app: str) -> dict[str, Any]:
+def _select(app: str) -> dict[str, Any]:
     return {"podSelector": {"matchLabels": {"app": app}}}
-
-
-def _answered(result: Result, wanted: bool) -> tuple[bool, str]:
-    return (result.status == 0) == wanted, result.output.strip() or "a response"

@@ -25,10 +25,11 @@ from kubedrill.api import (
 
 # Seconds: the grace period of a new cluster, and the toleration of the drill's own pods. Both
 # shorten the drill.
-GRACE, TOLERATE = 20, 5
+GRACE_SECONDS = 20
+TOLERATION_SECONDS = 5
 # Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
-PROXY = 5
-TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
+PROXY_SECONDS = 5
+TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
 DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
 # Parts of the run for which limits hold, as the report names them.
 UNTIL_REPLACED = "from the kill until the pods are replaced"
@@ -58,7 +59,7 @@ def node_failure(lab: Lab) -> None:
     """Kill a worker; its pods must be replaced on another node in the time that the
     settings predict.
     """
-    run(lab, tolerate=TOLERATE)
+    run(lab, tolerate=TOLERATION_SECONDS)
 
 
 @scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"])
@@ -85,9 +86,7 @@ def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
 
 
 def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
-    """Print the prediction, run the pods of hello, choose the worker to kill,
-    and measure the healthy cluster.
-    """
+    """Run the pods of hello, choose the worker to kill, and measure the healthy cluster."""
     timers = recovery.read_timers(lab)
     toleration = timers.toleration if tolerate is None else tolerate
     _say_prediction(lab, timers, toleration)
@@ -105,11 +104,8 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     # among these workers.
     node_of_pod = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
     announcer = None if watched_worker else workload.announce_hello(lab)
-    victim = lab.target(
-        watched_worker
-        or announcer
-        or Target(node_of_pod, "runs a pod of hello", "kubectl get pods")
-    )
+    worker_with_pod = Target(node_of_pod, "runs a pod of hello", "kubectl get pods")
+    victim = lab.target(watched_worker or announcer or worker_with_pod)
     # The node is back once the pods of hello run elsewhere, and it has booted.
     bystanders.assume_killable(lab, victim.node, toleration + 60)
     if all(pod.node != victim.node for pod in pods):
@@ -155,9 +151,7 @@ def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
 
 
 def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced: Window) -> None:
-    """Require that requests recovered and pods were replaced as soon as the timers allow,
-    and write the summary.
-    """
+    """Require that requests and pods recovered as soon as the timers allow; write the summary."""
     timers = setup.timers
     killed_at, replaced_at = until_replaced
     lab.fact("from the kill to all pods ready elsewhere", f"{replaced_at - killed_at:.1f} s")
@@ -166,7 +160,7 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
     # single requests fail, but there is no long gap in which nothing succeeds.
     probe = "pod-service" if lab.shared else "service"
     lab.require_downtime(probe, 5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True)
-    recovery_limit = timers.node_grace + timers.node_monitor + PROXY
+    recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     recovery_seconds = lab.require_recovery(
         "pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD
     )
@@ -184,8 +178,7 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
 def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
     lab.say(
         f"prediction: the last lease is {timers.heartbeat / 2:g} s old on average, "
-        "the grace period "
-        f"{timers.node_grace:g} s, "
+        f"the grace period {timers.node_grace:g} s, "
         f"and the controller manager checks every {timers.node_monitor:g} s: NotReady about "
         f"{timers.not_ready:g} s after the kill, eviction {toleration:g} s later"
     )
@@ -193,9 +186,7 @@ def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
 
 
 def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
-    """Wait until Kubernetes has marked a dead node as NotReady,
-    and then tainted it as unreachable.
-    """
+    """Wait until Kubernetes has marked a dead node as NotReady, and then as unreachable."""
     lab.expect(
         f"{node} is NotReady",
         lab.api.nodes,
@@ -213,9 +204,7 @@ def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
 
 
 def _await_replacement(lab: Lab, setup: NodeFailureSetup) -> None:
-    """Wait until the pods on the dead node are evicted,
-    and enough pods are ready on other nodes.
-    """
+    """Wait until the pods on the dead node are evicted, and enough are ready on other nodes."""
     node = setup.victim.node
     seconds_to_eviction = setup.timers.not_ready + setup.toleration
     lab.expect(
@@ -253,8 +242,10 @@ def _sum_up(recovery_seconds: float, replacement_seconds: float) -> str:
 
 
 def _note_dead_node_port(lab: Lab) -> None:
-    """The probe `service` calls each worker in turn, the dead one too,
-    as a client without health checks does.
+    """Add a note if requests to the dead worker's node port failed until the undo.
+
+    The probe `service` calls each worker in turn, the dead one too, as a client without health
+    checks does.
     """
     node_ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
     if node_ports and node_ports.seconds is None:
@@ -269,9 +260,8 @@ def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
 
 def _has_taint(nodes: Sequence[NodeSnapshot], name: str, prefix: str) -> CheckResult:
     node = next(node for node in nodes if node.name == name)
-    return any(
-        taint.startswith(prefix) for taint in node.taints
-    ), f"taints: {', '.join(node.taints) or 'none'}"
+    has_taint = any(taint.startswith(prefix) for taint in node.taints)
+    return has_taint, f"taints: {', '.join(node.taints) or 'none'}"
 
 
 def _are_ready_elsewhere(pods: Sequence[PodSnapshot], node: str, wanted_count: int) -> CheckResult:

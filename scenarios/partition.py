@@ -6,7 +6,7 @@ The minority must stay silent.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
@@ -19,7 +19,6 @@ from kubedrill.api import (
     Node,
     NotUndone,
     Partition,
-    Target,
     Timers,
     etcd,
     recovery,
@@ -30,48 +29,58 @@ from kubedrill.api import (
 
 # Seconds for which the leader's messages still arrive: until its TCP window is full and it waits
 # for an acknowledgement.
-WINDOW = 1
+TCP_WINDOW_SECONDS = 1
 # Seconds after which TCP first repeats data that was lost in a cut. Each further wait is twice as
 # long (RFC 6298, 5.5).
 # Whatever etcd sends after the cut queues behind that data.
-REPEAT = 0.21
+FIRST_RETRANSMISSION = 0.21
 # Seconds until a cut-off API server ends its watches. Its etcd reports the loss of the leader after
 # about 5 s, and it then hopes 30 s for a new one (MaxInternalErrorRetryDuration in
 # k8s.io/apiserver/pkg/storage/cacher).
 WATCHES_END = 35
 # Seconds until the load balancer drops a cut-off API server: 2 s to its next check, and two checks
 # that each wait 2 s for etcd.
-DROPPED = 6.5
-TRIES = 3
+BALANCER_SECONDS = 6.5
+WRITES_PER_CUT = 3
 PEER_PORT = 2380
 STALE_SERVER = (
     "a cut-off API server responds to their pings, but reports no change until it gives up on etcd"
 )
-MINORITY, UNCUT = "minority-", "uncut-"
+# Beginnings of the names of ConfigMaps that are written during a cut, and before it.
+MINORITY_PREFIX = "minority-"
+UNCUT_PREFIX = "uncut-"
 # kubectl's words for a request without a response in time, and for an API server that got no
 # response from etcd.
-_UNKNOWN = re.compile(r"Timeout|timed out|deadline exceeded|connection|EOF", re.IGNORECASE)
-CUTS: tuple[tuple[Direction, str], ...] = (
-    ("both", "neither side hears the other"),
-    ("out", "the leader hears the others, and they do not hear it"),
-    ("in", "the others hear the leader, and it does not hear them"),
-)
+UNKNOWN_OUTCOME = re.compile(r"Timeout|timed out|deadline exceeded|connection|EOF", re.IGNORECASE)
+CUTS: dict[Direction, str] = {
+    "both": "neither side hears the other",
+    "out": "the leader hears the others, and they do not hear it",
+    "in": "the others hear the leader, and it does not hear them",
+}
 
 
 @dataclass(frozen=True)
-class Try:
-    """A write that was tried on the side of the minority: the name of its object,
-    and kubectl's output.
-    """
+class WriteAttempt:
+    """An attempt to create a ConfigMap through one API server, with kubectl's output."""
 
     name: str
     acknowledged: bool
-    said: str
+    output: str
 
     @property
     def refused(self) -> bool:
         """Whether the write was certainly not done. A write that timed out may have been done."""
-        return not self.acknowledged and not _UNKNOWN.search(self.said)
+        return not self.acknowledged and not UNKNOWN_OUTCOME.search(self.output)
+
+
+@dataclass(frozen=True)
+class PlayedCut:
+    """One partition: when it lasted, and the writes that were tried before and during it."""
+
+    description: str
+    window: tuple[float, float]
+    write_before: WriteAttempt
+    writes_during: list[WriteAttempt]
 
 
 # This drill needs a stacked etcd. With an external etcd, each API server sends a third of its
@@ -95,106 +104,177 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     workload.run_hello(lab, 1)
     controllers = ControllerProbes(lab)
     lab.baseline(8)
-    tried: list[Try] = []
-    uncut: list[Try] = []
-    cuts: list[tuple[str, tuple[float, float]]] = []
     timers = recovery.read_timers(lab)
-    for direction, words in CUTS:
-        controllers.await_watches()
-        leader = lab.target(lab.read(lambda: targets.etcd_leader(lab.cluster)))
-        others = [node.name for node in lab.control_planes() if node.name != leader.node]
-        # Only the cut may keep a write from being acknowledged. So the same write must succeed
-        # before the cut.
-        asked = lab.node(leader.node if minority else others[0])
-        uncut.append(_try(lab, asked, f"{UNCUT}{direction}"))
-        fault: Fault = lab.endpoint.seal(Partition(leader, tuple(others), direction))
-        lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
-        with lab.fault(fault if healed else NotUndone(fault), role=leader.role):
-            began = lab.now()
-            tried += _while_cut(lab, leader, others, asked, direction, timers)
-            # One long cut is enough to see watches resume without the help of a repair. The others
-            # must stay short: after a cut of 27 s, TCP repeats etcd's data only at 53 s, and
-            # watches are deaf until then.
-            if not cuts:
-                controllers.await_resumed(predicted=WATCHES_END)
-                # Watches may resume early, before new connections from pods have recovered.
-                lab.hold(max(0, round(began + WATCHES_END - lab.now())))
-                recovery.await_requests(lab)
-        cuts.append((words, lab.span()))
-        _whole(lab)
+
+    cuts: list[PlayedCut] = []
+    for direction in CUTS:
+        # One long cut is enough to see watches resume without the help of a repair. The others must
+        # stay short: after a cut of 27 s, TCP repeats etcd's data only at 53 s, and watches are
+        # deaf until then.
+        is_first = not cuts
+        cut = cut_the_leader_off(
+            lab, controllers, timers, direction, is_long=is_first, healed=healed, minority=minority
+        )
+        cuts.append(cut)
+        await_healthy_cluster(lab)
     lab.hold(3)
-    there = {node.name: lab.read(partial(_there, node)) for node in lab.control_planes()}
+    stored_writes = {
+        node.name: lab.read(partial(_list_minority_writes, node)) for node in lab.control_planes()
+    }
 
     lab.verify()
-    acknowledged = [attempt.name for attempt in tried if attempt.acknowledged]
-    refusals = [
-        f"{attempt.name}: {attempt.said[-140:]}" for attempt in uncut if not attempt.acknowledged
-    ]
-    lab.require(
-        "the same writes are acknowledged while nothing is cut",
-        bool(uncut) and not refusals,
-        "; ".join(refusals) or f"{len(uncut)} of {len(uncut)} tried",
-    )
-    lab.require(
-        "the minority acknowledged no write",
-        bool(tried) and not acknowledged,
-        f"{len(acknowledged)} of {len(tried)} tried",
-    )
-    # A write without a response may still be done later: a member that hears of the new leader
-    # forwards the write, and TCP delivers it after the cut. This was seen in a run. A client
-    # without a response cannot know:
-    # https://etcd.io/docs/v3.6/learning/api_guarantees/
-    late = sorted(set().union(*there.values()))
-    lab.fact(
-        "of the writes that the minority was sent",
-        f"{len(late)} were done after the heal" + (f": {', '.join(late)}" if late else ""),
-    )
-    refused = [attempt.name for attempt in tried if attempt.refused]
-    done = sorted(set(refused).intersection(late))
-    lab.require(
-        "no write that the minority refused was done later",
-        not done,
-        ", ".join(done) or f"none of {len(refused)}",
-    )
-    told = "; ".join(
-        f"{name}: {', '.join(sorted(found)) or 'none'}" for name, found in there.items()
-    )
-    lab.require(
-        "every control plane reports the same of these writes",
-        all(found == set(late) for found in there.values()),
-        told,
-    )
-    for words, between in cuts:
-        for probe, limit in (("api-read", 4), ("api-write", 8)):
-            lab.require_downtime(probe, limit, between=between, when=words)
-            lab.require_recovery(probe, DROPPED + limit, between=between, when=words)
-        controllers.require_resumed(between=between, when=words)
-    controllers.require_connections(between=cuts[0][1], when=cuts[0][0])
-    lab.require_downtime("service", 1)
-    controllers.require_ready_workers()
-    controllers.explain(STALE_SERVER)
+    writes_during_cuts = [write for cut in cuts for write in cut.writes_during]
+    require_acknowledged_before_cuts(lab, [cut.write_before for cut in cuts])
+    require_none_acknowledged(lab, writes_during_cuts)
+    require_consistent_late_writes(lab, writes_during_cuts, stored_writes)
+    require_quick_failovers(lab, controllers, cuts)
     lab.require_writes()
     lab.require_linearizable()
 
 
-def _while_cut(
+def cut_the_leader_off(
     lab: Lab,
-    leader: Target,
-    others: Sequence[str],
-    asked: Node,
-    direction: Direction,
+    controllers: ControllerProbes,
     timers: Timers,
-) -> list[Try]:
-    """Wait for the others to go on, and return the writes that were then tried on the control
-    plane `asked`.
+    direction: Direction,
+    *,
+    is_long: bool,
+    healed: bool,
+    minority: bool,
+) -> PlayedCut:
+    """Cut etcd's leader off until the others go on without it, and try writes on its side."""
+    description = CUTS[direction]
+    controllers.await_watches()
+    leader = lab.target(lab.read(lambda: targets.etcd_leader(lab.cluster)))
+    followers = [node.name for node in lab.control_planes() if node.name != leader.node]
+    writing_node = lab.node(leader.node if minority else followers[0])
+    # Only the cut may keep a write from being acknowledged. So the same write must succeed before.
+    write_before = _try_write(lab, writing_node, f"{UNCUT_PREFIX}{direction}")
+
+    fault: Fault = lab.endpoint.seal(Partition(leader, tuple(followers), direction))
+    lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(followers)}: {description}")
+    with lab.fault(fault if healed else NotUndone(fault), role=leader.role):
+        cut_at = lab.now()
+        _await_new_leader(lab, followers, direction, timers)
+        writes_during = [
+            _try_write(lab, writing_node, f"{MINORITY_PREFIX}{direction}-{number}")
+            for number in range(1, WRITES_PER_CUT + 1)
+        ]
+        _require_only_stale_reads(lab, lab.node(leader.node))
+        if is_long:
+            controllers.await_resumed(predicted=WATCHES_END)
+            # Watches may resume early, before new connections from pods have recovered.
+            lab.hold(max(0, round(cut_at + WATCHES_END - lab.now())))
+            recovery.await_requests(lab)
+    return PlayedCut(description, lab.span(), write_before, writes_during)
+
+
+def await_healthy_cluster(lab: Lab) -> None:
+    """Wait until the control plane has recovered from the last cut, and can bear the next."""
+    cut_at, healed_at = lab.span()
+    predicted = _predict_retransmission(cut_seconds=healed_at - cut_at)
+    recovery.await_members(lab, within=90, predicted=predicted)
+    # Two members that are each healthy through the leader may not hear each other yet. The next
+    # election needs that.
+    lab.expect(
+        "no connection between etcd's members waits to repeat lost data",
+        lambda: [node.name for node in lab.control_planes() if _waits_to_retransmit(node)],
+        lambda waiting_nodes: (not waiting_nodes, f"waiting: {', '.join(waiting_nodes)}"),
+        within=90,
+        predicted=predicted,
+        every=1,
+    )
+    recovery.await_apis(lab, within=60, predicted=predicted + 1)
+    recovery.await_balancer(lab, within=30, predicted=predicted + 1)
+    recovery.await_nodes(lab, within=60)
+
+
+def require_acknowledged_before_cuts(lab: Lab, writes: Sequence[WriteAttempt]) -> None:
+    """Require that the writes succeeded while the network was whole."""
+    failures = [
+        f"{write.name}: {write.output[-140:]}" for write in writes if not write.acknowledged
+    ]
+    lab.require(
+        "the same writes are acknowledged while nothing is cut",
+        bool(writes) and not failures,
+        "; ".join(failures) or f"{len(writes)} of {len(writes)} tried",
+    )
+
+
+def require_none_acknowledged(lab: Lab, writes: Sequence[WriteAttempt]) -> None:
+    """Require that no write was acknowledged on the side of the minority."""
+    acknowledged_count = sum(write.acknowledged for write in writes)
+    lab.require(
+        "the minority acknowledged no write",
+        bool(writes) and not acknowledged_count,
+        f"{acknowledged_count} of {len(writes)} tried",
+    )
+
+
+def require_consistent_late_writes(
+    lab: Lab, writes: Sequence[WriteAttempt], stored_writes: Mapping[str, set[str]]
+) -> None:
+    """Require that no refused write was done later, and that all control planes agree.
+
+    A write without a response may still be done: a member that hears of the new leader forwards
+    the write, and TCP delivers it after the cut. This was seen in a run. A client without a
+    response cannot know: https://etcd.io/docs/v3.6/learning/api_guarantees/
+
+    Args:
+        stored_writes: for each control plane, the names of the minority's writes that it reports.
     """
+    late_names: set[str] = set().union(*stored_writes.values())
+    late_summary = f"{len(late_names)} were done after the heal"
+    if late_names:
+        late_summary += f": {', '.join(sorted(late_names))}"
+    lab.fact("of the writes that the minority was sent", late_summary)
+
+    refused_names = [write.name for write in writes if write.refused]
+    refused_but_done = sorted(late_names.intersection(refused_names))
+    lab.require(
+        "no write that the minority refused was done later",
+        not refused_but_done,
+        ", ".join(refused_but_done) or f"none of {len(refused_names)}",
+    )
+
+    reports = [
+        f"{node}: {', '.join(sorted(names)) or 'none'}" for node, names in stored_writes.items()
+    ]
+    lab.require(
+        "every control plane reports the same of these writes",
+        all(names == late_names for names in stored_writes.values()),
+        "; ".join(reports),
+    )
+
+
+def require_quick_failovers(
+    lab: Lab, controllers: ControllerProbes, cuts: Sequence[PlayedCut]
+) -> None:
+    """Limit the outages that clients and controllers saw during each cut."""
+    for cut in cuts:
+        when = cut.description
+        for probe, limit in (("api-read", 4), ("api-write", 8)):
+            lab.require_downtime(probe, limit, between=cut.window, when=when)
+            lab.require_recovery(probe, BALANCER_SECONDS + limit, between=cut.window, when=when)
+        controllers.require_resumed(between=cut.window, when=when)
+    long_cut = cuts[0]
+    controllers.require_connections(between=long_cut.window, when=long_cut.description)
+    lab.require_downtime("service", 1)
+    controllers.require_ready_workers()
+    controllers.explain(STALE_SERVER)
+
+
+def _await_new_leader(
+    lab: Lab, followers: Sequence[str], direction: Direction, timers: Timers
+) -> None:
+    """Wait until the followers have elected one of them, and writes succeed again."""
     # Ask each member separately: a query to all members waits seconds for the one that is cut off.
     lab.expect(
         "the others have elected another leader",
-        lambda: [name for name in others if etcd.leads(lab.node(name))],
-        lambda found: (bool(found), f"{', '.join(found) or 'none of them'} leads"),
+        lambda: [name for name in followers if etcd.leads(lab.node(name))],
+        lambda leaders: (bool(leaders), f"{', '.join(leaders) or 'none of them'} leads"),
         within=30 + 2 * timers.etcd_timeout,
-        predicted=timers.etcd_election + (WINDOW if direction == "in" else 0),
+        predicted=timers.etcd_election + (TCP_WINDOW_SECONDS if direction == "in" else 0),
     )
     recovery.await_answer(
         lab,
@@ -204,12 +284,9 @@ def _while_cut(
         within=30,
         predicted=timers.etcd_election + 1,
     )
-    tried = [_try(lab, asked, f"{MINORITY}{direction}-{number}") for number in range(1, TRIES + 1)]
-    _reads(lab, lab.node(leader.node))
-    return tried
 
 
-def _try(lab: Lab, node: Node, name: str) -> Try:
+def _try_write(lab: Lab, node: Node, name: str) -> WriteAttempt:
     """Try a write on the API server of one node, bypassing the load balancer."""
     argv = [
         "kubectl",
@@ -223,43 +300,32 @@ def _try(lab: Lab, node: Node, name: str) -> Try:
     ]
     lab.command(f"{' '.join(argv)}     (on {node.name})")
     result = node.run(argv, check=False, timeout=20)
-    said = " ".join(result.output.split())
-    lab.say(f"status {result.status}: {said[-140:]}")
-    return Try(name, result.status == 0, said)
+    output = " ".join(result.output.split())
+    lab.say(f"status {result.status}: {output[-140:]}")
+    return WriteAttempt(name, result.status == 0, output)
 
 
-def _there(node: Node) -> set[str]:
-    """Return those of the minority's writes that one control plane reports,
-    bypassing the load balancer.
-    """
-    argv = [
-        "kubectl",
-        f"--server=https://{node.address}:{API_PORT}",
-        "get",
-        "configmaps",
-        "--namespace",
-        workload.NAMESPACE,
-        "-o",
-        "name",
-    ]
-    listed = [name.removeprefix("configmap/") for name in node.run(argv, timeout=60).stdout.split()]
-    return {name for name in listed if name.startswith(MINORITY)}
+def _list_minority_writes(node: Node) -> set[str]:
+    """Return the minority's writes that one API server reports, bypassing the load balancer."""
+    server = f"--server=https://{node.address}:{API_PORT}"
+    argv = ["kubectl", server, "get", "configmaps", "--namespace", workload.NAMESPACE, "-o", "name"]
+    output = node.run(argv, timeout=60).stdout
+    names = [line.removeprefix("configmap/") for line in output.split()]
+    return {name for name in names if name.startswith(MINORITY_PREFIX)}
 
 
-def _reads(lab: Lab, node: Node) -> None:
-    """Check that the minority still returns its old data on request,
-    but refuses a linearizable read.
-    """
-    key = "/registry/namespaces/default --keys-only --command-timeout=3s"
-    old, new = (
-        node.run(
-            ["sh", "-c", f"{etcd.ETCDCTL} get {key} --consistency={which}"],
-            check=False,
-            timeout=20,
-            show=False,
+def _require_only_stale_reads(lab: Lab, node: Node) -> None:
+    """Require that a cut-off member serves its old data, but refuses a linearizable read."""
+
+    def read_status(consistency: str) -> int:
+        script = (
+            f"{etcd.ETCDCTL} get /registry/namespaces/default --keys-only --command-timeout=3s "
+            f"--consistency={consistency}"
         )
-        for which in ("s", "l")
-    )
+        return node.run(["sh", "-c", script], check=False, timeout=20, show=False).status
+
+    serializable_status = read_status("s")
+    linearizable_status = read_status("l")
     lab.command(
         "etcdctl get /registry/namespaces/default --consistency=s; "
         f"the same with =l     (on {node.name})"
@@ -267,36 +333,21 @@ def _reads(lab: Lab, node: Node) -> None:
     lab.require(
         f"{node.name} serves a serializable read with its old data, "
         "and refuses a linearizable read",
-        old.status == 0 and new.status != 0,
-        f"serializable read: status {old.status}, linearizable read: status {new.status}",
+        serializable_status == 0 and linearizable_status != 0,
+        f"serializable read: status {serializable_status}, "
+        f"linearizable read: status {linearizable_status}",
     )
 
 
-def _whole(lab: Lab) -> None:
-    start, end = lab.span()
-    repeated = REPEAT
-    while repeated < end - start:
-        repeated = 2 * repeated + REPEAT
-    hears = repeated - (end - start)
-    recovery.await_members(lab, within=90, predicted=hears)
-    # Two members that are each healthy through the leader may not hear each other yet. The next
-    # election needs that.
-    lab.expect(
-        "no connection between etcd's members waits to repeat lost data",
-        lambda: [node.name for node in lab.control_planes() if _waits_to_repeat(node)],
-        lambda waiting: (not waiting, f"waiting: {', '.join(waiting)}"),
-        within=90,
-        predicted=hears,
-        every=1,
-    )
-    recovery.await_apis(lab, within=60, predicted=hears + 1)
-    recovery.await_balancer(lab, within=30, predicted=hears + 1)
-    recovery.await_nodes(lab, within=60)
+def _predict_retransmission(*, cut_seconds: float) -> float:
+    """Return the seconds from the end of a cut until TCP next repeats the data that it lost."""
+    repeated_at = FIRST_RETRANSMISSION  # seconds since the cut began
+    while repeated_at < cut_seconds:
+        repeated_at = 2 * repeated_at + FIRST_RETRANSMISSION
+    return repeated_at - cut_seconds
 
 
-def _waits_to_repeat(node: Node) -> bool:
-    peers = f"sport = :{PEER_PORT} or dport = :{PEER_PORT}"
-    return (
-        "backoff:"
-        in node.run(["ss", "--tcp", "--info", "state", "established", peers], show=False).stdout
-    )
+def _waits_to_retransmit(node: Node) -> bool:
+    peer_filter = f"sport = :{PEER_PORT} or dport = :{PEER_PORT}"
+    sockets = node.run(["ss", "--tcp", "--info", "state", "established", peer_filter], show=False)
+    return "backoff:" in sockets.stdout

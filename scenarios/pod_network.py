@@ -1,12 +1,11 @@
-"""The FORWARD chain of iptables drops packets: traffic between nodes stops,
-although all nodes stay Ready.
+"""iptables drops forwarded packets: traffic between nodes stops, but all nodes stay Ready.
 
 The course calls this a trap.
 """
 
 from __future__ import annotations
 
-from kubedrill.api import DropForward, Fault, Lab, names, scenario, workload
+from kubedrill.api import DropForward, Fault, Lab, PodSnapshot, Result, names, scenario, workload
 
 
 @scenario(workers=2, kernel=["iptables"])
@@ -22,77 +21,106 @@ def run(lab: Lab, fault: Fault) -> None:
 
     Its fault is an argument, so that the negative control can leave out the undo.
     """
-    first, second = workload.run_hello(lab, 2)
-    ask = f"curl -sS -m 2 -o /dev/null http://{second.ip}:{workload.PORT}/healthz"
-    lab.assume_true(
-        "pod reaches pod before the fault",
-        lab.in_pod(first.name, ask, check=False).status == 0,
-        ask,
-    )
-    lab.baseline(5, inside=first.node)
+    client, server = workload.run_hello(lab, 2)
+    is_reachable = _request(lab, client, server).status == 0
+    lab.assume_true("pod reaches pod before the fault", is_reachable, _curl(server))
+    lab.baseline(5, inside=client.node)
 
     with lab.fault(fault):
-        lab.expect(
-            "pod no longer reaches pod",
-            lambda: lab.in_pod(first.name, ask, check=False),
-            lambda result: (result.status != 0, f"status {result.status}"),
-            within=15,
-            predicted=1,
+        await_lost_contact(lab, client, server)
+        require_ready_nodes(lab)
+        diagnose(lab, client, server)
+    await_contact(lab, client, server)
+    lab.hold(3)
+
+    lab.verify()
+    require_failed_requests(lab)
+
+
+def await_lost_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
+    """Wait until a request from one pod to the other fails."""
+    lab.expect(
+        "pod no longer reaches pod",
+        lambda: _request(lab, client, server),
+        lambda result: (result.status != 0, f"status {result.status}"),
+        within=15,
+        predicted=1,
+    )
+
+
+def require_ready_nodes(lab: Lab) -> None:
+    """Require that Kubernetes sees nothing wrong with its nodes."""
+    nodes = lab.api.nodes()
+    ready_count = sum(node.ready for node in nodes)
+    lab.require(
+        "all nodes stay Ready: Kubernetes does not notice the fault",
+        ready_count == len(nodes),
+        f"{ready_count} of {len(nodes)}",
+    )
+
+
+def diagnose(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
+    """Find the cause as a person would: is there a route, does a packet leave, who drops it?"""
+    node = lab.node(client.node)
+    route = node.run(["ip", "route", "get", server.ip]).stdout.split("\n")[0].strip()
+    lab.say(f"1. is there a route on {client.node}? {route}")
+
+    if lab.cluster.spec.has_flannel:
+        show_counters = ["ip", "-s", "link", "show", "flannel.1"]
+        sent_before = _parse_sent_packets(node.run(show_counters, check=False).stdout)
+        _request(lab, client, server)
+        sent_after = _parse_sent_packets(node.run(show_counters, check=False).stdout)
+        lab.say(
+            "2. does a packet leave through VXLAN? "
+            f"flannel.1 sent {sent_before} packets before a request, {sent_after} after it"
         )
-        nodes = lab.api.nodes()
-        ready = [node.name for node in nodes if node.ready]
-        lab.require(
-            "all nodes stay Ready: Kubernetes does not notice the fault",
-            len(ready) == len(nodes),
-            f"{len(ready)} of {len(nodes)}",
-        )
-        _diagnose(lab, first.node, second.ip, first.name, ask)
+    else:
+        lab.say("2. does a packet leave the node? Your network plugin decides through which device")
+
+    rules = node.run(["iptables", "-L", "FORWARD", "-n", "-v"]).stdout.splitlines()
+    lab.say(f"3. who drops it? {rules[0].strip()}")
+    drop_rules = [" ".join(rule.split()) for rule in rules if "DROP" in rule]
+    lab.require(
+        "the counters of FORWARD show which rule drops the packets",
+        bool(drop_rules),
+        " / ".join(drop_rules)[:160],
+    )
+
+
+def await_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
+    """Wait until a request from one pod to the other succeeds."""
     lab.expect(
         "pod reaches pod again",
-        lambda: lab.in_pod(first.name, ask, check=False),
+        lambda: _request(lab, client, server),
         lambda result: (result.status == 0, f"status {result.status}"),
         within=30,
         predicted=1,
     )
-    lab.hold(3)
-    lab.verify()
-    felt = lab.figures("pod-service")
-    bad = felt.failed + felt.unknown
+
+
+def require_failed_requests(lab: Lab) -> None:
+    """Require that the probe in a pod noticed the fault."""
+    figures = lab.figures("pod-service")
+    bad_count = figures.failed + figures.unknown
     lab.require(
         "pods notice the fault: their requests to the Service fail",
-        bad > 0,
-        f"{bad} bad responses, longest outage {felt.longest:.1f} s",
+        bad_count > 0,
+        f"{bad_count} bad responses, longest outage {figures.longest:.1f} s",
     )
 
 
-def _diagnose(lab: Lab, node: str, address: str, pod: str, ask: str) -> None:
-    """Find the cause as a person would: is there a route, does the packet leave through VXLAN,
-    and who drops it?
-    """
-    host = lab.node(node)
-    route = host.run(["ip", "route", "get", address]).stdout.split("\n")[0].strip()
-    lab.say(f"1. is there a route on {node}? {route}")
-    if lab.cluster.spec.has_flannel:
-        sent = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
-        lab.in_pod(pod, ask, check=False)
-        after = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
-        lab.say(
-            f"2. does a packet leave through VXLAN? flannel.1 sent {sent} packets before a "
-            f"request, {after} after it"
-        )
-    else:
-        lab.say("2. does a packet leave the node? Your network plugin decides through which device")
-    rules = host.run(["iptables", "-L", "FORWARD", "-n", "-v"]).stdout.splitlines()
-    lab.say(f"3. who drops it? {rules[0].strip()}")
-    dropping = [line.split() for line in rules if "DROP" in line]
-    lab.require(
-        "the counters of FORWARD show which rule drops the packets",
-        bool(dropping),
-        " / ".join(" ".join(line) for line in dropping)[:160],
-    )
+def _curl(server: PodSnapshot) -> str:
+    return f"curl -sS -m 2 -o /dev/null http://{server.ip}:{workload.PORT}/healthz"
 
 
-def _counter(text: str) -> int:
-    lines = [line.split() for line in text.splitlines()]
-    index = next((number for number, line in enumerate(lines) if line[:1] == ["TX:"]), None)
-    return int(lines[index + 1][1]) if index is not None else 0
+def _request(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> Result:
+    return lab.in_pod(client.name, _curl(server), check=False)
+
+
+def _parse_sent_packets(text: str) -> int:
+    """Return the number of sent packets in the output of `ip -s link show`; 0 if it has none."""
+    rows = [line.split() for line in text.splitlines()]
+    for index, row in enumerate(rows):
+        if row[:1] == ["TX:"]:  # the heading: bytes, packets, errors, ...
+            return int(rows[index + 1][1])
+    return 0

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from kubedrill.api import Lab, PowerCut, recovery, scenario, workload
+from kubedrill.api import Lab, Node, PowerCut, recovery, scenario, workload
 
-SYNCED, CARELESS = "/var/lib/kubedrill/power-cut-synced", "/var/lib/kubedrill/power-cut-careless"
+SYNCED_FILE = "/var/lib/kubedrill/power-cut-synced"
+UNSYNCED_FILE = "/var/lib/kubedrill/power-cut-careless"
 
 
 @scenario(workers=0, provider="vagrant")
@@ -13,34 +14,47 @@ def power_cut(lab: Lab, *, sync: bool = True) -> None:
 
     Its negative control does not sync the file that must survive.
     """
-    leader = lab.control_planes()[0]
+    plane = lab.control_planes()[0]
     lab.say(
         "prediction: etcd syncs a write to disk before it acknowledges it, "
         "so only data that nobody synced is lost"
     )
     workload.run_hello(lab, 1)
     lab.baseline(4)
-    careful = f"echo kept >{SYNCED}" + (f" && sync {SYNCED}" if sync else "")
-    leader.run(
-        ["sh", "-c", f"rm -f {SYNCED} {CARELESS}; sync; {careful}; echo lost >{CARELESS}"],
-        timeout=120,
-    )
-    with lab.fault(PowerCut(leader.name)):
+
+    write_two_files(plane, sync=sync)
+    with lab.fault(PowerCut(plane.name)):
         lab.expect(
             "the API is silent",
             lambda: lab.monitor.silent_for("api-read"),
             recovery.silent(lab),
             within=60,
         )
-    serves = recovery.require(lab, within=120)
-    there = leader.run(["cat", SYNCED], check=False, timeout=60).stdout.strip()
-    lab.require("the synced file survives", there == "kept", there or "nothing")
-    careless = leader.run(["cat", CARELESS], check=False, timeout=60).stdout.strip()
-    lab.require(
-        "the file that was not synced is lost, as after a real power cut",
-        careless != "lost",
-        careless or "nothing",
-    )
-    if serves:  # without the API nobody can read the writes back
+    is_api_back = recovery.require(lab, within=120)
+    require_only_synced_file(lab, plane)
+    if is_api_back:  # without the API nobody can read the writes back
         lab.verify()
         lab.require_writes()
+
+
+def write_two_files(node: Node, *, sync: bool) -> None:
+    """Write a file and sync it to disk, then write another one without a sync."""
+    write_synced = f"echo kept >{SYNCED_FILE}"
+    if sync:
+        write_synced += f" && sync {SYNCED_FILE}"
+    script = (
+        f"rm -f {SYNCED_FILE} {UNSYNCED_FILE}; sync; {write_synced}; echo lost >{UNSYNCED_FILE}"
+    )
+    node.run(["sh", "-c", script], timeout=120)
+
+
+def require_only_synced_file(lab: Lab, node: Node) -> None:
+    """Require that the power cut kept the synced file, and lost the other."""
+    synced_text = node.run(["cat", SYNCED_FILE], check=False, timeout=60).stdout.strip()
+    lab.require("the synced file survives", synced_text == "kept", synced_text or "nothing")
+    unsynced_text = node.run(["cat", UNSYNCED_FILE], check=False, timeout=60).stdout.strip()
+    lab.require(
+        "the file that was not synced is lost, as after a real power cut",
+        unsynced_text != "lost",
+        unsynced_text or "nothing",
+    )

@@ -20,9 +20,9 @@ from kubedrill.api import (
 )
 
 # Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
-WRITES = 6
+WRITE_PAUSE_LIMIT = 6
 # Seconds for which an evicted pod serves on, so that each kube-proxy drops it first.
-LINGER = 10
+LINGER_SECONDS = 10
 
 
 @scenario(control_planes=3, workers=2, endpoint=True)
@@ -32,19 +32,20 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
 
     Its negative control goes on as soon as a node shows Ready, and ends after two nodes.
     """
-    planes, workers = lab.control_planes(), lab.workers()
-    members = [node for node in lab.cluster.nodes if node.role == "etcd"]
+    planes = lab.control_planes()
+    workers = lab.workers()
+    etcd_nodes = [node for node in lab.cluster.nodes if node.role == "etcd"]
     for node in (*planes, *workers):
         bystanders.assume_drainable(lab, node.name)
     lab.apply(workload.budget("hello", 1))
-    workload.run_hello(lab, 2, linger=f"{LINGER}s", grace=2 * LINGER)
-    lab.probe_limits.linger = LINGER
+    workload.run_hello(lab, 2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
+    lab.probe_limits.linger = LINGER_SECONDS
     # Nodes that boot take the cores, and requests that wait for one would look like an outage.
     lab.baseline(5, inside=planes[-1].name, every=0.5)
     lab.monitor.end("service")  # it would call the node port of a worker that is down
 
     if awaits_etcd:
-        for node in (*members, *planes, *workers):
+        for node in (*etcd_nodes, *planes, *workers):
             if node.name == lab.monitor.pod_node:
                 lab.monitor.move_pod(planes[0].name)
             reboot(lab, node)
@@ -55,10 +56,10 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
 
     lab.verify()
     recovery.require_quorum(lab)
-    lab.require_downtime("api-write", WRITES)
+    lab.require_downtime("api-write", WRITE_PAUSE_LIMIT)
     lab.require_no_failure("pod-service")
     lab.require_writes()
-    lab.summary = sum_up(lab, len(members) + len(planes) + len(workers))
+    lab.summary = sum_up(lab, len(etcd_nodes) + len(planes) + len(workers))
 
 
 def reboot(lab: Lab, node: Node) -> None:
@@ -66,16 +67,19 @@ def reboot(lab: Lab, node: Node) -> None:
     with drain(lab, node):
         with lab.fault(StopNode(node.name), role="reboots"):
             lab.hold(lab.cluster.spec.reboot_seconds)
-            booted = time.time()
+            boot_timestamp = time.time()
         with lab.folded(f"waiting until {node.name} works again; Ready alone does not show that"):
             if node.role != "worker":
                 await_control_plane(lab)
             if node.role != "etcd":
-                await_system_pods(lab, node, booted)
+                await_system_pods(lab, node, boot_timestamp)
 
 
 def reboot_hastily(lab: Lab, first: Node, second: Node) -> None:
-    """Go on when a node shows Ready. It does for the whole grace period, although it is down."""
+    """Reboot a second node as soon as the first shows Ready: the negative control.
+
+    A node that is down shows Ready for the whole grace period.
+    """
     with drain(lab, first), lab.fault(StopNode(first.name), role="reboots"):
         lab.expect(
             f"{first.name} shows Ready",
@@ -102,21 +106,23 @@ def await_control_plane(lab: Lab) -> None:
     recovery.await_balancer(lab, within=60)
 
 
-def await_system_pods(lab: Lab, node: Node, booted: float) -> None:
+def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
     """Wait until a node has reported itself and its pods since its boot, in seconds since 1970."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
     lab.expect(
         f"{node.name} has started its pods again",
         lambda: lifecycle.look(lab.api),
-        lambda seen: lifecycle.is_whole(seen, nodes, [node.name], booted, flannel=has_flannel),
+        lambda state: lifecycle.is_whole(
+            state, nodes, [node.name], boot_timestamp, flannel=has_flannel
+        ),
         within=180,
         every=1,
     )
 
 
-def sum_up(lab: Lab, nodes: int) -> str:
+def sum_up(lab: Lab, node_count: int) -> str:
     """Say what clients saw of all reboots."""
     pause = lab.figures("api-write").longest
     writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
-    return f"{nodes} nodes rebooted in turn: {writes}, and the drill's Service lost no request"
+    return f"{node_count} nodes rebooted in turn: {writes}, and the drill's Service lost no request"

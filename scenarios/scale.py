@@ -29,19 +29,126 @@ from kubedrill.api import (
     workload,
 )
 
-MOST = 3
-LATE = workload.NODE_PORT + 1
-THROUGH_BALANCER = "api-balancer"
+FULL_SIZE = 3
+NEW_NODE_PORT = workload.NODE_PORT + 1
+BALANCER_PROBE = "api-balancer"
 # Seconds for which a control plane that is cut off stays behind the load balancer, in a negative
 # control. The load balancer's checks notice that after some 1.5 s.
-CUT_OFF = 3
+CUT_OFF_SECONDS = 3
 # Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few
 # cores for sampling.
-EVERY = 0.2
+PROBE_INTERVAL = 0.2
 # Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd.
 # The first additional control plane brings the load balancer. A node that leaves is drained, and
 # its pods take time to terminate.
-WORKER, PLANE, BALANCER, LEAVES = 6, 25, 15, 10
+ADD_WORKER_SECONDS = 6
+ADD_PLANE_SECONDS = 25
+ADD_BALANCER_SECONDS = 15
+REMOVE_NODE_SECONDS = 10
+
+
+class _Resizer:
+    """Adds and removes nodes as the commands do, and keeps `lab.cluster` up to date.
+
+    Attributes:
+        planes_leave_at: when the first control plane began to leave; None until then.
+        balancer_unused_at: when nobody needed the load balancer any more; None until then.
+    """
+
+    def __init__(self, lab: Lab, *, drained: bool, balanced: bool) -> None:
+        self._lab = lab
+        self._old_spec = lab.cluster.spec
+        self._drained = drained
+        self._balanced = balanced
+        self._platform = cluster.local_platform(Console())
+        self._console = Console()
+        self.planes_leave_at: float | None = None
+        self.balancer_unused_at: float | None = None
+
+    def add_worker(self) -> None:
+        """Add a worker, and wait until it is Ready."""
+        self._add_node(control_plane=False)
+        self._await_ready(self._lab.workers()[-1].name, ADD_WORKER_SECONDS)
+
+    def add_control_plane(self) -> None:
+        """Add a control plane, and wait until it is Ready. Probe a new load balancer."""
+        lab = self._lab
+        brings_balancer = len(lab.control_planes()) == 1
+        self._add_node(control_plane=True)
+        predicted = ADD_PLANE_SECONDS
+        if brings_balancer:
+            title = (
+                "API read through the load balancer while there is one, each on a new connection"
+            )
+            lab.monitor.add(BALANCER_PROBE, title, lab.cluster.server)
+            predicted += ADD_BALANCER_SECONDS
+        self._await_ready(lab.control_planes()[-1].name, predicted)
+
+    def shrink_back(self) -> None:
+        """Shrink the cluster to its old size, whatever happened.
+
+        The provider knows which nodes exist; `lab.cluster` may be out of date.
+        """
+        lab = self._lab
+        name = self._old_spec.name
+        old_size = (self._old_spec.control_planes, self._old_spec.workers)
+        lab.cluster = cluster.attach(self._platform.provider, name)
+        while short_name := whole_cluster.surplus(lab.cluster.spec, *old_size):
+            self._remove_node(short_name)
+        # This removes a load balancer whose control plane never joined.
+        whole_cluster.shrink(self._platform, name, *old_size, self._console)
+        lab.cluster = cluster.attach(self._platform.provider, name)
+
+    def _add_node(self, *, control_plane: bool) -> None:
+        lab = self._lab
+        flag = " --control-plane" if control_plane else ""
+        lab.command(f"invoke add-node{flag} --name {self._old_spec.name}")
+        lab.from_now()
+        lab.cluster = scaling.add(
+            self._platform, lab.cluster, self._console, control_plane=control_plane
+        )
+
+    def _await_ready(self, node: str, predicted: float) -> None:
+        self._lab.expect(
+            f"{node} is Ready",
+            self._lab.api.nodes,
+            lambda nodes: checks.nodes_ready(nodes, [node]),
+            within=60,
+            predicted=predicted,
+        )
+
+    def _remove_node(self, short_name: str) -> None:
+        lab = self._lab
+        node = f"{self._old_spec.name}-{short_name}"
+        is_plane = short_name.startswith("control-plane")
+        if is_plane and self.planes_leave_at is None:
+            self.planes_leave_at = lab.now()
+        lab.command(f"invoke remove-node {node} --name {self._old_spec.name}")
+        with contextlib.ExitStack() as stack:
+            if is_plane and not self._balanced:
+                cut_off = Partition(node, ("load-balancer",))
+                stack.enter_context(lab.fault(cut_off, role="the control plane that leaves"))
+                lab.hold(CUT_OFF_SECONDS)
+            lab.from_now()
+            lab.cluster = scaling.remove(
+                self._platform.provider,
+                lab.cluster,
+                node,
+                self._console,
+                drained=self._drained,
+                unbalanced=self._end_balancer_probe,
+            )
+        lab.expect(
+            f"{node} is gone",
+            lab.api.nodes,
+            partial(_is_gone, node),
+            within=60,
+            predicted=REMOVE_NODE_SECONDS,
+        )
+
+    def _end_balancer_probe(self) -> None:
+        self.balancer_unused_at = self._lab.now()
+        self._lab.monitor.end(BALANCER_PROBE)
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
@@ -54,166 +161,141 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         balanced: whether a control plane leaves the load balancer before its API server stops;
             False is a negative control.
     """
-    spec = lab.cluster.spec
-    size = (spec.control_planes, spec.workers)
-    room, on_another = min(size) < MOST, "; on another cluster: invoke scenario scale --fresh"
-    lab.assume_true(
-        f"the cluster has fewer than {MOST} control planes or workers",
-        room,
-        f"{size[0]}+{size[1]}{'' if room else on_another}",
-    )
-    hello = workload.deployment("hello", 2 * MOST, spread=False)
+    old_spec = lab.cluster.spec
+    assume_room_to_grow(lab)
+    hello = workload.deployment("hello", 2 * FULL_SIZE, spread=False)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
-    workload.await_hello(lab, 2 * MOST)
-    platform, console = cluster.local_platform(Console()), Console()
-    before, had = {node.name: node.address for node in lab.cluster.nodes}, etcd.healthy(lab.cluster)
-    lab.baseline(5, every=EVERY)
-    began = lab.now()
-    # If the cluster had several control planes before, all probes use the load balancer anyway.
-    reads = "api-read" if spec.control_planes > 1 else THROUGH_BALANCER
-    # When the first control plane began to leave, and when nobody needed the load balancer any
-    # more.
-    leaving: list[float] = []
+    workload.await_hello(lab, 2 * FULL_SIZE)
+    resizer = _Resizer(lab, drained=drained, balanced=balanced)
+    old_addresses = _list_addresses(lab)
+    old_members = etcd.healthy(lab.cluster)
+    lab.baseline(5, every=PROBE_INTERVAL)
 
-    def grow(role: str) -> None:
-        plane = role == "control-plane"
-        first = plane and len(lab.control_planes()) == 1
-        lab.command(f"invoke add-node{' --control-plane' if plane else ''} --name {spec.name}")
-        lab.from_now()
-        lab.cluster = scaling.add(platform, lab.cluster, console, control_plane=plane)
-        if first:
-            title = (
-                "API read through the load balancer while there is one, each on a new connection"
-            )
-            lab.monitor.add(THROUGH_BALANCER, title, lab.cluster.server)
-        new = (lab.control_planes() if plane else lab.workers())[-1].name
-        lab.expect(
-            f"{new} is Ready",
-            lab.api.nodes,
-            partial(_has, new),
-            within=60,
-            predicted=PLANE + BALANCER * first if plane else WORKER,
-        )
-
-    def shrink(key: str) -> None:
-        old, plane = f"{spec.name}-{key}", key.startswith("control-plane")
-        leaving.extend([lab.now()] if plane and not leaving else [])
-        lab.command(f"invoke remove-node {old} --name {spec.name}")
-        with contextlib.ExitStack() as cut:
-            if plane and not balanced:
-                cut.enter_context(
-                    lab.fault(
-                        Partition(old, ("load-balancer",)), role="the control plane that leaves"
-                    )
-                )
-                lab.hold(CUT_OFF)
-            lab.from_now()
-            lab.cluster = scaling.remove(
-                platform.provider, lab.cluster, old, console, drained=drained, unbalanced=unbalanced
-            )
-        lab.expect(
-            f"{old} is gone", lab.api.nodes, partial(_has_not, old), within=60, predicted=LEAVES
-        )
-
-    def unbalanced() -> None:
-        leaving.append(lab.now())
-        lab.monitor.end(THROUGH_BALANCER)
-
-    def back() -> None:
-        """Shrink the cluster to its old size, whatever happened.
-
-        The provider knows which nodes exist; `lab.cluster` may be out of date.
-        """
-        lab.cluster = cluster.attach(platform.provider, spec.name)
-        while key := whole_cluster.surplus(lab.cluster.spec, *size):
-            shrink(key)
-        # A load balancer whose control plane never joined.
-        whole_cluster.shrink(platform, spec.name, *size, console)
-        lab.cluster = cluster.attach(platform.provider, spec.name)
-
-    with lab.way_back(ShrinkBack(*size), back):
-        while len(lab.workers()) < MOST:
-            grow("worker")
-        while len(lab.control_planes()) < MOST:
-            grow("control-plane")
-        grown = lab.now()
-        lab.fact(
-            f"grown to {len(lab.control_planes())}+{len(lab.workers())} in",
-            f"{grown - began:.0f} s",
-        )
-        # One member for each control plane. If etcd has nodes of its own, their number stays the
-        # same.
-        healthy, members = etcd.healthy(lab.cluster), etcd.etcd_nodes(lab.cluster.nodes)
-        lab.require(
-            f"etcd has {len(members)} healthy members",
-            len(healthy) == len(members),
-            ", ".join(healthy),
-        )
-        lab.say("spread hello over the new workers, too: kubectl rollout restart")
-        lab.kubectl("--namespace", workload.NAMESPACE, "rollout", "restart", "deployment", "hello")
-        lab.from_now()
-        lab.expect(
-            "a pod of hello runs on each worker",
-            lambda: lab.pods("hello"),
-            partial(_everywhere, names(lab.workers())),
-            within=120,
-            predicted=15,
-        )
-        workload.await_hello(lab, 2 * MOST, "the old pods are gone", within=120, predicted=20)
-        shrinking = lab.now()
-    lab.fact("shrunk back in", f"{lab.now() - shrinking:.0f} s")
-    _late(lab)
+    began_at = lab.now()
+    with lab.way_back(ShrinkBack(old_spec.control_planes, old_spec.workers), resizer.shrink_back):
+        grow_to_full_size(lab, resizer, began_at)
+        require_healthy_etcd(lab)
+        spread_hello(lab)
+        shrink_began_at = lab.now()
+    lab.fact("shrunk back in", f"{lab.now() - shrink_began_at:.0f} s")
+    await_new_service(lab)
     lab.hold(3)
+
     lab.verify()
-    after = {node.name: node.address for node in lab.cluster.nodes}
-    lab.require("the nodes are the same as before", after == before, ", ".join(sorted(after)))
-    healthy = etcd.healthy(lab.cluster)
-    lab.require(
-        "etcd has the same members as before", bool(had) and healthy == had, ", ".join(healthy)
-    )
+    require_old_cluster(lab, old_addresses, old_members)
     lab.require_no_failure("service")
     lab.require_downtime("api-read", 3)
     lab.require_downtime("api-write", 6)
-    if leaving:
-        first, *rest = leaving
-        if reads == THROUGH_BALANCER:
-            lab.require_downtime(THROUGH_BALANCER, 3)
-        lab.require_downtime(
-            reads, 0, between=(first, (rest or [lab.now()])[-1]), when="control planes leave"
-        )
+    require_unnoticed_removals(lab, resizer, had_balancer=old_spec.control_planes > 1)
     lab.require_writes()
 
 
-def _late(lab: Lab) -> None:
+def assume_room_to_grow(lab: Lab) -> None:
+    """End the drill as inconclusive if the cluster has its full size already."""
+    spec = lab.cluster.spec
+    has_room = min(spec.control_planes, spec.workers) < FULL_SIZE
+    detail = f"{spec.control_planes}+{spec.workers}"
+    if not has_room:
+        detail += "; on another cluster: invoke scenario scale --fresh"
+    lab.assume_true(
+        f"the cluster has fewer than {FULL_SIZE} control planes or workers", has_room, detail
+    )
+
+
+def grow_to_full_size(lab: Lab, resizer: _Resizer, began_at: float) -> None:
+    """Add workers, and then control planes."""
+    while len(lab.workers()) < FULL_SIZE:
+        resizer.add_worker()
+    while len(lab.control_planes()) < FULL_SIZE:
+        resizer.add_control_plane()
+    seconds = lab.now() - began_at
+    lab.fact(f"grown to {len(lab.control_planes())}+{len(lab.workers())} in", f"{seconds:.0f} s")
+
+
+def require_healthy_etcd(lab: Lab) -> None:
+    """Require a healthy member on each control plane, or on each node of an external etcd."""
+    healthy_members = etcd.healthy(lab.cluster)
+    member_count = len(etcd.etcd_nodes(lab.cluster.nodes))
+    lab.require(
+        f"etcd has {member_count} healthy members",
+        len(healthy_members) == member_count,
+        ", ".join(healthy_members),
+    )
+
+
+def spread_hello(lab: Lab) -> None:
+    """Restart the pods of hello, so that the new workers have pods to lose."""
+    lab.say("spread hello over the new workers, too: kubectl rollout restart")
+    lab.kubectl("--namespace", workload.NAMESPACE, "rollout", "restart", "deployment", "hello")
+    lab.from_now()
+    lab.expect(
+        "a pod of hello runs on each worker",
+        lambda: lab.pods("hello"),
+        partial(_is_one_ready_on_each, names(lab.workers())),
+        within=120,
+        predicted=15,
+    )
+    workload.await_hello(lab, 2 * FULL_SIZE, "the old pods are gone", within=120, predicted=20)
+
+
+def await_new_service(lab: Lab) -> None:
     """Check that a new Service works at once.
 
     A component that has lost the API would go on with its old data.
     """
-    late = workload.service("hello", LATE)
-    late["metadata"]["name"] = "late"
-    lab.apply(late)
+    service = workload.service("hello", NEW_NODE_PORT)
+    service["metadata"]["name"] = "late"
+    lab.apply(service)
     url = f"http://{lab.workers()[-1].address}:{lab.node_port('late')}/"
     lab.command(f"curl {url}     (a new Service)")
     lab.from_now()
     plane = lab.control_planes()[0]
-    ask = ["curl", "--silent", "--show-error", "--fail", "--max-time", "2", url]
+    curl = ["curl", "--silent", "--show-error", "--fail", "--max-time", "2", url]
     lab.expect(
         "a new Service responds",
-        lambda: plane.run(ask, check=False, show=False),
-        lambda answer: (answer.status == 0, answer.output.strip()[-160:]),
+        lambda: plane.run(curl, check=False, show=False),
+        lambda response: (response.status == 0, response.output.strip()[-160:]),
         within=30,
         predicted=1,
     )
 
 
-def _has(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
-    return checks.nodes_ready(nodes, [name])
+def require_old_cluster(lab: Lab, old_addresses: dict[str, str], old_members: list[str]) -> None:
+    """Require the same nodes and members of etcd as before the drill."""
+    addresses = _list_addresses(lab)
+    lab.require(
+        "the nodes are the same as before", addresses == old_addresses, ", ".join(sorted(addresses))
+    )
+    members = etcd.healthy(lab.cluster)
+    lab.require(
+        "etcd has the same members as before",
+        bool(old_members) and members == old_members,
+        ", ".join(members),
+    )
 
 
-def _everywhere(nodes: Sequence[str], pods: Sequence[PodSnapshot]) -> CheckResult:
-    where = {pod.node for pod in pods if pod.ready}
-    return where == set(nodes), f"on {', '.join(sorted(where)) or 'none'}"
+def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: bool) -> None:
+    """Require that no read through the load balancer failed while control planes left."""
+    if resizer.planes_leave_at is None:
+        return
+    if had_balancer:
+        probe = "api-read"  # all probes use the load balancer anyway
+    else:
+        probe = BALANCER_PROBE
+        lab.require_downtime(probe, 3)
+    ended_at = lab.now() if resizer.balancer_unused_at is None else resizer.balancer_unused_at
+    window = (resizer.planes_leave_at, ended_at)
+    lab.require_downtime(probe, 0, between=window, when="control planes leave")
 
 
-def _has_not(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
+def _list_addresses(lab: Lab) -> dict[str, str]:
+    return {node.name: node.address for node in lab.cluster.nodes}
+
+
+def _is_one_ready_on_each(nodes: Sequence[str], pods: Sequence[PodSnapshot]) -> CheckResult:
+    used_nodes = {pod.node for pod in pods if pod.ready}
+    return used_nodes == set(nodes), f"on {', '.join(sorted(used_nodes)) or 'none'}"
+
+
+def _is_gone(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
     return name not in [node.name for node in nodes], f"{len(nodes)} nodes"

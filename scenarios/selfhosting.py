@@ -1,6 +1,4 @@
-"""Kubernetes runs Kubernetes: the control plane's static pods become DaemonSets,
-and must survive failures.
-"""
+"""Kubernetes runs Kubernetes: the control plane becomes DaemonSets, and must survive failures."""
 
 from __future__ import annotations
 
@@ -31,22 +29,26 @@ from kubedrill.api import (
 )
 from kubedrill.api import selfhosting_manifests as hosted
 
-HOME, MANIFESTS, TIMER = hosted.HOME, hosted.MANIFESTS, hosted.TIMER
-SYSTEM = ("--namespace", "kube-system")
+HOME = hosted.HOME
+MANIFESTS = hosted.MANIFESTS
+# The systemd timer of the checkpoint, which starts components as static pods while the API is down.
+TIMER = hosted.TIMER
+IN_KUBE_SYSTEM = ("--namespace", "kube-system")
 AGENT = "kubedrill-selfhosted"
 # The flag that the drill changes. By default, Events live for an hour.
 FLAG = "--event-ttl=55m0s"
 CONTROLLERS = ("kube-scheduler", "kube-controller-manager")
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
-CHECK_SECONDS, START_SECONDS = 3, 5
+CHECK_SECONDS = 3
+START_SECONDS = 5
 # Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new
 # one start slowly.
 SINGLE_RESTART = 60
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on
 # the node, and five checks per second would take a core from the component that is starting.
-LOOK_EACH = 1.0
+PROCESS_CHECK_INTERVAL = 1.0
 # Seconds between two lists of the components' pods, which are large.
-LOOK_API = 0.5
+POD_LIST_INTERVAL = 0.5
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -68,9 +70,8 @@ def selfhosting_single(lab: Lab) -> None:
 def run(lab: Lab, *, checkpoint: bool = True) -> None:
     """Run the drill. Its negative control removes the checkpoint before the cold boot."""
     control_planes = names(lab.control_planes())
-    self_hosted = SelfHosted(
-        tuple(control_planes), "load-balancer" if len(control_planes) > 1 else ""
-    )
+    balancer = "load-balancer" if len(control_planes) > 1 else ""
+    self_hosted = SelfHosted(tuple(control_planes), balancer)
     lease_seconds = prepare(lab, self_hosted)
     with lab.fault(self_hosted):
         began_at = lab.from_now()
@@ -103,9 +104,7 @@ def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
 
 
 def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Replace the static pods of the control plane by DaemonSets: first the controllers,
-    then each API server.
-    """
+    """Replace the static pods by DaemonSets: first the controllers, then each API server."""
     lab.say(
         "switch on the checkpoint, which starts components when the API is down: "
         f"systemctl enable --now {TIMER}"
@@ -128,20 +127,22 @@ def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds:
 
 
 def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Delete the components' pods on the last control plane,
-    and wait until their DaemonSets have replaced them.
-    """
-    victims = [
-        pod for pod in lab.read(partial(_list_hosted_pods, lab)) if pod.node == control_planes[-1]
-    ]
-    # The only API server must outlive the deletion of the others' pods.
-    batches = [victims] if len(control_planes) > 1 else [[pod] for pod in reversed(victims)]
+    """Delete the components' pods on the last control plane, and wait for their replacements."""
+    hosted_pods = lab.read(partial(_list_hosted_pods, lab))
+    victims = [pod for pod in hosted_pods if pod.node == control_planes[-1]]
+    if len(control_planes) > 1:
+        batches = [victims]
+        predicted_seconds = START_SECONDS + CHECK_SECONDS
+    else:
+        # The only API server must outlive the deletion of the others' pods.
+        batches = [[pod] for pod in reversed(victims)]
+        predicted_seconds = 9 + START_SECONDS
     for batch in batches:
         pod_names = [pod.name for pod in batch]
         command = f"kubectl -n kube-system delete pod {' '.join(pod_names)}"
         lab.change(f"{command}: unlike a static pod, it ends, and is replaced")
         lab.kubectl_retrying(
-            *SYSTEM, "delete", "pod", *pod_names, "--wait=false", "--ignore-not-found"
+            *IN_KUBE_SYSTEM, "delete", "pod", *pod_names, "--wait=false", "--ignore-not-found"
         )
         for pod in batch:
             component = pod.labels[hosted.LABEL]
@@ -150,38 +151,22 @@ def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -
                 partial(_list_hosted_pods, lab, component),
                 partial(_does_one_serve_on_each, control_planes, old_uids={pod.uid}),
                 within=160 + lease_seconds,
-                every=LOOK_API,
-                predicted=START_SECONDS + CHECK_SECONDS
-                if len(control_planes) > 1
-                else 9 + START_SECONDS,
+                every=POD_LIST_INTERVAL,
+                predicted=predicted_seconds,
             )
         _await_end_of_checkpoints(lab, control_planes)
 
 
 def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Roll out new pods of all components: the API servers get another flag,
-    and the others restart.
-    """
+    """Roll out new pods of all components: the API servers get a flag, and the others restart."""
     patch = json.dumps(
         [{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}]
     )
-    commands = {
-        "kube-apiserver": [
-            "patch",
-            "daemonset",
-            hosted.daemon_set_name("kube-apiserver"),
-            "--type=json",
-            "-p",
-            patch,
-        ]
-    }
+    api_servers = hosted.daemon_set_name("kube-apiserver")
+    commands = {"kube-apiserver": ["patch", "daemonset", api_servers, "--type=json", "-p", patch]}
     for controller in CONTROLLERS:
-        commands[controller] = [
-            "rollout",
-            "restart",
-            "daemonset",
-            hosted.daemon_set_name(controller),
-        ]
+        daemon_set = hosted.daemon_set_name(controller)
+        commands[controller] = ["rollout", "restart", "daemonset", daemon_set]
 
     old_uids = {pod.uid for pod in lab.read(partial(_list_hosted_pods, lab))}
     lab.from_now()
@@ -194,7 +179,7 @@ def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: floa
             partial(_list_hosted_pods, lab, component),
             partial(_does_one_serve_on_each, control_planes, old_uids=old_uids),
             within=250 + len(control_planes) * lease_seconds,
-            every=LOOK_API,
+            every=POD_LIST_INTERVAL,
             predicted=(START_SECONDS + CHECK_SECONDS) * len(control_planes),
         )
 
@@ -211,8 +196,9 @@ def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: floa
 
 
 def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
-    """Require that `invoke components NODE`, which knows nothing of this drill,
-    finds a DaemonSet behind each.
+    """Require that `invoke components NODE` finds a DaemonSet behind each component.
+
+    That command knows nothing of this drill.
     """
     starters = [
         component.started.kind
@@ -229,9 +215,7 @@ def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
 
 
 def reboot_one_of_several(lab: Lab, control_planes: Sequence[str]) -> None:
-    """Reboot the last control plane, unless it is the only one,
-    and wait until its DaemonSets' pods serve again.
-    """
+    """Reboot the last control plane, unless it is the only one, and wait until its pods serve."""
     if len(control_planes) == 1:
         return
     lab.say(f"a control plane reboots: {control_planes[-1]}")
@@ -281,9 +265,7 @@ def boot_cold(
 
 
 def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
-    """Wait until the undo has brought kubeadm's static pods back,
-    and require that no pod of a DaemonSet is left.
-    """
+    """Wait until kubeadm's static pods are back, and require that no DaemonSet's pod is left."""
     for component in hosted.COMPONENTS:
         lab.expect(
             f"{component} is kubeadm's static pod again",
@@ -303,9 +285,7 @@ def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
 def require_short_outages(
     lab: Lab, before_boots: tuple[float, float], booted_at: float, undo_seconds: float
 ) -> None:
-    """Limit the API's outages before and after the boots, require that no write was lost,
-    and write the summary.
-    """
+    """Limit the API's outages outside the boots, require all writes, and write the summary."""
     recovery.note_help_of_balancer(lab)
     # With several control planes, another one always responds. But three API servers that start at
     # once on one machine leave little CPU to others. A single API server restarts three times: for
@@ -334,9 +314,7 @@ def require_short_outages(
 
 
 def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
-    """Restart the static pods with the flags that let a second process share their ports:
-    steps 1 to 3.
-    """
+    """Steps 1 to 3: restart the static pods with flags that let a second process share a port."""
     for component in hosted.COMPONENTS:
         pods = lab.read(partial(_list_static_pods, lab, component, nodes))
         lab.say(
@@ -356,17 +334,17 @@ def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
             for component in reversed(hosted.COMPONENTS):
                 has_flag = f"pgrep -a -f '^{component} ' | grep -q -e '{hosted.SHARE}'"
                 command = ["sh", "-c", f"{has_flag} && {AGENT} static-serves {component}"]
-                what = (
+                expectation = (
                     f"3/9: the static pod of {component} on {node} serves again, "
                     "and can share its port"
                 )
-                _await_command(lab, what, node, command, within=180, predicted=2 * START_SECONDS)
+                _await_command(
+                    lab, expectation, node, command, within=180, predicted=2 * START_SECONDS
+                )
 
 
 def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
-    """Turn the static pods of components into DaemonSets, on one group of nodes after another:
-    steps 4 to 9.
-    """
+    """Steps 4 to 9: turn static pods into DaemonSets, on one group of nodes after another."""
     began_at = lab.from_now()
     _create_daemon_sets(lab, components, template_node=groups[0][0])
     labelled_nodes: list[str] = []
@@ -383,7 +361,7 @@ def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]])
 
 
 def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str) -> None:
-    """Create a DaemonSet from the static pod of each component: steps 4 and 5."""
+    """Steps 4 and 5: create a DaemonSet from the static pod of each component."""
     node = lab.node(template_node)
     manifests = [
         node.run(["cat", f"{HOME}/as-found/{name}.shared"], show=False).stdout
@@ -391,25 +369,21 @@ def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str)
     ]
     lab.say(
         f"4/9: build a DaemonSet from the pod of {' and '.join(components)}: "
-        "no ports (they would keep a second pod "
-        "off the node), the node's address from status.hostIP, "
-        "only control planes with a label, all taints "
-        "tolerated, no token"
+        "no ports (they would keep a second pod off the node), "
+        "the node's address from status.hostIP, only control planes with a label, "
+        "all taints tolerated, no token"
     )
     lab.say(
         "5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet"
     )
-    lab.kubectl_retrying(
-        "apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, manifests))
-    )
+    daemon_sets = [hosted.daemon_set(manifest) for manifest in manifests]
+    lab.kubectl_retrying("apply", "--validate=false", "-f", "-", stdin=to_yaml(daemon_sets))
 
 
 def _start_hosted_pods(
     lab: Lab, components: Sequence[str], group: Sequence[str], all_nodes: Sequence[str]
 ) -> None:
-    """Label a group of nodes for the DaemonSets,
-    and wait until their pods serve on all labelled nodes: step 6.
-    """
+    """Step 6: label a group of nodes, and wait until pods serve on all labelled nodes."""
     labels = [f"{hosted.node_label(component)}=" for component in components]
     lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
     lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
@@ -419,15 +393,13 @@ def _start_hosted_pods(
             partial(_list_hosted_pods, lab, component),
             partial(_does_one_serve_on_each, all_nodes),
             within=180,
-            every=LOOK_API,
+            every=POD_LIST_INTERVAL,
             predicted=START_SECONDS + CHECK_SECONDS,
         )
 
 
 def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str]) -> None:
-    """Remove the manifests of components from a group of nodes,
-    and wait until their pods are gone: steps 7 and 8.
-    """
+    """Steps 7 and 8: remove the manifests from a group of nodes, and wait until the pods end."""
     lab.change(
         f"7/9: mv the manifest of {' and '.join(components)} out of {MANIFESTS}: "
         "the kubelet stops the static pod"
@@ -440,16 +412,14 @@ def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str])
             partial(_list_static_pods, lab, component, group),
             lambda pods: (not pods, _describe(pods)),
             within=60,
-            every=LOOK_API,
+            every=POD_LIST_INTERVAL,
             predicted=3,
         )
 
 
 @contextlib.contextmanager
 def _keep_out_of_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
-    """Take control planes out of the load balancer for the duration of the block,
-    then wait until they are back in.
-    """
+    """Take control planes out of the load balancer for a block, then wait until they are back."""
     for node in nodes:
         lab.node("load-balancer").run(loadbalancer.set_state(node, "drain"))
     yield
@@ -461,16 +431,13 @@ def _keep_out_of_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
 
 def _remove_checkpoint(lab: Lab, nodes: Sequence[str]) -> None:
     lab.say("remove the checkpoint")
+    script = f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"
     for node in nodes:
-        lab.node(node).run(
-            ["sh", "-c", f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"]
-        )
+        lab.node(node).run(["sh", "-c", script])
 
 
 def _await_end_of_checkpoints(lab: Lab, nodes: Sequence[str]) -> None:
-    """Wait until no component runs from a checkpoint's manifest:
-    the DaemonSets' pods have taken over.
-    """
+    """Wait until the DaemonSets' pods have taken over from the checkpoint's static pods."""
     command = ["sh", "-c", f"ls {MANIFESTS} | grep -x -E '({'|'.join(hosted.COMPONENTS)})[.]yaml'"]
 
     def list_manifests() -> list[str]:
@@ -489,69 +456,53 @@ def _await_end_of_checkpoints(lab: Lab, nodes: Sequence[str]) -> None:
 
 
 def _change_daemon_set_once(lab: Lab, daemon_set: str, command: Sequence[str]) -> None:
-    """Run a kubectl command that changes the template of a DaemonSet,
-    until the API has accepted it.
+    """Run a kubectl command that changes a DaemonSet's template, until the API has accepted it.
 
     The command would make another change each time. So it is repeated only if the DaemonSet's
     generation is unchanged.
     """
-    read_generation = (
-        *SYSTEM,
-        "get",
-        "daemonset",
-        daemon_set,
-        "-o",
-        "jsonpath={.metadata.generation}",
-    )
+    field = "jsonpath={.metadata.generation}"
+    read_generation = (*IN_KUBE_SYSTEM, "get", "daemonset", daemon_set, "-o", field)
     old_generation = lab.kubectl_retrying(*read_generation).stdout
 
     def change_unless_done() -> Result:
         generation = lab.kubectl(*read_generation)
-        return lab.kubectl(*SYSTEM, *command) if generation.stdout == old_generation else generation
+        if generation.stdout != old_generation:
+            return generation
+        return lab.kubectl(*IN_KUBE_SYSTEM, *command)
 
     retry.retry_until_answered(change_unless_done, patience=lab.patience)
 
 
 def _await_hosted_pods(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
-    """Wait until the containers of the DaemonSets' pods run on these nodes,
-    and respond themselves.
-    """
+    """Wait until the DaemonSets' own containers run on these nodes, and respond."""
     # The API server comes first, because it is the last to serve: each check takes CPU time from
     # those that start.
     for component in reversed(hosted.COMPONENTS):
         for node in nodes:
-            what = f"the DaemonSet's {component} serves on {node}"
-            _await_command(
-                lab,
-                what,
-                node,
-                [AGENT, "own-serves", component],
-                within=within,
-                predicted=predicted,
-            )
+            expectation = f"the DaemonSet's {component} serves on {node}"
+            command = [AGENT, "own-serves", component]
+            _await_command(lab, expectation, node, command, within=within, predicted=predicted)
 
 
 def _await_command(
-    lab: Lab, what: str, node: str, command: list[str], *, within: float, predicted: float
+    lab: Lab, expectation: str, node: str, command: list[str], *, within: float, predicted: float
 ) -> None:
     """Repeat a command in a node until it succeeds."""
     lab.expect(
-        what,
+        expectation,
         lambda: lab.node(node).run(command, check=False, show=False),
         lambda result: (result.status == 0, f"still waiting: {result.output.strip()}"),
         within=within,
         predicted=predicted,
-        every=LOOK_EACH,
+        every=PROCESS_CHECK_INTERVAL,
     )
 
 
 def _list_static_pods(lab: Lab, component: str, nodes: Sequence[str]) -> list[PodSnapshot]:
     pod_names = {f"{component}-{node}" for node in nodes}
-    return [
-        pod
-        for pod in lab.api.pods("kube-system", f"component={component}")
-        if pod.name in pod_names
-    ]
+    pods = lab.api.pods("kube-system", f"component={component}")
+    return [pod for pod in pods if pod.name in pod_names]
 
 
 def _list_hosted_pods(lab: Lab, component: str = "") -> Sequence[PodSnapshot]:
@@ -562,15 +513,12 @@ def _list_hosted_pods(lab: Lab, component: str = "") -> Sequence[PodSnapshot]:
 def _does_one_serve_on_each(
     nodes: Sequence[str], pods: Sequence[PodSnapshot], old_uids: Collection[str] = ()
 ) -> CheckResult:
-    """Check that one pod serves on each node, that none of them is an old one,
-    and that no other pod is left.
-    """
+    """Check that one new pod serves on each node, and that no other pod is left."""
     serving_pods = [
         pod for pod in pods if pod.ready and not pod.deleting and pod.uid not in old_uids
     ]
-    is_complete = sorted(pod.node for pod in serving_pods) == sorted(nodes) and len(pods) == len(
-        nodes
-    )
+    served_nodes = sorted(pod.node for pod in serving_pods)
+    is_complete = served_nodes == sorted(nodes) and len(pods) == len(nodes)
     return is_complete, f"{len(serving_pods)} of {len(nodes)} serve ({_describe(pods)})"
 
 

@@ -28,26 +28,30 @@ from kubedrill.api import (
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 STATEFUL = "stateful"
 # Seconds from a change of a pod until kube-proxy on each node has followed it.
-PROXY = 5
-# Seconds for which the drill looks on after a clean death would have been over.
-LOOK = 8
+PROXY_SECONDS = 5
+# Seconds for which the drill goes on sampling after a clean death would have been over. In a clean
+# death, a node dies while it is Ready, and Kubernetes soon takes its pods out of their Services.
+OBSERVE_SECONDS = 8
 # Seconds from the taint until requests must stop failing, and until the pods must run elsewhere.
 # The controller manager deletes the dead pods in a round that comes every 20 s.
-RECOVERY, REPLACED = 10, 45
+RECOVERY_LIMIT = 10
+REPLACEMENT_LIMIT = 45
 
 
 @dataclass(frozen=True)
 class Aftermath:
-    """What a sick node's death has left after a clean death would have been over.
+    """The state after a sick node's death, once a clean death would have been over.
+
+    All times are seconds of the run.
 
     Args:
-        window: when the drill looked on, in seconds of the run. So is `eviction`.
+        window: when the drill observed this state.
         is_routed: whether the dead pod still counted as ready then.
     """
 
-    death: float
+    died_at: float
     window: tuple[float, float]
-    eviction: float
+    eviction_due_at: float
     is_routed: bool
 
 
@@ -68,19 +72,21 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
         lab.expect(
             f"{victim.node} reports NotReady", lab.api.nodes, is_sick, within=90, predicted=35
         )
-        eviction = lab.now() + timers.toleration
+        eviction_due_at = lab.now() + timers.toleration
         with lab.fault(KillNode(victim), role="is NotReady"):
-            harm = outwait_a_clean_death(lab, victim.node, timers, eviction)
-            cure = declare_out_of_service(lab, victim.node, tainted=tainted)
+            aftermath = outwait_a_clean_death(lab, victim.node, timers, eviction_due_at)
+            tainted_window = declare_out_of_service(lab, victim.node, tainted=tainted)
     recovery.await_nodes(lab, within=120)
     lab.await_watched()
     recovery.await_requests(lab)
 
     lab.verify()
     when = "after the taint" if tainted else "after a clean death would have been over"
-    took = lab.require_recovery("pod-service", RECOVERY, between=cure, when=when)
+    recovery_seconds = lab.require_recovery(
+        "pod-service", RECOVERY_LIMIT, between=tainted_window, when=when
+    )
     lab.note("the probe from outside also calls the dead worker's node port, which no taint cures")
-    lab.summary = sum_up(lab, harm, took)
+    lab.summary = sum_up(lab, aftermath, recovery_seconds)
 
 
 def run_pods(lab: Lab) -> Target:
@@ -92,22 +98,22 @@ def run_pods(lab: Lab) -> Target:
     pods = workload.run_hello(lab, 2, near=victim.node)
     is_ready = partial(checks.pods_running, count=1)
     pods += lab.assume("the StatefulSet is ready", partial(lab.pods, STATEFUL), is_ready)
-    there = [pod for pod in pods if pod.node == victim.node]
-    lab.assume_true(f"{victim.node} runs one pod of each", len(there) == 2, _locate(pods))
+    victims_pods = [pod for pod in pods if pod.node == victim.node]
+    lab.assume_true(f"{victim.node} runs one pod of each", len(victims_pods) == 2, _locate(pods))
     return lab.target(victim)
 
 
-def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction: float) -> Aftermath:
-    """Let the time pass in which Kubernetes takes the pods of a healthy node that
-    dies out of use.
-    """
-    death, clean = lab.now(), timers.node_grace + timers.node_monitor + PROXY
-    lab.say(f"after a clean death, requests would stop failing within {clean:g} s")
-    lab.hold((clean + LOOK) / lab.cluster.slow)
+def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction_due_at: float) -> Aftermath:
+    """Wait for longer than Kubernetes needs to stop using the pods of a healthy node that dies."""
+    died_at = lab.now()
+    clean_death_seconds = timers.node_grace + timers.node_monitor + PROXY_SECONDS
+    lab.say(f"after a clean death, requests would stop failing within {clean_death_seconds:g} s")
+    lab.hold((clean_death_seconds + OBSERVE_SECONDS) / lab.cluster.slow)
     pods = lab.read(partial(lab.pods, "hello"))
     is_routed = any(pod.node == node and pod.ready and not pod.deleting for pod in pods)
     lab.say(f"the dead pod of hello {'is still in' if is_routed else 'has left'} its Service")
-    return Aftermath(death, (death + clean, lab.now()), eviction, is_routed)
+    window = (died_at + clean_death_seconds, lab.now())
+    return Aftermath(died_at, window, eviction_due_at, is_routed)
 
 
 def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float, float]:
@@ -118,32 +124,30 @@ def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float
         lab.require_seen(
             "the dead node's pods run elsewhere, also the StatefulSet's",
             lambda: [*lab.pods("hello"), *lab.pods(STATEFUL)],
-            lambda pods: (
-                node not in _list_nodes(pods) and checks.pods_running(pods, 3)[0],
-                _locate(pods),
-            ),
-            within=REPLACED,
+            partial(_do_all_run_elsewhere, node),
+            within=REPLACEMENT_LIMIT,
         )
         recovery.await_requests(lab)
         return start, lab.now()
 
 
-def sum_up(lab: Lab, harm: Aftermath, took: float) -> str:
+def sum_up(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> str:
     """Say what the sickness has added to a clean death, and how soon the taint ended that."""
-    start, end = harm.window
-    sent = [
-        sample for sample in lab.monitor.samples()["pod-service"] if start <= sample.start < end
-    ]
-    failed = sum(sample.outcome != "ok" for sample in sent)
-    if not harm.is_routed:
+    start, end = aftermath.window
+    samples = lab.monitor.samples()["pod-service"]
+    requests = [sample for sample in samples if start <= sample.start < end]
+    failed_count = sum(sample.outcome != "ok" for sample in requests)
+    if not aftermath.is_routed:
         return "this cluster took the dead pod out of its Service by itself, as after a clean death"
-    if not failed:
+    if not failed_count:
         lab.doubts.append("the dead pod was still in its Service, but no request was seen to fail")
+    seconds_dead = start - aftermath.died_at
+    seconds_to_eviction = aftermath.eviction_due_at - aftermath.died_at
     return (
-        f"{failed} of {len(sent)} requests still failed {start - harm.death:.0f} s "
-        "after the death, "
-        f"when a clean one would have been over; the eviction was due after "
-        f"{harm.eviction - harm.death:.0f} s; the taint out-of-service ended that in {took:.1f} s"
+        f"{failed_count} of {len(requests)} requests still failed {seconds_dead:.0f} s "
+        "after the death, when a clean one would have been over; "
+        f"the eviction was due after {seconds_to_eviction:.0f} s; "
+        f"the taint out-of-service ended that in {recovery_seconds:.1f} s"
     )
 
 
@@ -151,8 +155,9 @@ def _is_not_ready(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
     return any(node.name == name and not node.ready for node in nodes), "still Ready"
 
 
-def _list_nodes(pods: Sequence[PodSnapshot]) -> list[str]:
-    return [pod.node for pod in pods]
+def _do_all_run_elsewhere(node: str, pods: Sequence[PodSnapshot]) -> CheckResult:
+    has_left = all(pod.node != node for pod in pods)
+    return has_left and checks.pods_running(pods, 3)[0], _locate(pods)
 
 
 def _locate(pods: Sequence[PodSnapshot]) -> str:

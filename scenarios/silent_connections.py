@@ -13,11 +13,9 @@ def silent_connections(lab: Lab) -> None:
     Its negative control adds a controller that has neither pings nor a timeout.
     """
     with check_controllers(lab) as controllers:
-        with lab.fault(
-            SilenceConnections(tuple(names(lab.control_planes()))), role="runs an API server"
-        ):
-            # The undo would let the old connections speak again, so everything must work before it.
-            controllers.await_recovery(
-                Interruption(since=lab.now(), zero=lab.now(), is_silent=True)
-            )
+        planes = tuple(names(lab.control_planes()))
+        with lab.fault(SilenceConnections(planes), role="runs an API server"):
+            # The undo would revive the old connections, so everything must work before it.
+            interruption = Interruption(since=lab.now(), zero=lab.now(), is_silent=True)
+            controllers.await_recovery(interruption)
         controllers.require_recovery()

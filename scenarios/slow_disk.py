@@ -9,7 +9,7 @@ from kubedrill.api import DiskCheck, Lab, recovery, scenario, workload
 # Milliseconds: a busy network disk, a throttled one, and a stall beyond etcd's election timeout.
 DELAYS = (100, 500, 3000)
 # Seconds for which the set-up of `--endpoint` may lead to no API server, although all of them run.
-UNREACHABLE = 3
+UNREACHABLE_LIMIT = 3
 
 
 @scenario(control_planes=3, workers=1, etcd="stacked", endpoint=True)
@@ -34,7 +34,8 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
         check.play("the leader", [check.choose_leader()], delay)
     for delay in delays:
         check.choose_leader()
-        check.play("all members", check.members, delay, healed=healed or delay != delays[-1])
+        is_last = delay == delays[-1]
+        check.play("all members", check.members, delay, healed=healed or not is_last)
     check.await_quick_syncs()
     recovery.await_apis(lab, within=120)
     recovery.await_balancer(lab, within=30)
@@ -43,6 +44,6 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
     lab.verify()
     check.sum_up()
     if lab.endpoint.swapped:
-        check.require_endpoint(UNREACHABLE)
+        check.require_endpoint(UNREACHABLE_LIMIT)
     lab.require_writes()
     lab.require_linearizable()

@@ -1,6 +1,4 @@
-"""The network gets slow: between two nodes, towards a Service,
-and around etcd's leader until it is replaced.
-"""
+"""The network gets slow: between two nodes, towards a Service, and around etcd's leader."""
 
 from __future__ import annotations
 
@@ -23,19 +21,22 @@ from kubedrill.api import (
 )
 
 # Milliseconds for the first two faults.
-DELAY, JITTER = 100, 10
+DELAY_MS = 100
+JITTER_MS = 10
 # Delays around etcd's leader, in election timeouts. A follower begins an election after one or two
 # of those without a heartbeat. A sudden delay is one such silence; after it, heartbeats arrive at
 # their usual rate again.
-STEPS = (0.25, 0.5, 1, 1.5, 2, 3)
+LEADER_DELAY_FACTORS = (0.25, 0.5, 1, 1.5, 2, 3)
 # Milliseconds. `SlowNetwork` takes no longer delay.
-LONGEST = 10_000
+LONGEST_DELAY_MS = 10_000
 # A write takes several round trips of etcd. With more delay than this, they may exceed the probe's
 # timeout of 1 s.
-WRITABLE = 100
+WRITABLE_DELAY_MS = 100
 # Seconds of each fault, unless its delay is longer than half of that.
-LASTS = 6
-_PINGS = 50
+FAULT_SECONDS = 6
+PING_COUNT = 50
+
+Window = tuple[float, float]
 
 
 @scenario(control_planes=3, workers=1, etcd="stacked", kernel=["delay"])
@@ -47,114 +48,141 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
         healed: whether the first delay ends; False is a negative control.
     """
     workload.run_hello(lab, 1)
-    timeout = recovery.read_timers(lab).etcd_timeout
-    steps = [round(1000 * timeout * step) for step in STEPS]
+    election_timeout = recovery.read_timers(lab).etcd_timeout
+    leader_delays = [round(1000 * election_timeout * factor) for factor in LEADER_DELAY_FACTORS]
     lab.baseline(5)
-    _between_nodes(lab, healed=healed)
 
-    with lab.fault(
-        SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY, JITTER),
-        role="the drill's Service",
-    ):
-        began = lab.now()
-        lab.hold(15)  # enough requests for a percentile, even if a busy host sends two a second
-        slow_service = (began, lab.now() - 0.5)
-
-    lost_at, writable = 0, (0.0, 0.0)
-    for delay in sorted({WRITABLE, *(min(step, LONGEST) for step in steps)}):
-        if not _leader_stays(lab, delay):
-            lost_at = delay
-            break
-        writable = lab.span() if delay == WRITABLE else writable
+    delay_between_nodes(lab, healed=healed)
+    slow_service = delay_the_service(lab)
+    fatal_delay, slow_leader = delay_the_leader(lab, leader_delays)
     recovery.await_members(lab, within=60)
     recovery.await_apis(lab, within=60)
     recovery.await_balancer(lab, within=30)
 
     lab.verify()
-    _require_election(lab, lost_at, tolerated=steps[0], certain=steps[-1])
-    # A request takes two round trips: one opens its connection.
-    when, expected = f"while it is {DELAY} ms away", 2 * (DELAY + JITTER) / 1000
-    lab.require_latency("service", expected + 0.15, between=slow_service, when=when)
-    lab.require_failures("service", 0, between=slow_service, when=when)
-    if lost_at > WRITABLE:
-        lab.require_downtime(
-            "api-write", 5, between=writable, when=f"while etcd's leader is {WRITABLE} ms away"
-        )
+    require_election(lab, fatal_delay, tolerated=leader_delays[0], certain=leader_delays[-1])
+    require_slow_but_working_service(lab, slow_service)
+    if fatal_delay > WRITABLE_DELAY_MS:
+        when = f"while etcd's leader is {WRITABLE_DELAY_MS} ms away"
+        lab.require_downtime("api-write", 5, between=slow_leader, when=when)
     lab.require_writes()
 
 
-def _require_election(lab: Lab, lost_at: int, *, tolerated: int, certain: int) -> None:
-    """Require that etcd elected another leader between two delays.
-
-    `lost_at` is 0 if it never did.
-    """
-    longest = min(certain, LONGEST)
-    lab.fact(
-        "etcd lost its leader at a delay of",
-        f"{lost_at} ms" if lost_at else f"more than {longest} ms",
-    )
-    seen = f"it lost its leader at {lost_at} ms" if lost_at else "it never elected another"
-    stays = f"etcd keeps its leader up to {min(tolerated, longest)} ms"
-    if certain <= LONGEST:
-        lab.require(f"{stays}, and elects another by {certain} ms", lost_at > tolerated, seen)
-    else:
-        lab.require(stays, not lost_at or lost_at > tolerated, seen)
-        lab.note(
-            "with this --election-timeout, "
-            f"no delay of up to {LONGEST} ms is sure to cause an election"
-        )
-
-
-def _between_nodes(lab: Lab, *, healed: bool) -> None:
-    """Check with ping that a delay is what was asked for, and that it ends."""
-    worker, plane = lab.workers()[0].name, lab.control_planes()[0].name
-    before = _round_trip(lab, worker, plane)
-    fault: Fault = SlowNetwork((worker,), (plane,), DELAY, JITTER)
+def delay_between_nodes(lab: Lab, *, healed: bool) -> None:
+    """Check with ping that a delay is as long as requested, and that it ends."""
+    worker = lab.workers()[0].name
+    plane = lab.control_planes()[0].name
+    usual_ms = _measure_round_trip(lab, worker, plane)
+    fault: Fault = SlowNetwork((worker,), (plane,), DELAY_MS, JITTER_MS)
     with lab.fault(fault if healed else NotUndone(fault), role="a worker"):
-        added = _round_trip(lab, worker, plane) - before
+        added_ms = _measure_round_trip(lab, worker, plane) - usual_ms
     lab.require(
-        f"a round trip takes {DELAY} ms longer, within 10 %",
-        abs(added - DELAY) <= DELAY / 10,
-        f"{added:.1f} ms",
+        f"a round trip takes {DELAY_MS} ms longer, within 10 %",
+        abs(added_ms - DELAY_MS) <= DELAY_MS / 10,
+        f"{added_ms:.1f} ms",
     )
     lab.expect(
         "a round trip is as fast as before",
-        lambda: _round_trip(lab, worker, plane) - before,
-        lambda added: (added < DELAY / 10, f"{added:.1f} ms longer"),
+        lambda: _measure_round_trip(lab, worker, plane) - usual_ms,
+        lambda added_ms: (added_ms < DELAY_MS / 10, f"{added_ms:.1f} ms longer"),
         within=10,
     )
 
 
-def _round_trip(lab: Lab, node: str, other: str) -> float:
+def delay_the_service(lab: Lab) -> Window:
+    """Delay the packets to hello's Service for a while, and return that part of the run."""
+    fault = SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY_MS, JITTER_MS)
+    with lab.fault(fault, role="the drill's Service"):
+        began_at = lab.now()
+        lab.hold(15)  # enough requests for a percentile, even if a busy host sends two a second
+        return began_at, lab.now() - 0.5
+
+
+def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, Window]:
+    """Delay the packets of etcd's leader ever longer, until etcd elects another.
+
+    Return the delay in milliseconds that caused the election, or 0 if none did. Also return the
+    part of the run in which the delay was WRITABLE_DELAY_MS.
+    """
+    possible_delays = {min(delay, LONGEST_DELAY_MS) for delay in delays}
+    writable_window = (0.0, 0.0)
+    for delay in sorted({WRITABLE_DELAY_MS, *possible_delays}):
+        if not _does_leader_survive(lab, delay):
+            return delay, writable_window
+        if delay == WRITABLE_DELAY_MS:
+            writable_window = lab.span()
+    return 0, writable_window
+
+
+def require_election(lab: Lab, fatal_delay: int, *, tolerated: int, certain: int) -> None:
+    """Require that etcd elected another leader between two delays, in milliseconds.
+
+    Args:
+        fatal_delay: the delay that caused an election; 0 if none did.
+        tolerated: a delay that must not cause an election.
+        certain: a delay that must cause one.
+    """
+    longest_delay = min(certain, LONGEST_DELAY_MS)
+    lab.fact(
+        "etcd lost its leader at a delay of",
+        f"{fatal_delay} ms" if fatal_delay else f"more than {longest_delay} ms",
+    )
+    outcome = (
+        f"it lost its leader at {fatal_delay} ms" if fatal_delay else "it never elected another"
+    )
+    requirement = f"etcd keeps its leader up to {min(tolerated, longest_delay)} ms"
+    if certain <= LONGEST_DELAY_MS:
+        requirement += f", and elects another by {certain} ms"
+        lab.require(requirement, fatal_delay > tolerated, outcome)
+    else:
+        lab.require(requirement, not fatal_delay or fatal_delay > tolerated, outcome)
+        lab.note(
+            "with this --election-timeout, "
+            f"no delay of up to {LONGEST_DELAY_MS} ms is sure to cause an election"
+        )
+
+
+def require_slow_but_working_service(lab: Lab, window: Window) -> None:
+    """Require that the delayed Service lost no request, and was no slower than the delay."""
+    # A request takes two round trips: one opens its connection.
+    expected_seconds = 2 * (DELAY_MS + JITTER_MS) / 1000
+    when = f"while it is {DELAY_MS} ms away"
+    lab.require_latency("service", expected_seconds + 0.15, between=window, when=when)
+    lab.require_failures("service", 0, between=window, when=when)
+
+
+def _measure_round_trip(lab: Lab, node: str, other_node: str) -> float:
     """Return the median of pings from one node to another, in milliseconds."""
-    argv = ["ping", "-c", str(_PINGS), "-i", "0.02", "-W", "2", lab.node(other).address]
+    argv = ["ping", "-c", str(PING_COUNT), "-i", "0.02", "-W", "2", lab.node(other_node).address]
     lab.command(f"{' '.join(argv)}     (on {node})")
-    said = lab.node(node).run(argv, timeout=lab.cluster.limit(30), show=False).stdout
-    return statistics.median(map(float, re.findall(r"time=([0-9.]+) ms", said)))
+    output = lab.node(node).run(argv, timeout=lab.cluster.limit(30), show=False).stdout
+    times = re.findall(r"time=([0-9.]+) ms", output)
+    return statistics.median(map(float, times))
 
 
-def _leader_stays(lab: Lab, delay: int) -> bool:
+def _does_leader_survive(lab: Lab, delay: int) -> bool:
     """Delay the packets of etcd's leader to the other members for a while.
 
     Return whether it led all the time.
     """
     leader = lab.read(lambda: targets.etcd_leader(lab.cluster))
-    others = [name for name in names(lab.control_planes()) if name != leader.node]
-    term = _term(lab, others)
-    with lab.fault(SlowNetwork((leader,), tuple(others), delay), role=f"{leader.role}, {delay} ms"):
-        lab.hold(max(LASTS, 2 * delay / 1000))
-    stays = _term(lab, others) == term
-    lab.say(
-        f"at {delay} ms, {leader.node} "
-        f"{'still leads' if stays else 'has lost its followers: there was an election'}"
-    )
-    return stays
+    followers = [name for name in names(lab.control_planes()) if name != leader.node]
+    old_term = _read_term(lab, followers)
+    fault = SlowNetwork((leader,), tuple(followers), delay)
+    with lab.fault(fault, role=f"{leader.role}, {delay} ms"):
+        lab.hold(max(FAULT_SECONDS, 2 * delay / 1000))
+    is_still_leader = _read_term(lab, followers) == old_term
+    outcome = "still leads" if is_still_leader else "has lost its followers: there was an election"
+    lab.say(f"at {delay} ms, {leader.node} {outcome}")
+    return is_still_leader
 
 
-def _term(lab: Lab, members: Sequence[str]) -> int:
+def _read_term(lab: Lab, members: Sequence[str]) -> int:
     """Return the newest term that members know. Each election begins a new one."""
-    status = ["sh", "-c", f"{etcd.ETCDCTL} endpoint status -w json"]
-    said = lab.read(
-        lambda: [lab.node(name).run(status, timeout=30, show=False).stdout for name in members]
-    )
-    return max(int(term) for text in said for term in re.findall(r'"raftTerm":([0-9]+)', text))
+    command = ["sh", "-c", f"{etcd.ETCDCTL} endpoint status -w json"]
+
+    def read_statuses() -> list[str]:
+        return [lab.node(name).run(command, timeout=30, show=False).stdout for name in members]
+
+    statuses = "\n".join(lab.read(read_statuses))
+    return max(int(term) for term in re.findall(r'"raftTerm":([0-9]+)', statuses))

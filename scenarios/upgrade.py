@@ -38,40 +38,49 @@ from kubedrill.api import (
 )
 
 CHECKPOINT = "before-upgrade"
+CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Seconds. An API server that is told to terminate keeps running for 30 s while clients watch
 # through it. The kubelet checks every 10 to 15 s whether the next one may start, which needs some 5
-# s (see configuration_change.py). With one control plane, the API is away for this time. With
+# s (see configuration_change.py). With one control plane, the API is down for this time. With
 # several, the load balancer uses the others.
-API_SERVER = 30 + 12.5 / 2 + 5
+API_SERVER_SECONDS = 30 + 12.5 / 2 + 5
 # Seconds. etcd, the controller manager and the scheduler exit at once, but the kubelet checks no
 # more often.
-OTHERS = 3 * (12.5 / 2 + 3)
+OTHER_COMPONENTS_SECONDS = 3 * (12.5 / 2 + 3)
 # Seconds. A pod of CoreDNS still responds for 5 s (lameduck), and the second pod waits until the
 # first one is replaced.
-DRAIN, KUBELET = 12, 3
+DRAIN_SECONDS = 12
+KUBELET_SECONDS = 3
 # Seconds. kubeadm changes one static pod after another. Then the new kubelet restarts all of them
 # at the same time: it stops the old ones after 2 s, and probes the new ones after 10 s
 # (initialDelaySeconds of their probes).
-AGAIN = 2 + 5 + 10
-PLANE = OTHERS + API_SERVER + 10 + DRAIN + KUBELET + AGAIN
-WORKER = DRAIN + KUBELET
-# Maximum seconds of the longest outage of reads and of writes: with one control plane, and with
-# several.
-GAPS = {False: (75, 75), True: (3, 6)}
-_TRY = "/root/kubeadm-upgrade-try.yaml"
+SECOND_RESTART_SECONDS = 2 + 5 + 10
+PLANE_SECONDS = (
+    OTHER_COMPONENTS_SECONDS
+    + API_SERVER_SECONDS
+    + 10
+    + DRAIN_SECONDS
+    + KUBELET_SECONDS
+    + SECOND_RESTART_SECONDS
+)
+WORKER_SECONDS = DRAIN_SECONDS + KUBELET_SECONDS
+# Seconds that the longest outage of reads, and that of writes, may last.
+LIMITS_WITH_ONE_PLANE = (75, 75)
+LIMITS_WITH_SEVERAL_PLANES = (3, 6)
+REFUSED_CONFIG_FILE = "/root/kubeadm-upgrade-try.yaml"
 # Checksums of everything that a refused upgrade must not change.
-FOUND = (
+PRINT_CHECKSUMS = (
     "sha256sum /etc/kubernetes/manifests/*.yaml /etc/kubernetes/*.conf "
     "/var/lib/kubelet/config.yaml /usr/bin/kube*"
 )
-IMAGES = "jsonpath={range .items[*]}{range .spec.containers[*]}{.image}{'\\n'}{end}{end}"
+IMAGES_JSONPATH = "jsonpath={range .items[*]}{range .spec.containers[*]}{.image}{'\\n'}{end}{end}"
 
 
-class CutOff(KubedrillError):
-    """The process that ran the upgrade is gone."""
+class _UpgradeInterrupted(KubedrillError):
+    """Stands for the death of the process that ran the upgrade."""
 
 
-class Cutting(Console):
+class _InterruptingConsole(Console):
     """A console that interrupts the upgrade as soon as a certain step begins."""
 
     def __init__(self, step: str) -> None:
@@ -80,12 +89,9 @@ class Cutting(Console):
 
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:
-        """Print when a step ends.
-
-        Raise CutOff instead of beginning the step at which the upgrade is interrupted.
-        """
+        """Run a step as usual, or raise _UpgradeInterrupted if it is the chosen one."""
         if what == self._step:
-            raise CutOff(f"cut off before '{what}'")
+            raise _UpgradeInterrupted(f"cut off before '{what}'")
         with super().step(what):
             yield
 
@@ -101,191 +107,233 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     In its negative control, the Service has a single pod that terminates at once, and no disruption
     budget.
     """
-    platform, console, name = cluster.local_platform(Console()), Console(), lab.cluster.spec.name
-    provider = lab.cluster.spec.provider
-    lab.assume_true(
-        "nodes are not pods, which have no checkpoints", lab.cluster.spec.kind.checkpoints, provider
-    )
-    # Check this before the undo exists, because the undo would restore that old checkpoint.
-    left = CHECKPOINT in [
-        checkpoint.name for checkpoint in checkpoints.listed(platform.provider, name)
-    ]
-    lab.assume_true(
-        "no checkpoint of an earlier drill is left",
-        not left,
-        f"{CHECKPOINT} exists; restore it: "
-        f"invoke restore {CHECKPOINT} --name {name}; then remove it: "
-        f"invoke checkpoint --remove {CHECKPOINT} --name {name}"
-        if left
-        else "none",
-    )
-    stored = user_data.stored(lab.cluster)
-    lab.assume_true(
-        "no other pods store data: the drill restores a checkpoint",
-        not stored,
-        user_data.summary(stored),
-    )
-    with lab.way_back(PutBack(CHECKPOINT), lambda: _put_back(lab, platform, console)):
-        lab.command(f"invoke checkpoint {CHECKPOINT} --name {name}")
+    platform = cluster.local_platform(Console())
+    console = Console()
+    assume_safe_checkpoint(lab, platform)
+    with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
+        lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
         checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
         try:
-            _run(lab, platform, console, replicas, linger)
+            upgrade_under_load(lab, platform, console, replicas, linger)
         finally:
-            if not all(requirement.ok for requirement in lab.requirements) or not lab.requirements:
-                directory = cluster.log_folder(name)
-                # While the nodes are as the drill left them.
-                logs.collect(lab.cluster.nodes, directory)
-                lab.fact("the logs of the nodes, before they were put back", directory)
+            collect_logs_unless_passed(lab)
 
 
-def _run(
+def assume_safe_checkpoint(lab: Lab, platform: cluster.Platform) -> None:
+    """End the drill as inconclusive unless it can restore a checkpoint without harm."""
+    spec = lab.cluster.spec
+    lab.assume_true(
+        "nodes are not pods, which have no checkpoints", spec.kind.checkpoints, spec.provider
+    )
+
+    # Check this before the undo exists, because the undo would restore that old checkpoint.
+    old_checkpoints = checkpoints.listed(platform.provider, spec.name)
+    has_old_checkpoint = any(checkpoint.name == CHECKPOINT for checkpoint in old_checkpoints)
+    advice = (
+        f"{CHECKPOINT} exists; restore it: invoke restore {CHECKPOINT} --name {spec.name}; "
+        f"then remove it: invoke checkpoint --remove {CHECKPOINT} --name {spec.name}"
+    )
+    lab.assume_true(
+        "no checkpoint of an earlier drill is left",
+        not has_old_checkpoint,
+        advice if has_old_checkpoint else "none",
+    )
+
+    stored_data = user_data.stored(lab.cluster)
+    lab.assume_true(
+        "no other pods store data: the drill restores a checkpoint",
+        not stored_data,
+        user_data.summary(stored_data),
+    )
+
+
+def upgrade_under_load(
     lab: Lab, platform: cluster.Platform, console: Console, replicas: int, linger: str
 ) -> None:
-    several = len(lab.control_planes()) > 1
-    old = versions.minor_of(lab.cluster.spec.version())
-    version = build.ensure(
-        platform.docker, versions.next_minor(old), platform.missing, console.say
-    ).store.kubernetes
+    """Play the acts of the drill, between the checkpoint and its restore."""
+    has_several_planes = len(lab.control_planes()) > 1
+    old_minor = versions.minor_of(lab.cluster.spec.version())
+    new_minor = versions.next_minor(old_minor)
+    new_build = build.ensure(platform.docker, new_minor, platform.missing, console.say)
+    version = new_build.store.kubernetes
+    run_pods(lab, replicas, linger)
+    lab.baseline(5)
+
+    try_to_skip_a_minor(lab, platform, old_minor)
+    settings = SettingsCheck(lab)
+    began_at = interrupt_the_upgrade(lab, platform, version)
+    lab.hold(3)
+    lab.say("resume the upgrade: finished steps are not repeated")
+    lab.from_now()
+    upgraded_cluster = _upgrade(lab, platform, console, version)
+    lab.fact(f"from {lab.cluster.spec.version()} to {version} in", f"{lab.now() - began_at:.0f} s")
+    lab.hold(3)
+
+    lab.verify()
+    recovery.note_help_of_balancer(lab)
+    settings.require_kept()
+    require_complete_upgrade(lab, upgraded_cluster, version)
+    lab.require_no_failure("service")
+    lab.require_no_failure("pod-service")
+    read_limit, write_limit = (
+        LIMITS_WITH_SEVERAL_PLANES if has_several_planes else LIMITS_WITH_ONE_PLANE
+    )
+    lab.require_downtime("api-read", read_limit)
+    lab.require_downtime("api-write", write_limit)
+    lab.require_writes()
+
+
+def run_pods(lab: Lab, replicas: int, linger: str) -> None:
+    """Run hello with its Service and, if it has several pods, a PodDisruptionBudget."""
     hello = workload.deployment("hello", replicas, spread=False, everywhere=True, linger=linger)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     if replicas > 1:
         lab.apply(workload.budget("hello", replicas - 1))
     workload.await_hello(lab, replicas)
-    lab.baseline(5)
-    _refused(lab, platform, old)
-    settings = SettingsCheck(lab)
-    order = [*lab.control_planes(), *lab.workers()]
-    second = order[1]
-    lab.say(
-        f"the first attempt is interrupted after the drain of {second.name}, "
-        "before this node gets its new kubelet"
-    )
-    began = lab.from_now()
-    with contextlib.suppress(CutOff):
-        _upgrade(lab, platform, Cutting(f"{second.name}: kubelet {version}"), version)
-    half = status.cluster_status(cluster.attach(platform.provider, lab.cluster.spec.name))
-    seen = {node.name: node.kubernetes for node in half.nodes}
-    told = f"{half.kubernetes}; {', '.join(f'{name}: {seen[name]}' for name in names(order))}"
-    lab.require(
-        "half-way, `invoke status` reports the unfinished upgrade",
-        not half.healthy and f"on its way to {versions.parse(version)}" in half.kubernetes,
-        told,
-    )
-    lab.hold(3)
-    lab.say("resume the upgrade: finished steps are not repeated")
-    lab.from_now()
-    there = _upgrade(lab, platform, console, version)
-    lab.fact(f"from {lab.cluster.spec.version()} to {version} in", f"{lab.now() - began:.0f} s")
-    lab.hold(3)
-    lab.verify()
-    recovery.note_help_of_balancer(lab)
-    settings.require_kept()
-    _complete(lab, there, version)
-    lab.require_no_failure("service")
-    lab.require_no_failure("pod-service")
-    reads, writes = GAPS[several]
-    lab.require_downtime("api-read", reads)
-    lab.require_downtime("api-write", writes)
-    lab.require_writes()
 
 
-def _upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: str) -> Cluster:
-    name, new = lab.cluster.spec.name, versions.parse(version)
-    lab.command(f"invoke upgrade --to {new} --name {name}")
-
-    def done(node: Node) -> None:
-        lab.expect(
-            f"{node.name} has Kubernetes {version}, and accepts new pods",
-            lab.api.nodes,
-            partial(_there, node.name, version),
-            within=60,
-            predicted=PLANE if node.role == "control-plane" else WORKER,
-        )
-        lab.from_now()
-
-    # Leave the probe's pod alone: no controller owns it, so it would not be replaced after a drain.
-    now = cluster.attach(platform.provider, name)
-    return upgrades.upgrade(platform, now, new, console, stay="app!=kubedrill-probe", done=done)
-
-
-def _refused(lab: Lab, platform: cluster.Platform, old: str) -> None:
-    """Check that `invoke upgrade` and kubeadm refuse to skip a minor version,
-    before anything changes.
-    """
-    first = lab.control_planes()[0]
-    before = _found(lab)
-    far = versions.next_minor(versions.next_minor(old))
-    lab.command(f"invoke upgrade --to {far} --name {lab.cluster.spec.name}")
-    said = "the upgrade was not refused"
-    try:
-        upgrades.upgrade(platform, lab.cluster, far, Console())
-    except InvalidSpec as error:
-        said = error.what
-    lab.require(
-        f"`invoke upgrade` refuses to go from {old} to {far}",
-        "more than one minor version" in said,
-        said,
-    )
-    # The checks of CoreDNS are left out, because they would refuse first.
-    lab.command(f"kubeadm upgrade apply v{far}.0     (on {first.name})")
-    config = kubeadm_config.upgrade_config(f"v{far}.0", has_own_dns=True, is_control_plane=True)
-    refused = first.run(
-        [
-            "sh",
-            "-c",
-            f"cat >{_TRY}; kubeadm upgrade apply --yes --config {_TRY}; s=$?; rm {_TRY}; exit $s",
-        ],
-        stdin=config,
-        check=False,
-        timeout=180,
-    )
-    reason = next(
-        (line.strip() for line in refused.output.splitlines() if "too high" in line),
-        refused.output[-200:],
-    )
-    lab.require(
-        f"kubeadm refuses it, too: exit status {refused.status}",
-        refused.status != 0 and "too high" in reason,
-        reason,
-    )
-    same = _found(lab) == before
+def try_to_skip_a_minor(lab: Lab, platform: cluster.Platform, old_minor: str) -> None:
+    """Check that `invoke upgrade` and kubeadm refuse to skip a minor, and change nothing."""
+    plane = lab.control_planes()[0]
+    old_state = _read_upgradable_state(lab)
+    far_minor = versions.next_minor(versions.next_minor(old_minor))
+    _require_refusal_by_kubedrill(lab, platform, old_minor, far_minor)
+    _require_refusal_by_kubeadm(lab, plane, far_minor)
     lab.require(
         "nothing was changed",
-        same,
+        _read_upgradable_state(lab) == old_state,
         "manifests, kubeconfigs, kubelets, binaries and kubeadm-config compared",
     )
 
 
-def _complete(lab: Lab, there: Cluster, version: str) -> None:
+def interrupt_the_upgrade(lab: Lab, platform: cluster.Platform, version: str) -> float:
+    """Upgrade until the second node is drained, and check the status. Return when it began."""
+    nodes = [*lab.control_planes(), *lab.workers()]
+    second_node = nodes[1].name
+    lab.say(
+        f"the first attempt is interrupted after the drain of {second_node}, "
+        "before this node gets its new kubelet"
+    )
+    began_at = lab.from_now()
+    with contextlib.suppress(_UpgradeInterrupted):
+        _upgrade(lab, platform, _InterruptingConsole(f"{second_node}: kubelet {version}"), version)
+
+    half_upgraded = cluster.attach(platform.provider, lab.cluster.spec.name)
+    report = status.cluster_status(half_upgraded)
+    node_versions = {node.name: node.kubernetes for node in report.nodes}
+    node_details = [f"{name}: {node_versions[name]}" for name in names(nodes)]
+    lab.require(
+        "half-way, `invoke status` reports the unfinished upgrade",
+        not report.healthy and f"on its way to {versions.parse(version)}" in report.kubernetes,
+        f"{report.kubernetes}; {', '.join(node_details)}",
+    )
+    return began_at
+
+
+def require_complete_upgrade(lab: Lab, upgraded_cluster: Cluster, version: str) -> None:
+    """Require the new version of all kubelets and components, and a healthy cluster."""
     nodes = lab.read(lab.api.nodes)
-    kubelets = sorted({node.version for node in nodes})
-    lab.require(f"every kubelet is {version}", kubelets == [version], ", ".join(kubelets))
-    closed = [node.name for node in nodes if node.unschedulable]
-    lab.require("every node accepts new pods", not closed, ", ".join(closed) or "none is cordoned")
-    pods = lab.kubectl("--namespace", "kube-system", "get", "pods", "-o", IMAGES).stdout
-    programs = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
-    images = sorted(
-        {line for line in pods.splitlines() if any(f"/{program}:" in line for program in programs)}
+    kubelet_versions = sorted({node.version for node in nodes})
+    lab.require(
+        f"every kubelet is {version}", kubelet_versions == [version], ", ".join(kubelet_versions)
     )
-    installed = [
-        program for program in programs if program != "kube-proxy" or there.spec.has_kube_proxy
-    ]
-    wanted = sorted(f"registry.k8s.io/{program}:{version}" for program in installed)
-    proxy = (
-        f" and kube-proxy has {version}"
-        if there.spec.has_kube_proxy
-        else f" has {version}, and no kube-proxy"
+    cordoned_nodes = [node.name for node in nodes if node.unschedulable]
+    lab.require(
+        "every node accepts new pods",
+        not cordoned_nodes,
+        ", ".join(cordoned_nodes) or "none is cordoned",
     )
-    lab.require(f"every control plane{proxy}", images == wanted, ", ".join(images))
-    seen = status.cluster_status(there)
+    _require_new_images(lab, version, has_kube_proxy=upgraded_cluster.spec.has_kube_proxy)
+    report = status.cluster_status(upgraded_cluster)
     lab.require(
         f"`invoke status` reports a healthy cluster with {version}",
-        seen.healthy and seen.kubernetes == version,
-        f"{seen.kubernetes}, API: {seen.api}",
+        report.healthy and report.kubernetes == version,
+        f"{report.kubernetes}, API: {report.api}",
     )
 
 
-def _put_back(lab: Lab, platform: cluster.Platform, console: Console) -> None:
+def collect_logs_unless_passed(lab: Lab) -> None:
+    """Save the nodes' logs if the drill has not passed. The restore will erase them."""
+    has_passed = lab.requirements and all(requirement.ok for requirement in lab.requirements)
+    if has_passed:
+        return
+    directory = cluster.log_folder(lab.cluster.spec.name)
+    logs.collect(lab.cluster.nodes, directory)
+    lab.fact("the logs of the nodes, before they were put back", directory)
+
+
+def _upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: str) -> Cluster:
+    name = lab.cluster.spec.name
+    target = versions.parse(version)
+    lab.command(f"invoke upgrade --to {target} --name {name}")
+
+    def await_node(node: Node) -> None:
+        lab.expect(
+            f"{node.name} has Kubernetes {version}, and accepts new pods",
+            lab.api.nodes,
+            partial(_is_upgraded, node.name, version),
+            within=60,
+            predicted=PLANE_SECONDS if node.role == "control-plane" else WORKER_SECONDS,
+        )
+        lab.from_now()
+
+    current_cluster = cluster.attach(platform.provider, name)
+    # Leave the probe's pod alone: no controller owns it, so it would not be replaced after a drain.
+    return upgrades.upgrade(
+        platform, current_cluster, target, console, stay="app!=kubedrill-probe", done=await_node
+    )
+
+
+def _require_refusal_by_kubedrill(
+    lab: Lab, platform: cluster.Platform, old_minor: str, far_minor: str
+) -> None:
+    lab.command(f"invoke upgrade --to {far_minor} --name {lab.cluster.spec.name}")
+    reason = "the upgrade was not refused"
+    try:
+        upgrades.upgrade(platform, lab.cluster, far_minor, Console())
+    except InvalidSpec as error:
+        reason = error.what
+    lab.require(
+        f"`invoke upgrade` refuses to go from {old_minor} to {far_minor}",
+        "more than one minor version" in reason,
+        reason,
+    )
+
+
+def _require_refusal_by_kubeadm(lab: Lab, plane: Node, far_minor: str) -> None:
+    version = f"v{far_minor}.0"
+    lab.command(f"kubeadm upgrade apply {version}     (on {plane.name})")
+    # The checks of CoreDNS are left out, because they would refuse first.
+    config = kubeadm_config.upgrade_config(version, has_own_dns=True, is_control_plane=True)
+    file = REFUSED_CONFIG_FILE
+    script = f"cat >{file}; kubeadm upgrade apply --yes --config {file}; s=$?; rm {file}; exit $s"
+    result = plane.run(["sh", "-c", script], stdin=config, check=False, timeout=180)
+    refusals = [line.strip() for line in result.output.splitlines() if "too high" in line]
+    reason = refusals[0] if refusals else result.output[-200:]
+    lab.require(
+        f"kubeadm refuses it, too: exit status {result.status}",
+        result.status != 0 and "too high" in reason,
+        reason,
+    )
+
+
+def _require_new_images(lab: Lab, version: str, *, has_kube_proxy: bool) -> None:
+    listing = lab.kubectl("--namespace", "kube-system", "get", "pods", "-o", IMAGES_JSONPATH).stdout
+    images = set()
+    for image in listing.splitlines():
+        if any(f"/{component}:" in image for component in (*CONTROL_PLANE, "kube-proxy")):
+            images.add(image)
+    components = list(CONTROL_PLANE)
+    if has_kube_proxy:
+        components.append("kube-proxy")
+        requirement = f"every control plane and kube-proxy has {version}"
+    else:
+        requirement = f"every control plane has {version}, and no kube-proxy"
+    expected_images = {f"registry.k8s.io/{component}:{version}" for component in components}
+    lab.require(requirement, images == expected_images, ", ".join(sorted(images)))
+
+
+def _restore_checkpoint(lab: Lab, platform: cluster.Platform, console: Console) -> None:
     """Restore the version that the cluster had before, whatever happened."""
     name = lab.cluster.spec.name
     lab.monitor.stop()
@@ -296,18 +344,22 @@ def _put_back(lab: Lab, platform: cluster.Platform, console: Console) -> None:
     whole_cluster.put_back(platform.provider, name, CHECKPOINT, console)
 
 
-def _found(lab: Lab) -> list[str]:
+def _read_upgradable_state(lab: Lab) -> list[str]:
+    """Return the checksums of each node's files, and the data of kubeadm's ConfigMap."""
     nodes = [*lab.control_planes(), *lab.workers()]
     config = lab.kubectl(
         "--namespace", "kube-system", "get", "configmap", "kubeadm-config", "-o", "jsonpath={.data}"
     )
-    on_disk = [node.run(["sh", "-c", FOUND], check=False, show=False).stdout for node in nodes]
-    return [*on_disk, config.stdout]
+    checksums = [
+        node.run(["sh", "-c", PRINT_CHECKSUMS], check=False, show=False).stdout for node in nodes
+    ]
+    return [*checksums, config.stdout]
 
 
-def _there(name: str, version: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
+def _is_upgraded(name: str, version: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
     node = next((node for node in nodes if node.name == name), None)
     if node is None:
         return False, "not registered"
-    ready, why = checks.nodes_ready(nodes, [name])
-    return ready and not node.unschedulable and node.version == version, f"{node.version}; {why}"
+    is_ready, detail = checks.nodes_ready(nodes, [name])
+    is_upgraded = is_ready and not node.unschedulable and node.version == version
+    return is_upgraded, f"{node.version}; {detail}"

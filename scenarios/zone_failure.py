@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.api import (
@@ -24,11 +25,25 @@ from kubedrill.api import (
     workload,
 )
 
-GRACE, TOLERATE = 20, 5
-TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
+# The node monitor's grace period in a new cluster, and the toleration of the drill's own pods. Both
+# shorten the drill.
+GRACE_SECONDS = 20
+TOLERATION_SECONDS = 5
+TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
 REPLICAS = 3
 # Seconds from NotReady until kube-proxy has dropped the lost pods.
-PROXY = 5
+PROXY_SECONDS = 5
+
+Window = tuple[float, float]
+
+
+@dataclass(frozen=True)
+class DoomedZone:
+    """The zone that fails: a worker in it, and all nodes that fail with it."""
+
+    name: str
+    worker: str
+    nodes: list[str]
 
 
 @scenario(
@@ -47,190 +62,220 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     Args:
         spread: whether hello is spread over the zones; False is a negative control.
     """
-    zone, victim, lost = _choose(lab)
-    names_fail = _allow_for_dns(lab, zone, lost)
+    zone = choose_zone(lab)
+    dns_outage = predict_dns_outage(lab, zone)
     timers = recovery.read_timers(lab)
-    dropped = timers.node_grace + timers.node_monitor + PROXY
-    recovery.say_own_toleration(lab, timers, TOLERATE)
-    others = [node.name for node in lab.cluster.nodes if node.name not in lost]
-    for name in lost:
-        bystanders.assume_killable(lab, name, TOLERATE + 60)
-    deployment = partial(workload.deployment, tolerate=TOLERATE, linger="2s", grace=5)
-    hello = deployment("hello", REPLICAS, spread=spread, over=ZONE, near="" if spread else victim)
-    lab.apply(hello, workload.service("hello", workload.NODE_PORT))
-    lab.apply(deployment("unspread", 2, spread=False, near=victim), workload.service("unspread"))
-    workload.await_hello(lab, REPLICAS)
-    _await_unspread(lab, lost)
-    unspread = lab.watch(f"{lab.namespace}/unspread:80/")
-    lab.baseline(
-        5,
-        inside=next(name for name in names(lab.workers()) if name not in lost),
-        every=0.2,
-        dense=True,
-    )
+    recovery.say_own_toleration(lab, timers, TOLERATION_SECONDS)
+    for node in zone.nodes:
+        bystanders.assume_killable(lab, node, TOLERATION_SECONDS + 60)
+    run_both_applications(lab, zone, spread=spread)
+    unspread_probe = lab.watch(f"{lab.namespace}/unspread:80/")
+    survivor = next(name for name in names(lab.workers()) if name not in zone.nodes)
+    lab.baseline(5, inside=survivor, every=0.2, dense=True)
 
-    cut = _lose(lab, zone, lost, [Partition(name, tuple(others)) for name in lost], "is cut off")
-    _move_back(lab, lost)
-    dead = _lose(lab, zone, lost, [PowerOff((tuple(lost),), orderly=False)], "has no power")
+    cut_off = cut_the_zone_off(lab, zone)
+    move_pods_back(lab, zone)
+    powerless = cut_the_power(lab, zone)
     lab.await_watched()
 
     lab.verify()
-    # This machine still reaches a zone that is cut off, so only a client in another zone sees that
+    recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
+    # Your machine still reaches a zone that is cut off, so only a client in another zone sees that
     # fault.
-    for probe, how, between in (
-        ("pod-service", "is cut off", cut),
-        ("service", "has no power", dead),
+    for probe, limit, window, when in (
+        ("pod-service", 5 + dns_outage, cut_off, f"while {zone.name} is cut off"),
+        ("service", 5, powerless, f"while {zone.name} has no power"),
     ):
-        when = f"while {zone} {how}"
         # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone.
         # Those fail.
-        limit = 5 + names_fail if probe == "pod-service" else 5
-        lab.require_downtime(probe, limit, between=between, when=when, by_chance=True)
-        lab.require_recovery("pod-service", dropped, between=between, when=when)
-        start, end = between
-        down = max(
-            (to - at for at, to in lab.figures(unspread).windows if at < end and to > start),
-            default=0,
-        )
-        lab.require(f"the application in one zone is down {when}", down > 5, f"for {down:.1f} s")
+        lab.require_downtime(probe, limit, between=window, when=when, by_chance=True)
+        lab.require_recovery("pod-service", recovery_limit, between=window, when=when)
+        require_unspread_outage(lab, unspread_probe, window, when)
     lab.require_writes()
 
 
-def _choose(lab: Lab) -> tuple[str, str, list[str]]:
-    """Return a zone, a worker in it, and all nodes that the zone takes with it."""
-    zones = {node.name: node.zone for node in lab.read(lab.api.nodes)}
-    zones |= {
-        node.name: lab.cluster.spec.zone_of(node.name)
-        for node in lab.cluster.nodes
-        if node.role == "etcd"
-    }
-    workers = [name for name in names(lab.workers()) if zones.get(name)]
-    known = sorted({zones[name] for name in workers})
+def choose_zone(lab: Lab) -> DoomedZone:
+    """Choose the zone of the user's watched pods, or else preferably one without CoreDNS."""
+    zone_of = {node.name: node.zone for node in lab.read(lab.api.nodes)}
+    for node in lab.cluster.nodes:
+        if node.role == "etcd":  # Kubernetes does not know these nodes
+            zone_of[node.name] = lab.cluster.spec.zone_of(node.name)
+    workers = [name for name in names(lab.workers()) if zone_of.get(name)]
+    worker_zones = sorted({zone_of[name] for name in workers})
     lab.assume_true(
         "workers are in several zones",
-        len(known) > 1,
-        ", ".join(known) or "none has a zone (up --zones 3)",
+        len(worker_zones) > 1,
+        ", ".join(worker_zones) or "none has a zone (up --zones 3)",
     )
-    with_dns = {zones.get(node) for node in _dns_nodes(lab)}
-    without_dns = [
-        Target(name, "is in a zone without CoreDNS")
-        for name in workers
-        if zones[name] not in with_dns
-    ]
-    default = without_dns[-1] if without_dns else Target(workers[-1], "is the last worker")
-    target = lab.target(lab.aim(workers[::-1]) or default)
-    zone = zones[target.node]
-    lost = [node.name for node in lab.cluster.nodes if zones.get(node.name) == zone]
-    members, planes = names(etcd.etcd_nodes(lab.cluster.nodes)), names(lab.control_planes())
-    if 2 * len(set(members) - set(lost)) <= len(members) or set(planes) <= set(lost):
-        spared = [name for name in lost if name in (*members, *planes)]
-        lab.note(
-            f"{', '.join(spared)} is spared: the control plane would not survive the loss of {zone}"
-        )
-        lost = [name for name in lost if name not in spared]
-    lab.fact(f"nodes of {zone}", ", ".join(lost))
-    return zone, target.node, lost
+
+    dns_zones = {zone_of.get(node) for node in _list_dns_nodes(lab)}
+    workers_without_dns = [name for name in workers if zone_of[name] not in dns_zones]
+    if workers_without_dns:
+        default_victim = Target(workers_without_dns[-1], "is in a zone without CoreDNS")
+    else:
+        default_victim = Target(workers[-1], "is the last worker")
+    victim = lab.target(lab.aim(workers[::-1]) or default_victim)
+
+    zone = zone_of[victim.node]
+    zone_nodes = [node.name for node in lab.cluster.nodes if zone_of.get(node.name) == zone]
+    lost_nodes = _spare_the_control_plane(lab, zone, zone_nodes)
+    lab.fact(f"nodes of {zone}", ", ".join(lost_nodes))
+    return DoomedZone(zone, victim.node, lost_nodes)
 
 
-def _dns_nodes(lab: Lab) -> set[str]:
-    pods = lab.read(lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"))
-    return {pod.node for pod in pods if not pod.deleting}
-
-
-def _allow_for_dns(lab: Lab, zone: str, lost: Sequence[str]) -> float:
+def predict_dns_outage(lab: Lab, zone: DoomedZone) -> float:
     """Return the seconds for which names may fail if the zone is lost.
 
     Each lookup sends several queries. While half of them go to a lost pod of CoreDNS, nearly no
     lookup succeeds.
     """
-    if _dns_nodes(lab).isdisjoint(lost):
+    if _list_dns_nodes(lab).isdisjoint(zone.nodes):
         return 0
     lab.note(
-        f"{zone} has a pod of CoreDNS, so pods can resolve few names until its node is NotReady"
+        f"{zone.name} has a pod of CoreDNS, "
+        "so pods can resolve few names until its node is NotReady"
     )
     timers = recovery.read_timers(lab)
     return timers.node_grace + timers.node_monitor
 
 
-def _await_unspread(lab: Lab, lost: Sequence[str]) -> None:
+def run_both_applications(lab: Lab, zone: DoomedZone, *, spread: bool) -> None:
+    """Run hello across the zones, and the application `unspread` in the doomed zone alone."""
+    deployment = partial(workload.deployment, tolerate=TOLERATION_SECONDS, linger="2s", grace=5)
+    hello_node = "" if spread else zone.worker
+    hello = deployment("hello", REPLICAS, spread=spread, over=ZONE, near=hello_node)
+    lab.apply(hello, workload.service("hello", workload.NODE_PORT))
+    unspread = deployment("unspread", 2, spread=False, near=zone.worker)
+    lab.apply(unspread, workload.service("unspread"))
+    workload.await_hello(lab, REPLICAS)
+    _await_unspread(lab, zone.nodes)
+
+
+def cut_the_zone_off(lab: Lab, zone: DoomedZone) -> Window:
+    """Cut the zone's nodes off from all others until its pods are replaced."""
+    other_nodes = tuple(node.name for node in lab.cluster.nodes if node.name not in zone.nodes)
+    partitions = [Partition(node, other_nodes) for node in zone.nodes]
+    return _lose_zone(lab, zone, partitions, "is cut off")
+
+
+def move_pods_back(lab: Lab, zone: DoomedZone) -> None:
+    """Delete the pods that replaced those of the zone.
+
+    Kubernetes does not move them back by itself.
+    """
+    hello_pods = workload.await_hello(lab, REPLICAS, "the old pods are gone")
+    newest_pod = max(hello_pods, key=lambda pod: pod.started)
+    unspread_pods = lab.read(lambda: lab.pods("unspread"))
+    pod_names = [pod.name for pod in (newest_pod, *unspread_pods)]
+    lab.change("kubectl delete pod: the scheduler places new ones in the zone again")
+    flags = ("--namespace", lab.namespace, "--ignore-not-found", "--wait=false")
+    lab.kubectl_retrying("delete", "pods", *flags, *pod_names)
+
+    hello_pods = workload.await_hello(lab, REPLICAS)
+    pods_in_zone = [pod.name for pod in hello_pods if pod.node in zone.nodes]
+    lab.assume_true(
+        "hello has a pod in the zone again", bool(pods_in_zone), ", ".join(pods_in_zone) or "none"
+    )
+    _await_unspread(lab, zone.nodes)
+    lab.hold(2)
+
+
+def cut_the_power(lab: Lab, zone: DoomedZone) -> Window:
+    """Cut the power of the zone's nodes until its pods are replaced."""
+    power_off = PowerOff((tuple(zone.nodes),), orderly=False)
+    return _lose_zone(lab, zone, [power_off], "has no power")
+
+
+def require_unspread_outage(lab: Lab, probe: str, window: Window, when: str) -> None:
+    """Require that the loss of the zone took down the application that ran only there."""
+    lost_at, back_at = window
+    outages = lab.figures(probe).windows
+    durations = [end - start for start, end in outages if start < back_at and end > lost_at]
+    longest = max(durations, default=0)
+    lab.require(f"the application in one zone is down {when}", longest > 5, f"for {longest:.1f} s")
+
+
+def _spare_the_control_plane(lab: Lab, zone: str, zone_nodes: list[str]) -> list[str]:
+    """Return the nodes of a zone, without those of a control plane that could not bear the loss."""
+    members = names(etcd.etcd_nodes(lab.cluster.nodes))
+    planes = names(lab.control_planes())
+    surviving_members = set(members) - set(zone_nodes)
+    keeps_quorum = 2 * len(surviving_members) > len(members)
+    keeps_api_server = any(plane not in zone_nodes for plane in planes)
+    if keeps_quorum and keeps_api_server:
+        return zone_nodes
+    spared_nodes = [name for name in zone_nodes if name in (*members, *planes)]
+    lab.note(
+        f"{', '.join(spared_nodes)} is spared: "
+        f"the control plane would not survive the loss of {zone}"
+    )
+    return [name for name in zone_nodes if name not in spared_nodes]
+
+
+def _list_dns_nodes(lab: Lab) -> set[str]:
+    pods = lab.read(lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"))
+    return {pod.node for pod in pods if not pod.deleting}
+
+
+def _await_unspread(lab: Lab, lost_nodes: Sequence[str]) -> None:
     pods = lab.assume(
         "the second application is ready",
         lambda: lab.pods("unspread"),
         lambda pods: checks.pods_running(pods, 2),
     )
     nodes = sorted({pod.node for pod in pods})
-    lab.assume_true("all its pods are in the zone", set(nodes) <= set(lost), ", ".join(nodes))
+    lab.assume_true("all its pods are in the zone", set(nodes) <= set(lost_nodes), ", ".join(nodes))
 
 
-def _move_back(lab: Lab, lost: Sequence[str]) -> None:
-    """Delete the pods that replaced those of the zone.
-
-    Kubernetes does not move them back by itself.
-    """
-    replaced = workload.await_hello(lab, REPLICAS, "the old pods are gone")
-    going = [max(replaced, key=lambda pod: pod.started), *lab.read(lambda: lab.pods("unspread"))]
-    lab.change("kubectl delete pod: the scheduler places new ones in the zone again")
-    pods = [pod.name for pod in going]
-    lab.kubectl_retrying(
-        "delete", "pods", "--namespace", lab.namespace, "--ignore-not-found", "--wait=false", *pods
-    )
-    hello = workload.await_hello(lab, REPLICAS)
-    there = [pod.name for pod in hello if pod.node in lost]
-    lab.assume_true("hello has a pod in the zone again", bool(there), ", ".join(there) or "none")
-    _await_unspread(lab, lost)
-    lab.hold(2)
-
-
-def _lose(
-    lab: Lab, zone: str, lost: Sequence[str], faults: Sequence[Fault], how: str
-) -> tuple[float, float]:
+def _lose_zone(lab: Lab, zone: DoomedZone, faults: Sequence[Fault], state: str) -> Window:
     """Lose the zone until its pods are replaced, then wait for its return.
 
     Return when it was lost.
     """
-    detect = recovery.read_timers(lab).not_ready
-    with lab.fault(*faults, role=f"{zone} {how}"):
+    seconds_to_not_ready = recovery.read_timers(lab).not_ready
+    with lab.fault(*faults, role=f"{zone.name} {state}"):
         lab.expect(
-            f"the nodes of {zone} are NotReady",
+            f"the nodes of {zone.name} are NotReady",
             lab.api.nodes,
-            lambda nodes: _gone(nodes, lost),
-            within=2 * detect + 40,
-            predicted=detect,
+            lambda nodes: _are_not_ready(nodes, zone.nodes),
+            within=2 * seconds_to_not_ready + 40,
+            predicted=seconds_to_not_ready,
         )
-        for name, count in (("unspread", 2), ("hello", REPLICAS)):
+        for application, count in (("unspread", 2), ("hello", REPLICAS)):
             lab.expect(
-                f"{name} has {count} ready pods in other zones",
-                partial(lab.pods, name),
-                partial(_elsewhere, lost=lost, count=count),
+                f"{application} has {count} ready pods in other zones",
+                partial(lab.pods, application),
+                partial(_are_ready_elsewhere, lost_nodes=zone.nodes, count=count),
                 within=90,
-                predicted=detect + TOLERATE + 5,
+                predicted=seconds_to_not_ready + TOLERATION_SECONDS + 5,
             )
         recovery.await_requests(lab)
     recovery.await_nodes(lab, within=120, predicted=10)
     lab.expect(
-        f"{zone} takes pods again",
+        f"{zone.name} takes pods again",
         lab.api.nodes,
-        lambda nodes: (not (taints := _taints(nodes, lost)), ", ".join(taints) or "no taint"),
+        lambda nodes: _are_untainted(nodes, zone.nodes),
         within=60,
     )
     return lab.span()
 
 
-def _gone(nodes: Sequence[NodeSnapshot], lost: Sequence[str]) -> CheckResult:
-    ready = [node.name for node in nodes if node.name in lost and node.ready]
-    return not ready, f"still Ready: {', '.join(ready) or 'none'}"
+def _are_not_ready(nodes: Sequence[NodeSnapshot], lost_nodes: Sequence[str]) -> CheckResult:
+    ready_nodes = [node.name for node in nodes if node.name in lost_nodes and node.ready]
+    return not ready_nodes, f"still Ready: {', '.join(ready_nodes) or 'none'}"
 
 
-def _taints(nodes: Sequence[NodeSnapshot], lost: Sequence[str]) -> list[str]:
-    return [
-        taint
-        for node in nodes
-        if node.name in lost
-        for taint in node.taints
-        if taint.startswith("node.kubernetes.io/")
-    ]
+def _are_untainted(nodes: Sequence[NodeSnapshot], lost_nodes: Sequence[str]) -> CheckResult:
+    """Check that Kubernetes has removed its own taints from the nodes that were lost."""
+    taints = []
+    for node in nodes:
+        if node.name in lost_nodes:
+            taints += [taint for taint in node.taints if taint.startswith("node.kubernetes.io/")]
+    return not taints, ", ".join(taints) or "no taint"
 
 
-def _elsewhere(pods: Sequence[PodSnapshot], lost: Sequence[str], count: int) -> CheckResult:
-    ready = sum(pod.ready and not pod.deleting and pod.node not in lost for pod in pods)
-    return ready >= count, f"{ready} of {count}"
+def _are_ready_elsewhere(
+    pods: Sequence[PodSnapshot], lost_nodes: Sequence[str], count: int
+) -> CheckResult:
+    ready_count = sum(pod.ready and not pod.deleting and pod.node not in lost_nodes for pod in pods)
+    return ready_count >= count, f"{ready_count} of {count}"

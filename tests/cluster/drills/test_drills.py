@@ -95,7 +95,7 @@ def hello_then_failover(lab: Lab) -> None:
     lab.assume_true(
         "the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}"
     )
-    function("hello").__globals__["_look"](lab, first, second)
+    function("hello").__globals__["require_working_network"](lab, first, second)
     call_from_the_old_port(lab)
     function("ha-failover")(lab)
     first_fault = lab.spans[0].injected

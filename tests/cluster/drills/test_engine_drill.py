@@ -20,7 +20,7 @@ SPEC = dict(DRILLS[NAME].needs)
 @pytest.fixture(autouse=True)
 def may_be_stopped(lab: Cluster) -> None:
     """Skip where it may not, with the drill's own reason."""
-    if why := function(NAME).__globals__["why_not"](lab):
+    if why := function(NAME).__globals__["find_reason_to_spare_docker"](lab):
         pytest.skip(why)
 
 

@@ -110,7 +110,9 @@ def test_the_drill_passes(used: Cluster, console: Console, name: str) -> None:
     if name == "addon-manager":  # the drill leaves this image on the nodes
         manager.bring_image(used, console.say)
     before = belongings(used)
-    if name == "cold-restart-engine" and (why := function(name).__globals__["why_not"](used)):
+    if name == "cold-restart-engine" and (
+        why := function(name).__globals__["find_reason_to_spare_docker"](used)
+    ):
         run = drilled(used, console, DRILLS[name])
         assert (run.verdict, run.faults) == ("inconclusive", ())
         assert why in run.reason

@@ -27,7 +27,7 @@ def test_the_drill_passes_and_leaves_the_cluster_as_it_was(
     """
     run, _ = runner.run(DRILLS["upgrade"], lab, console)
     demand(run, "passed")
-    reads, writes = function("upgrade").__globals__["GAPS"][True]
+    reads, writes = function("upgrade").__globals__["LIMITS_WITH_SEVERAL_PLANES"]
     budgets = [
         (one.rule["lane"], one.rule["at_most"])
         for one in run.requirements

@@ -324,7 +324,7 @@ class TestDrill:
         assert control.met == [False]
 
     def test_its_pods_are_for_hollow_nodes(self) -> None:
-        made: Any = drill.many(10, 5)
+        made: Any = drill.hollow_deployment(10, 5)
         spec = made["spec"]["template"]["spec"]
         assert spec["nodeSelector"] == {hollow_parts.LABEL: "true"}
         assert {one["key"] for one in spec["tolerations"]} >= {
@@ -334,13 +334,13 @@ class TestDrill:
 
     def test_pods_on_dead_nodes_do_not_count(self) -> None:
         pods = [pod("a", "hollow-1"), pod("b", "hollow-2"), pod("c", "hollow-3", deleting=True)]
-        assert drill._elsewhere(pods, ["hollow-1"], 1) == (
+        assert drill._are_ready_elsewhere(pods, ["hollow-1"], 1) == (
             True,
             "1 of 1 pods run on nodes that live",
         )
-        assert not drill._elsewhere(pods, ["hollow-1"], 2)[0]
+        assert not drill._are_ready_elsewhere(pods, ["hollow-1"], 2)[0]
 
     def test_others_must_stay_ready(self) -> None:
-        assert drill._unready({"a": False, "b": True}, ["a"])[0]
-        assert not drill._unready({"a": False, "b": False}, ["a"])[0]
-        assert not drill._unready({"a": True, "b": True}, ["a"])[0]
+        assert drill._are_only_dead_nodes_unready({"a": False, "b": True}, ["a"])[0]
+        assert not drill._are_only_dead_nodes_unready({"a": False, "b": False}, ["a"])[0]
+        assert not drill._are_only_dead_nodes_unready({"a": True, "b": True}, ["a"])[0]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import asdict
 from types import ModuleType
 from typing import Any
 
@@ -41,7 +42,7 @@ def drill() -> ModuleType:
     ],
 )
 def test_an_answer_is_read(drill: ModuleType, text: str, answer: tuple[int, str, str]) -> None:
-    found = drill.answer_of(text)
+    found = drill.parse_response(text)
     assert (found.status, found.audit, found.message) == answer
 
 
@@ -52,8 +53,8 @@ def test_the_audit_log_is_read(drill: ModuleType) -> None:
         "responseStatus": {"code": 403},
         "annotations": {"authorization.k8s.io/decision": "forbid"},
     }
-    assert drill.told(entry) == ("system:node:worker-1", "forbid", 403)
-    assert drill.told({"user": {}, "responseStatus": {"code": 401}}) == ("", "", 401)
+    assert drill.parse_audit_entry(entry) == ("system:node:worker-1", "forbid", 403)
+    assert drill.parse_audit_entry({"user": {}, "responseStatus": {"code": 401}}) == ("", "", 401)
 
 
 def test_an_answer_without_an_audit_id_is_in_no_log(drill: ModuleType) -> None:
@@ -61,8 +62,8 @@ def test_an_answer_without_an_audit_id_is_in_no_log(drill: ModuleType) -> None:
         script=lambda _node, _call: Result(0, '{"user": {"username": "somebody else"}}\n', "")
     )
     (plane,) = provider.lab(planes=1).nodes
-    assert drill._audit(plane, "1-2")
-    assert drill._audit(plane, "") == {}
+    assert drill._find_audit_entry(plane, "1-2")
+    assert drill._find_audit_entry(plane, "") == {}
 
 
 def test_an_audit_log_is_all_that_is_changed(drill: ModuleType) -> None:
@@ -70,7 +71,7 @@ def test_an_audit_log_is_all_that_is_changed(drill: ModuleType) -> None:
         "kind": "ClusterConfiguration",
         "apiServer": {"certSANs": ["localhost"], "extraArgs": [{"name": "v", "value": "4"}]},
     }
-    after = yaml.safe_load(drill.audited(yaml.safe_dump(before)))
+    after = yaml.safe_load(drill.add_audit_log(yaml.safe_dump(before)))
     flags = {one["name"]: one["value"] for one in after["apiServer"].pop("extraArgs")}
     (volume,) = after["apiServer"].pop("extraVolumes")
     assert flags.pop("v") == "4"
@@ -82,19 +83,19 @@ def test_an_audit_log_is_all_that_is_changed(drill: ModuleType) -> None:
 
 
 def test_each_way_to_be_refused_is_tried_and_each_client_may_something(drill: ModuleType) -> None:
-    tried = drill.trials("worker-1", "worker-2")
+    tried = drill.list_checks("worker-1", "worker-2")
     for user in ("system:serviceaccount:drill:reader", "system:node:worker-1", "system:anonymous"):
-        assert {trial.status for trial in tried if trial.user == user} == {200, 403}
+        assert {trial.status for trial in tried if trial.client.user == user} == {200, 403}
     assert [trial.decision for trial in tried if trial.status == 401] == [""]
     admission = [trial for trial in tried if (trial.status, trial.decision) == (403, "allow")]
     assert admission, "what admission refuses, the authorizers have allowed"
-    words = yaml.safe_dump([vars(trial) for trial in tried])
+    words = yaml.safe_dump([asdict(trial) for trial in tried])
     assert "of-worker-2" in words
 
 
 def test_only_the_control_binds_all_nodes(drill: ModuleType) -> None:
-    assert "system:nodes" not in json.dumps(drill.objects(("worker-1", "worker-2")))
-    assert "system:nodes" in json.dumps(drill.loose())
+    assert "system:nodes" not in json.dumps(drill.reader_and_secrets(("worker-1", "worker-2")))
+    assert "system:nodes" in json.dumps(drill.bind_all_nodes_to_secrets())
 
 
 class TestPutFolder:

@@ -135,7 +135,7 @@ class TestIdentity:
     def test_it_is_of_every_node_and_of_the_published_api(
         self, drill: ModuleType, lab: FakeLab
     ) -> None:
-        found = drill._identity(lab)
+        found = drill._read_identities(lab)
         assert {f"address of {name}" for name in NODES} <= found.keys()
         assert {one.removeprefix("certificates of ") for one in found if "certificates" in one} == {
             *NODES[1:]
@@ -255,7 +255,10 @@ class TestEngine:
             )
 
         monkeypatch.setattr(dockerd, "find_own_docker", refuse)
-        assert drill.why_not(lab.cluster) == "it was not started by `invoke setup`; systemd did"
+        assert (
+            drill.find_reason_to_spare_docker(lab.cluster)
+            == "it was not started by `invoke setup`; systemd did"
+        )
         with pytest.raises(Inconclusive, match="systemd did"):
             drill.run(lab, docker=True)
         assert lab.faults == []

@@ -54,8 +54,8 @@ def test_pods_are_read(drill: ModuleType) -> None:
         item("c", "old", {"running": {}}, deletionTimestamp="2026-01-01T00:00:00Z"),
         unscheduled,
     ]
-    found = drill.pods_of(json.dumps({"items": items}))
-    assert [(pod.name, pod.image, pod.waits, pod.ready) for pod in found] == [
+    found = drill.parse_pods(json.dumps({"items": items}))
+    assert [(pod.name, pod.image, pod.waiting_reason, pod.ready) for pod in found] == [
         ("a", "old", "", True),
         ("b", NEW, "ImagePullBackOff", False),
         ("d", NEW, "", False),
@@ -152,7 +152,7 @@ class TestPullThrough:
             monkeypatch.setattr(
                 lab, "pull", lambda node: lab.upstream_runs and not lab.having.add(node)
             )
-        drill._pulled_through(lab, lab.cluster.nodes, pointed=pointed)
+        drill.roll_out_through_a_cache(lab, lab.cluster.nodes, pointed=pointed)
         return lab
 
     def test_the_cache_gets_it_and_keeps_it(

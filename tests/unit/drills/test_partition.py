@@ -155,12 +155,12 @@ def test_a_write_is_tried_on_the_smaller_side_past_the_balancer(
     drill: ModuleType, lab: FakeLab
 ) -> None:
     drill.partition.body(lab)
-    each = drill.TRIES + 1  # one of them before the cut
+    each = drill.WRITES_PER_CUT + 1  # one of them before the cut
     assert len({named(line) for line in lab.etcd.created}) == len(lab.etcd.created) == 3 * each
     assert [
         number
         for number, line in enumerate(lab.etcd.created)
-        if named(line).startswith(drill.UNCUT)
+        if named(line).startswith(drill.UNCUT_PREFIX)
     ] == [
         0,
         each,
@@ -286,8 +286,8 @@ def test_control_planes_that_tell_different_stories_are_noticed(
     ],
 )
 def test_only_what_was_answered_is_refused(drill: ModuleType, said: str, refused: bool) -> None:
-    assert drill.Try("x", False, said).refused is refused
-    assert not drill.Try("x", True, said).refused
+    assert drill.WriteAttempt("x", False, said).refused is refused
+    assert not drill.WriteAttempt("x", True, said).refused
 
 
 def test_nobody_elected_is_noticed_although_the_old_leader_may_think_it_leads(

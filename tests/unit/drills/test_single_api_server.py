@@ -10,5 +10,8 @@ OLD_ONE_ENDS, KUBELET_NOTICES, NEW_ONE_STARTS = 30, 15, 5
 
 
 def test_the_limits_allow_for_the_kubelets_longest_pause() -> None:
-    limits = [loading.drill("selfhosting").SINGLE_RESTART, *loading.drill("upgrade").GAPS[False]]
+    limits = [
+        loading.drill("selfhosting").SINGLE_RESTART,
+        *loading.drill("upgrade").LIMITS_WITH_ONE_PLANE,
+    ]
     assert min(limits) > OLD_ONE_ENDS + KUBELET_NOTICES + NEW_ONE_STARTS

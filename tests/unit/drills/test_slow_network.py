@@ -28,9 +28,9 @@ def test_the_leader_stays_as_long_as_its_timeout_says(
     monkeypatch: pytest.MonkeyPatch, timeout: float, elects_at: int, *, is_met: bool
 ) -> None:
     drill, lab = loading.drill("slow_network"), MagicMock()
-    for name in ("SlowService", "recovery", "workload", "_between_nodes"):
+    for name in ("SlowService", "recovery", "workload", "delay_between_nodes"):
         monkeypatch.setattr(drill, name, MagicMock())
     drill.recovery.read_timers.return_value = Timers(etcd_timeout=timeout)
-    monkeypatch.setattr(drill, "_leader_stays", lambda _, delay: delay < elects_at)
+    monkeypatch.setattr(drill, "_does_leader_survive", lambda _, delay: delay < elects_at)
     drill.slow_network.body(lab)
     assert all(call.args[1] for call in lab.require.call_args_list) == is_met
