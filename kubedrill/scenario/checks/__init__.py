@@ -1,1 +1,1 @@
-"""What drills check of the control plane, DNS, disks and the API endpoint."""
+"""Checks that drills share: of the control plane, DNS, disks and the API endpoint."""

@@ -25,11 +25,12 @@ if TYPE_CHECKING:
 
 # Seconds from a node's death. client-go gives up a silent connection, and then backs off for up to
 # 30 s.
-_RECONNECT = PING_AFTER + PING_TIMEOUT + 30
-_SETTINGS = {plugins.CILIUM: "k8sServiceHost"}
-_USUAL_SETTING = "KUBERNETES_SERVICE_HOST"
+_RECONNECT_SECONDS = PING_AFTER + PING_TIMEOUT + 30
+# The setting with which a plugin's agents are tied to one API server.
+_API_HOST_SETTINGS = {plugins.CILIUM: "k8sServiceHost"}
+_USUAL_API_HOST_SETTING = "KUBERNETES_SERVICE_HOST"
 # Prints the processes of the pods whose IDs match $0, and then the node's connections to the API.
-_LOOK = f"""\
+_LIST_CONNECTIONS = f"""\
 grep -lE "pod($0)" /proc/[0-9]*/cgroup 2>/dev/null
 ss --no-header --oneline --tcp --numeric --processes --info \
     state established '( dport = :{API_PORT} or dport = :443 )'"""
@@ -57,11 +58,15 @@ class AgentsCheck:
         self._lab = lab
         self._plugin = None if lab.cluster.spec.has_flannel else lab.read(lab.api.plugin)
         self._pod_ids = self._list_pod_ids()
-        connections = {node: lab.read(partial(self._look, node)) for node in self._pod_ids}
-        self._connected_nodes = [node for node in connections if connections[node]]
-        servers = {connection.server for of_node in connections.values() for connection in of_node}
-        direct = [node.name for node in lab.control_planes() if servers == {node.address}]
-        self.only_server = direct[0] if direct else ""
+        self._connected_nodes: list[str] = []
+        servers: set[str] = set()
+        for node in self._pod_ids:
+            connections = lab.read(partial(self._read_connections, node))
+            if connections:
+                self._connected_nodes.append(node)
+            servers.update(connection.server for connection in connections)
+        sole_planes = [plane.name for plane in lab.control_planes() if servers == {plane.address}]
+        self.only_server = sole_planes[0] if sole_planes else ""
         if self._plugin and not self._connected_nodes:
             lab.note(
                 f"the agents of {self._plugin.name} were not checked: "
@@ -70,10 +75,9 @@ class AgentsCheck:
 
     @contextlib.contextmanager
     def requiring_api_without(self, dead_node: str) -> Iterator[None]:
-        """At the end of a block in which a node is dead,
-        require that the agents have heard from the API.
+        """Require that the agents hear from the API during a block in which a node is dead.
 
-        That is checked also if the block gives up a wait, since it may be the cause.
+        This is checked at the block's end, even if a wait in it failed: agents may be the cause.
         """
         died_at = self._lab.now()
         try:
@@ -85,41 +89,47 @@ class AgentsCheck:
 
     def _require_api(self, dead_node: str, died_at: float) -> None:
         lab = self._lab
-        watched = [node for node in self._connected_nodes if node != dead_node]
-        if not self._plugin or not watched:
+        surviving_nodes = [node for node in self._connected_nodes if node != dead_node]
+        if not self._plugin or not surviving_nodes:
             return
-        deaf = list(watched)
+        plugin_name = self._plugin.name
+        # The nodes whose agents have got no data from the API since the death.
+        silent_nodes = list(surviving_nodes)
 
-        def list_deaf() -> list[str]:
-            for node in list(deaf):
+        def update_silent_nodes() -> list[str]:
+            for node in list(silent_nodes):
                 since_death = lab.now() - died_at
-                if any(connection.silent_seconds < since_death for connection in self._look(node)):
-                    deaf.remove(node)
-            return deaf
+                connections = self._read_connections(node)
+                if any(connection.silent_seconds < since_death for connection in connections):
+                    silent_nodes.remove(node)
+            return silent_nodes
 
-        seconds_left = max(5.0, died_at + _RECONNECT - lab.now())
-        # Raises if a node cannot be examined, which must not count as a deaf agent.
-        lab.read(list_deaf)
+        seconds_left = max(5.0, died_at + _RECONNECT_SECONDS - lab.now())
+        # Raises if a node cannot be examined, which must not count as a silent agent.
+        lab.read(update_silent_nodes)
         with (
             contextlib.suppress(TimedOut),
-            live_line.running(f"the agents of {self._plugin.name} to reach the API"),
+            live_line.running(f"the agents of {plugin_name} to reach the API"),
         ):
             lab.expect_quietly(
-                list_deaf, lambda nodes: (not nodes, ", ".join(nodes)), within=seconds_left, every=2
+                update_silent_nodes,
+                lambda nodes: (not nodes, ", ".join(nodes)),
+                within=seconds_left,
+                every=2,
             )
 
-        setting = (
-            _SETTINGS.get(self._plugin.name, _USUAL_SETTING)
-            if dead_node == self.only_server
-            else ""
-        )
+        guilty_setting = ""
+        if dead_node == self.only_server:
+            guilty_setting = _API_HOST_SETTINGS.get(plugin_name, _USUAL_API_HOST_SETTING)
         requirement = lost_agents.require_none(
-            self._plugin.name, dead_node, deaf, len(watched), setting
+            plugin_name, dead_node, silent_nodes, len(surviving_nodes), guilty_setting
         )
         # A busy host may delay a new connection, but it does not choose the server.
-        lab.add_requirement(requirement, [] if setting else [(died_at, lab.now())])
+        excusable_windows = [] if guilty_setting else [(died_at, lab.now())]
+        lab.add_requirement(requirement, excusable_windows)
 
     def _list_pod_ids(self) -> dict[str, list[str]]:
+        """Return the uids of the agents' pods on each node."""
         pod_ids: dict[str, list[str]] = {}
         for agent in self._plugin.agents if self._plugin else ():
             for pod in self._lab.read(partial(self._lab.api.pods, agent.namespace)):
@@ -127,24 +137,25 @@ class AgentsCheck:
                     pod_ids.setdefault(pod.node, []).append(pod.uid)
         return pod_ids
 
-    def _look(self, node: str) -> list[ApiConnection]:
+    def _read_connections(self, node: str) -> list[ApiConnection]:
         # With systemd's cgroups, a pod's ID has underscores.
         pattern = "|".join(self._pod_ids[node]).replace("-", "[-_]")
-        return parse_connections(
-            self._lab.node(node).run(["sh", "-c", _LOOK, pattern], show=False).stdout
-        )
+        result = self._lab.node(node).run(["sh", "-c", _LIST_CONNECTIONS, pattern], show=False)
+        return parse_connections(result.stdout)
 
 
 def parse_connections(output: str) -> list[ApiConnection]:
-    """Return the connections of the listed processes, from the output of _LOOK."""
+    """Return the connections of the listed processes, from the output of _LIST_CONNECTIONS."""
     agent_pids = set(re.findall(r"^/proc/(\d+)/cgroup$", output, re.MULTILINE))
     connections = []
     for line in output.splitlines():
         if agent_pids.isdisjoint(re.findall(r"\bpid=(\d+)", line)):
             continue
-        server = line.split()[3].rpartition(":")[0].strip("[]").removeprefix("::ffff:")
+        peer = line.split()[3]  # such as 10.0.0.1:6443, or [::ffff:10.0.0.1]:6443
+        server = peer.rpartition(":")[0].strip("[]").removeprefix("::ffff:")
         # ss leaves out a time of 0 ms. Without any data, it gives the age of the connection.
         silence = re.search(r"\blastrcv:(\d+)", line)
         if "bytes_received:" in line:
-            connections.append(ApiConnection(server, int(silence[1]) / 1000 if silence else 0))
+            silent_seconds = int(silence[1]) / 1000 if silence else 0
+            connections.append(ApiConnection(server, silent_seconds))
     return connections

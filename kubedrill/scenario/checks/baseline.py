@@ -32,15 +32,18 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
     lab.expect(
         "every API server is ready",
         lambda: client.unready(servers),
-        lambda bad: (not bad, "; ".join(bad)),
+        lambda reasons: (not reasons, "; ".join(reasons)),
         within=120,
     )
     # On a shared cluster, a request to each pod of CoreDNS would need permissions in its namespace.
-    if not lab.shared and any(not pod.deleting for pod in lab.read(lambda: lab.pods(dns.SERVICE))):
+    if lab.shared:
+        return
+    service_pods = lab.read(lambda: lab.pods(dns.SERVICE))
+    if any(not pod.deleting for pod in service_pods):
         lab.expect(
             "every pod of CoreDNS knows the Service of this drill",
-            lambda: _names(lab, cluster.spec.domain),
-            dns.right,
+            lambda: _query_coredns(lab, cluster.spec.domain),
+            dns.check_answers,
             within=90,
         )
 
@@ -49,8 +52,8 @@ def await_probe_pods(lab: Observer) -> None:
     """Wait until the pods that sample from inside have started, or were rejected."""
 
     def have_started(pods: Sequence[PodSnapshot]) -> CheckResult:
-        pending = [pod.name for pod in pods if pod.phase == "Pending"]
-        return bool(pods) and not pending, f"pending: {', '.join(pending) or 'none yet'}"
+        pending_pods = [pod.name for pod in pods if pod.phase == "Pending"]
+        return bool(pods) and not pending_pods, f"pending: {', '.join(pending_pods) or 'none yet'}"
 
     lab.expect(
         "a probe pod runs", lambda: lab.api.pods(probes.NAMESPACE), have_started, within=60, every=1
@@ -69,49 +72,51 @@ def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excu
     """Require that every probe succeeds at the end of the baseline.
 
     Args:
-        find_excuse: returns what may explain a probe that began to fail. The nodes' own work does
-            not explain one that has never succeeded.
+        find_excuse: returns an overload of the host that may explain a failing probe, or None.
 
     Raises:
         Inconclusive: the cluster does not work even before any fault.
     """
 
-    def silent() -> list[str]:
+    def list_failing_probes() -> list[str]:
         return [name for name in monitor.names() if not monitor.works(name)]
 
     try:
-        lab.expect_quietly(silent, lambda names: (not names, ", ".join(names)), within=AGAIN)
+        lab.expect_quietly(
+            list_failing_probes, lambda names: (not names, ", ".join(names)), within=AGAIN
+        )
     except TimedOut as error:
-        failing = silent()
-        if not failing:  # they succeed by now
+        failing_probes = list_failing_probes()
+        if not failing_probes:  # they succeed by now
             return
         excuse = find_excuse()
-        is_of_others = excuse is not None and excuse.overload in ("limit", "others")
-        if not (is_of_others or all(map(monitor.has_worked, failing))):
+        # Load from the nodes' own work does not explain a probe that has never succeeded.
+        is_outside_load = excuse is not None and excuse.overload in ("limit", "others")
+        if not is_outside_load and not all(monitor.has_worked(name) for name in failing_probes):
             excuse = None
-        reason = f"before any fault, all requests failed on: {', '.join(failing)}"
+        reason = f"before any fault, all requests failed on: {', '.join(failing_probes)}"
         raise Inconclusive(reason, excuse) from error
 
 
 def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
-    """Return the API of each control plane: behind the load balancer,
-    one that has failed would go unnoticed.
+    """Return a client for the API server of each control plane.
+
+    Behind the load balancer, a failed server would go unnoticed.
     """
     if lab.shared:
         return {"the API": lab.api}
     planes = [node for node in cluster.nodes if node.role == "control-plane"]
     if len(planes) == 1:
         return {planes[0].name: lab.api}
-    admin, urls = (
-        cluster.admin_conf(),
-        {node.name: f"https://{node.address}:{API_PORT}" for node in planes},
-    )
-    return {
-        name: Kube(kubeconfig.standalone(name, admin, url, cluster.proxy), timeout=cluster.limit(2))
-        for name, url in urls.items()
-    }
+    admin_conf = cluster.admin_conf()
+    servers = {}
+    for plane in planes:
+        url = f"https://{plane.address}:{API_PORT}"
+        config = kubeconfig.standalone(plane.name, admin_conf, url, cluster.proxy)
+        servers[plane.name] = Kube(config, timeout=cluster.limit(2))
+    return servers
 
 
-def _names(lab: Observer, domain: str) -> dns.Told:
-    servers = lab.api.pods("kube-system", "k8s-app=kube-dns")
-    return dns.ask(lab.kubectl, workload.NAMESPACE, lab.pods(dns.SERVICE), servers, domain)
+def _query_coredns(lab: Observer, domain: str) -> dns.DnsAnswers:
+    coredns_pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
+    return dns.ask(lab.kubectl, workload.NAMESPACE, lab.pods(dns.SERVICE), coredns_pods, domain)

@@ -1,4 +1,4 @@
-"""Ask the container runtime of a node what runs there. The API need not answer."""
+"""List a pod's containers through the runtime of its node. This works without the API."""
 
 from __future__ import annotations
 
@@ -21,16 +21,12 @@ class Container:
 
 def containers(node: Node, pod: str) -> list[Container]:
     """Return the running containers of a pod, the newest last."""
-    line = ["crictl", "ps", "--label", f"io.kubernetes.pod.name={pod}", "-o", "json"]
-    told = node.run(line, show=False).stdout
-    if not told.strip():  # seen once on a busy host: Docker did not pass the output on
-        raise CommandFailed(shlex.join(line), 0, told, node.name)
-    found = [
-        Container(
-            container["id"],
-            container["labels"]["io.kubernetes.pod.uid"],
-            int(container["createdAt"]),
-        )
-        for container in json.loads(told)["containers"] or []
-    ]
-    return sorted(found, key=lambda container: container.created)
+    command = ["crictl", "ps", "--label", f"io.kubernetes.pod.name={pod}", "-o", "json"]
+    output = node.run(command, show=False).stdout
+    if not output.strip():  # seen once on a busy host: Docker did not pass the output on
+        raise CommandFailed(shlex.join(command), 0, output, node.name)
+    running_containers = []
+    for entry in json.loads(output)["containers"] or []:
+        pod_uid = entry["labels"]["io.kubernetes.pod.uid"]
+        running_containers.append(Container(entry["id"], pod_uid, int(entry["createdAt"])))
+    return sorted(running_containers, key=lambda container: container.created)

@@ -1,10 +1,10 @@
-"""`DiskCheck`: slow the disks of etcd's members, and observe what gives way."""
+"""`DiskCheck`: slow down the disks of etcd's members, and record which harm each delay does."""
 
 from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from kubedrill.endpoints import causes
@@ -23,43 +23,57 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 
 _MANAGER = "kube-controller-manager"
-_WRITTEN = "slow-disk"
-# A step lasts so many seconds, and so many syncs more. A Lease is given up after 12 s at most.
-_SECONDS, _SYNCS = 3, 4
+_CONFIG_MAP = "slow-disk"
+# A step lasts _STEP_SECONDS plus the time of _STEP_SYNCS delayed syncs. A Lease is given up after
+# 12 s at most.
+_STEP_SECONDS = 3
+_STEP_SYNCS = 4
 # Seconds for which a write is awaited. The probes give up after 1 s.
-_PATIENCE = 15
-_PING, _DIRECT_PING = "api-ping", "api-ping-direct"
+_WRITE_TIMEOUT = 15
+# Names of probes.
+_ENDPOINT_PING = "api-ping"
+_DIRECT_PING = "api-ping-direct"
 
 
 class DiskCheck:
-    """The slow disks of one run. Create it after `lab.baseline`."""
+    """Plays and judges the slow disks of one run. Create it after `lab.baseline`.
+
+    Attributes:
+        members: the nodes of etcd's members.
+        steps: the result of each `play`.
+    """
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._urls = {node.name: etcd_metrics.find_url(node) for node in lab.control_planes()}
+        self._metrics_urls = {
+            node.name: etcd_metrics.find_url(node) for node in lab.control_planes()
+        }
         self._servers = baseline.list_servers(lab, lab.cluster)
-        self._admin = lab.cluster.admin_conf()
-        self._numbers = itertools.count()
-        self._usual: dict[str, float] = {}
-        self._manager = ("", "")
-        self.members = list(self._urls)
+        self._admin_conf = lab.cluster.admin_conf()
+        self._write_numbers = itertools.count()
+        self._usual_sync_ms: dict[str, float] = {}
+        # The controller manager that was last seen to hold the Lease.
+        self._manager_node = ""
+        self._manager_pid = ""
+        self.members = list(self._metrics_urls)
         self.steps: list[DiskStep] = []
-        lab.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": self._name_written()})
+        lab.apply(
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": self._config_map_metadata()}
+        )
 
     def watch_endpoint(self) -> None:
         """Send requests that need no etcd, which tell a slow cluster from a dead endpoint."""
         servers = [f"https://{node.address}:{API_PORT}" for node in self._lab.control_planes()]
-        self._lab.monitor.add_ping(_PING, "the API's endpoint")
+        self._lab.monitor.add_ping(_ENDPOINT_PING, "the API's endpoint")
         self._lab.monitor.add_ping(_DIRECT_PING, "each API server in turn", servers)
 
     def require_endpoint(self, at_most: float) -> None:
         """Limit the seconds for which the endpoint led to no API server, and name the causes."""
         lab = self._lab
-        explained = disk_steps.list_reachable(
-            lab.monitor.samples()[_DIRECT_PING], len(self.members)
-        )
-        lab.probe_limits.of_probes[_PING] = explained
-        lab.require_downtime(_PING, at_most)
+        direct_pings = lab.monitor.samples()[_DIRECT_PING]
+        reachable_periods = disk_steps.list_reachable(direct_pings, len(self.members))
+        lab.probe_limits.of_probes[_ENDPOINT_PING] = reachable_periods
+        lab.require_downtime(_ENDPOINT_PING, at_most)
         if lab.requirements[-1].state == "not met":
             for cause in causes.explain_stall(lab.endpoint.layout) or [causes.UNKNOWN]:
                 lab.note(f"cause: {cause}")
@@ -68,8 +82,9 @@ class DiskCheck:
         """Measure a sync with strace, but without a delay."""
         faults = [SlowDisk(member, 0) for member in self.members]
         with self._lab.folded(""), self._lab.fault(*faults, role="no delay"):
-            self._usual = self._measure_syncs()
-        self._lab.say(f"without a delay, a sync takes {max(self._usual.values()):.0f} ms")
+            self._usual_sync_ms = self._measure_syncs()
+        slowest_ms = max(self._usual_sync_ms.values())
+        self._lab.say(f"without a delay, a sync takes {slowest_ms:.0f} ms")
 
     def choose_leader(self) -> str:
         """Let etcd be led from the node of the active controller manager, and return that node.
@@ -77,64 +92,107 @@ class DiskCheck:
         Otherwise chance would decide whether a slow member is the controller manager's own.
         """
         lab = self._lab
-        ready = "every API server is ready"
         with lab.folded(""):
-            lab.expect(ready, lambda: client.unready(self._servers), _is_empty, within=120)
-            if not self._has_manager():
-                self._await_manager()
-        node = self._manager[0]
-        if not self._read([node])[node].leads:
-            # On busy cores the handover may time out, and the leader may change meanwhile.
-            lab.read(
-                lambda: etcd.move_leader(lab.cluster, targets.etcd_leader(lab.cluster).node, node),
-                within=60,
+            lab.expect(
+                "every API server is ready",
+                lambda: client.unready(self._servers),
+                lambda reasons: (not reasons, "; ".join(reasons)),
+                within=120,
             )
+            if not self._is_manager_running():
+                self._await_manager()
+        node = self._manager_node
+
+        def hand_over() -> None:
+            old_leader = targets.etcd_leader(lab.cluster).node
+            etcd.move_leader(lab.cluster, old_leader, node)
+
+        if not self._read_metrics([node])[node].leads:
+            # On busy cores the handover may time out, and the leader may change meanwhile.
+            lab.read(hand_over, within=60)
         return node
 
     def play(self, where: str, members: Sequence[str], delay: int, *, healed: bool = True) -> None:
-        """Delay the syncs of some members for a while, and add a step."""
+        """Delay the syncs of some members for a while, and add the result to `steps`.
+
+        Args:
+            where: the members in words, such as 'the leader'.
+            delay: milliseconds.
+        """
         lab = self._lab
         faults: list[Fault] = [SlowDisk(member, delay) for member in members]
-        lab.moments.pause()
-        before = self._read(self.members)
+        if not healed:
+            faults = [NotUndone(fault) for fault in faults]
         role = f"{delay} ms on {where}"
-        with lab.folded(""), lab.fault(*(faults if healed else map(NotUndone, faults)), role=role):
-            first = self._read(members)
+        lab.moments.pause()
+
+        before_fault = self._read_metrics(self.members)
+        with lab.folded(""), lab.fault(*faults, role=role):
+            at_start = self._read_metrics(members)
             with live_line.running(f"writes with {role}"):
-                write, unready = self._observe(lab.cluster.limit(_SECONDS) + _SYNCS * delay / 1000)
-            last = self._read(members)
-        after = self._read(self.members)
-        for member in members:
-            usual = self._usual[member]
-            if doubt := disk_steps.doubt_delay(delay, usual, first[member], last[member]):
-                lab.doubts.append(f"with {role}, etcd on {member} {doubt}")
-        means = [last[member].mean_sync_since(first[member]) or 0 for member in members]
-        lab.fact(f"etcd's mean sync with {role}", ", ".join(f"{mean:.0f} ms" for mean in means))
-        changes = max(after[name].leader_changes - before[name].leader_changes for name in after)
-        step = DiskStep(where, delay, write, int(max(0, changes)), unready, not self._has_manager())
+                seconds = lab.cluster.limit(_STEP_SECONDS) + _STEP_SYNCS * delay / 1000
+                slowest_write, unready_count = self._observe(seconds)
+            at_end = self._read_metrics(members)
+        after_undo = self._read_metrics(self.members)
+        self._confirm_delay(role, delay, at_start, at_end)
+
+        leader_changes = max(
+            after_undo[member].leader_changes - before_fault[member].leader_changes
+            for member in after_undo
+        )
+        step = DiskStep(
+            where=where,
+            delay=delay,
+            write=slowest_write,
+            leader_changes=int(max(0, leader_changes)),
+            unready=unready_count,
+            lost_lease=not self._is_manager_running(),
+        )
         self.steps.append(step)
         lab.readings += step.list_readings()
         lab.say(f"{step}: {', '.join(step.harms) or 'nothing gave way'}")
 
     def await_quick_syncs(self) -> None:
-        """Expect that no member is left with half of the shortest delay."""
-        limit = max(self._usual.values()) + min(step.delay for step in self.steps) / 2
+        """Wait until no member's syncs are delayed any more, not even by half the least delay."""
+        shortest_delay = min(step.delay for step in self.steps)
+        limit_ms = max(self._usual_sync_ms.values()) + shortest_delay / 2
         self._lab.expect(
             "etcd's syncs are as quick as before",
             lambda: max(self._measure_syncs().values()),
-            lambda mean: (mean < limit, f"{mean:.0f} ms"),
+            lambda mean_ms: (mean_ms < limit_ms, f"{mean_ms:.0f} ms"),
             within=15,
         )
 
     def sum_up(self) -> None:
-        """Let the result name the first delay of each harm, and the alert that comes before it."""
+        """Write the summary: the first delay of each harm, and an alert that comes earlier."""
         self._lab.summary = f"no write was lost; {disk_steps.summarize(self.steps)}"
         self._lab.note(disk_steps.advise_alert(self.steps))
 
+    def _confirm_delay(
+        self,
+        role: str,
+        delay: int,
+        at_start: Mapping[str, EtcdMetrics],
+        at_end: Mapping[str, EtcdMetrics],
+    ) -> None:
+        """Report the syncs that etcd itself measured, and add a doubt if they lack the delay."""
+        mean_syncs = []
+        for member in at_start:
+            usual_ms = self._usual_sync_ms[member]
+            doubt = disk_steps.doubt_delay(delay, usual_ms, at_start[member], at_end[member])
+            if doubt:
+                self._lab.doubts.append(f"with {role}, etcd on {member} {doubt}")
+            mean_ms = at_end[member].mean_sync_since(at_start[member]) or 0
+            mean_syncs.append(f"{mean_ms:.0f} ms")
+        self._lab.fact(f"etcd's mean sync with {role}", ", ".join(mean_syncs))
+
     def _observe(self, seconds: float) -> tuple[float, int]:
-        """Return the seconds of the slowest write, and how many API servers were not ready."""
+        """Write for some seconds, and watch the API servers meanwhile.
+
+        Return the seconds of the slowest write, and how many API servers were not ready.
+        """
         lab = self._lab
-        end = lab.now() + seconds
+        ends_at = lab.now() + seconds
 
         def becomes_unready(name: str) -> bool:
             with contextlib.suppress(TimedOut):
@@ -146,66 +204,71 @@ class DiskCheck:
                 return True
             return False
 
-        writes = []
+        write_seconds = []
         with ThreadPoolExecutor(len(self._servers)) as pool:
-            unready = pool.map(becomes_unready, self._servers)
-            while (began := lab.now()) < end:
+            were_unready = pool.map(becomes_unready, self._servers)
+            while (began_at := lab.now()) < ends_at:
                 with contextlib.suppress(TimedOut):
-                    lab.read(self._write, within=_PATIENCE)
-                writes.append(min(lab.now() - began, lab.cluster.limit(_PATIENCE)))
+                    lab.read(self._write, within=_WRITE_TIMEOUT)
+                write_seconds.append(min(lab.now() - began_at, lab.cluster.limit(_WRITE_TIMEOUT)))
                 lab.hold(0.2)
-            return max(writes), sum(unready)
+            return max(write_seconds), sum(were_unready)
 
     def _write(self) -> None:
         """Write over a new connection, so that the load balancer chooses a server."""
-        api = Kube(self._admin, timeout=self._lab.cluster.limit(_PATIENCE))
-        data = {"number": str(next(self._numbers))}
-        api.replace_config_map({"metadata": self._name_written(), "data": data})
+        api = Kube(self._admin_conf, timeout=self._lab.cluster.limit(_WRITE_TIMEOUT))
+        data = {"number": str(next(self._write_numbers))}
+        api.replace_config_map({"metadata": self._config_map_metadata(), "data": data})
 
-    def _name_written(self) -> dict[str, str]:
-        return {"name": _WRITTEN, "namespace": self._lab.namespace}
+    def _config_map_metadata(self) -> dict[str, str]:
+        return {"name": _CONFIG_MAP, "namespace": self._lab.namespace}
 
     def _await_manager(self) -> None:
+        """Wait until a controller manager is active, and remember its node and process."""
         lab = self._lab
-        renewed = lab.read(lab.api.leaders).get(_MANAGER, 0)
+        last_renewal = lab.read(lab.api.leaders).get(_MANAGER, 0)
         lab.expect(
             "a controller manager renews its Lease",
             lambda: lab.api.leaders().get(_MANAGER, 0),
-            lambda moment: (moment > renewed, "no renewal yet"),
+            lambda renewal: (renewal > last_renewal, "no renewal yet"),
             within=120,
         )
         node = lab.read(lambda: targets.lease_holder(lab.cluster, _MANAGER)).node
-        self._manager = (node, self._find_manager(node))
+        self._manager_pid = self._find_manager_pid(node)
+        self._manager_node = node
 
-    def _has_manager(self) -> bool:
-        """A controller manager exits when it loses its Lease, long before the API shows another."""
-        node, process = self._manager
-        return bool(process) and self._find_manager(node) == process
+    def _is_manager_running(self) -> bool:
+        """Return whether the remembered controller manager still runs, and so has its Lease.
 
-    def _find_manager(self, node: str) -> str:
+        It exits when it loses the Lease, long before the API shows another holder.
+        """
+        if not self._manager_pid:
+            return False
+        return self._find_manager_pid(self._manager_node) == self._manager_pid
+
+    def _find_manager_pid(self, node: str) -> str:
         timeout = self._lab.cluster.limit(30)
         pidof = ["pidof", _MANAGER]
         return self._lab.node(node).run(pidof, check=False, show=False, timeout=timeout).stdout
 
     def _measure_syncs(self) -> dict[str, float]:
-        first = self._read(self.members)
+        """Return each member's mean sync over the next 2 s, in milliseconds."""
+        old_metrics = self._read_metrics(self.members)
         self._lab.hold(2)
         means = {}
-        for member, last in self._read(self.members).items():
-            mean = last.mean_sync_since(first[member])
-            if mean is None:
+        for member, metrics in self._read_metrics(self.members).items():
+            mean_ms = metrics.mean_sync_since(old_metrics[member])
+            if mean_ms is None:
                 self._lab.assume_true(f"etcd on {member} syncs", False, "not once in 2 s")
-            means[member] = mean or 0.0
+            means[member] = mean_ms or 0.0
         return means
 
-    def _read(self, members: Sequence[str]) -> dict[str, EtcdMetrics]:
-        def read(member: str) -> EtcdMetrics:
-            node, seconds = self._lab.node(member), self._lab.cluster.limit(20)
-            return self._lab.read(lambda: etcd_metrics.read(node, self._urls[member], seconds))
+    def _read_metrics(self, members: Sequence[str]) -> dict[str, EtcdMetrics]:
+        def read_member(member: str) -> EtcdMetrics:
+            node = self._lab.node(member)
+            timeout = self._lab.cluster.limit(20)
+            url = self._metrics_urls[member]
+            return self._lab.read(lambda: etcd_metrics.read(node, url, timeout))
 
         with ThreadPoolExecutor() as pool:
-            return dict(zip(members, pool.map(read, members), strict=True))
-
-
-def _is_empty(reasons: Sequence[str]) -> tuple[bool, str]:
-    return not reasons, "; ".join(reasons)
+            return dict(zip(members, pool.map(read_member, members), strict=True))

@@ -1,7 +1,8 @@
-"""What the control plane did at each delay of etcd's disk, and what follows from it. Pure."""
+"""The result of each delay of etcd's disk, and the conclusions from all of them. No I/O."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby
@@ -13,6 +14,7 @@ from kubedrill.results.run import DrillFigure, Sample
 
 # Seconds: Kubernetes' objective for a write (API call latency, in the SLOs of SIG Scalability).
 SLOW_WRITE = 1.0
+# The share by which a measured delay may differ from the injected one.
 TOLERANCE = 0.1
 _HARMS = (
     f"a write took over {SLOW_WRITE:g} s",
@@ -24,11 +26,12 @@ _HARMS = (
 
 @dataclass(frozen=True)
 class DiskStep:
-    """One delay, in milliseconds, on some members.
+    """The result of one delay on some members of etcd.
 
     Args:
-        where: the members in words: 'the leader'.
-        write: the seconds of the slowest write, with its further tries. A stall delays only one.
+        where: the members in words, such as 'the leader'.
+        delay: milliseconds.
+        write: the seconds of the slowest write, with its retries. A stall delays only one write.
         unready: the number of API servers whose /readyz failed at least once.
     """
 
@@ -44,9 +47,9 @@ class DiskStep:
 
     @property
     def harms(self) -> list[str]:
-        """What gave way, in words."""
-        seen = (self.write > SLOW_WRITE, self.leader_changes, self.unready, self.lost_lease)
-        return [harm for harm, is_seen in zip(_HARMS, seen, strict=True) if is_seen]
+        """The harms that this delay did, in words."""
+        symptoms = (self.write > SLOW_WRITE, self.leader_changes, self.unready, self.lost_lease)
+        return [harm for harm, symptom in zip(_HARMS, symptoms, strict=True) if symptom]
 
     def list_readings(self) -> list[DrillFigure]:
         """Return the step's row in the table of the result."""
@@ -58,46 +61,49 @@ class DiskStep:
         ]
 
 
-def doubt_delay(delay: int, usual: float, first: EtcdMetrics, last: EtcdMetrics) -> str:
+def doubt_delay(delay: int, usual_ms: float, at_start: EtcdMetrics, at_end: EtcdMetrics) -> str:
     """Return why a member's metrics do not confirm a delay beyond its usual sync; '' if they do."""
-    if last.has_restarted_since(first):
+    if at_end.has_restarted_since(at_start):
         return "restarted, and so escaped the delay"
-    mean = last.mean_sync_since(first)
-    if mean is None:
+    mean_ms = at_end.mean_sync_since(at_start)
+    if mean_ms is None:
         return "finished no sync"
-    if not delay * (1 - TOLERANCE) <= mean <= usual + delay * (1 + TOLERANCE):
-        return f"measured {mean:.0f} ms for a sync, and {usual:.0f} ms without the delay"
+    shortest_ms = delay * (1 - TOLERANCE)
+    longest_ms = usual_ms + delay * (1 + TOLERANCE)
+    if not shortest_ms <= mean_ms <= longest_ms:
+        return f"measured {mean_ms:.0f} ms for a sync, and {usual_ms:.0f} ms without the delay"
     return ""
 
 
-def list_reachable(pings: Sequence[Sample], servers: int) -> list[Explanation]:
-    """Return the times in which all API servers responded in turn.
+def list_reachable(pings: Sequence[Sample], server_count: int) -> list[Explanation]:
+    """Return the periods in which all API servers responded to pings in turn.
 
-    No load excuses their endpoint then.
+    If their endpoint fails in such a period, load on the host is no excuse.
     """
-    series = groupby(outages.in_order(pings), lambda ping: ping.outcome == "ok")
-    good = [list(group) for is_good, group in series if is_good]
     reason = "each API server responded at its own address"
-    return [
-        Explanation(group[0].start, group[-1].end, reason)
-        for group in good
-        if len(group) >= servers
-    ]
+    periods = []
+    for is_good, group in groupby(outages.in_order(pings), lambda ping: ping.outcome == "ok"):
+        series = list(group)
+        if is_good and len(series) >= server_count:
+            periods.append(Explanation(series[0].start, series[-1].end, reason))
+    return periods
 
 
 def summarize(steps: Sequence[DiskStep]) -> str:
     """Return the shortest delay at which each harm was seen."""
     parts = []
     for harm in _HARMS:
-        if harmed := [step for step in steps if harm in step.harms]:
-            parts.append(f"{harm} from {min(harmed, key=lambda step: step.delay)}")
+        harmful_steps = [step for step in steps if harm in step.harms]
+        if harmful_steps:
+            mildest_step = min(harmful_steps, key=lambda step: step.delay)
+            parts.append(f"{harm} from {mildest_step}")
     return ", ".join(parts) or f"nothing gave way up to {max(step.delay for step in steps)} ms"
 
 
 def advise_alert(steps: Sequence[DiskStep]) -> str:
-    """Return an alert at the longest delay below all that did harm."""
-    harmful = [step.delay for step in steps if step.harms]
-    harmless = [step.delay for step in steps if all(step.delay < delay for delay in harmful)]
-    threshold = max(harmless, default=10)  # etcd's FAQ: the p99 should be below 10 ms
+    """Suggest a Prometheus alert at the longest delay that is shorter than every harmful one."""
+    first_harmful_delay = min((step.delay for step in steps if step.harms), default=math.inf)
+    harmless_delays = [step.delay for step in steps if step.delay < first_harmful_delay]
+    threshold = max(harmless_delays, default=10)  # etcd's FAQ: the p99 should be below 10 ms
     query = f"histogram_quantile(0.99, rate({SYNCS}_bucket[5m]))"
     return f"in production, alert at the latest on {query} > {threshold / 1000:g}"

@@ -1,10 +1,10 @@
 """Check that every CoreDNS pod knows the current address of a Service.
 
-A CoreDNS pod that lost the API for a while keeps answering from its old data. It asks the API again
-after up to a minute: client-go's reflector waits 30 s at most, and up to twice that at random. So
-if a drill begins soon after one that took the API down, CoreDNS may still give the address of the
-earlier drill's Service. Half of the requests of the drill `images` once went to such an old
-address.
+A CoreDNS pod that lost the API for a while keeps responding from its old data. It contacts the API
+again after up to a minute: client-go's reflector waits 30 s at most, and up to twice that at
+random. So if a drill begins soon after one that took the API down, CoreDNS may still give the
+address of the earlier drill's Service. Half of the requests of the drill `images` once went to such
+an old address.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config.spec import DOMAIN
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.system.shell import Result
@@ -21,67 +22,67 @@ SERVICE = "hello"
 
 
 @dataclass(frozen=True)
-class Told:
-    """The address of a Service, and the answers of the CoreDNS pods.
+class DnsAnswers:
+    """The real address of a Service, and the address that each CoreDNS pod gives for it.
 
     Args:
-        answers: {CoreDNS pod: the address that it gives}.
+        answers: {name of a CoreDNS pod: address}.
     """
 
     address: str
     answers: Mapping[str, str]
 
 
+@old_parameters(asking="service_pods", dns="coredns_pods")
 def ask(
     kubectl: Callable[..., Result],
     namespace: str,
-    asking: Sequence[PodSnapshot],
-    dns: Sequence[PodSnapshot],
+    service_pods: Sequence[PodSnapshot],
+    coredns_pods: Sequence[PodSnapshot],
     domain: str = DOMAIN,
-) -> Told:
-    """Ask each CoreDNS pod for the address of the Service `hello`.
+) -> DnsAnswers:
+    """Query each ready CoreDNS pod for the address of the Service `hello`.
 
-    The queries run in a ready pod of the Service. If there is none, nothing is asked.
-
-    Args:
-        asking: the pods of the Service.
-        dns: the CoreDNS pods.
+    The queries run in a ready pod of that Service. If there is none, the result is empty.
     """
-    ready = [pod for pod in asking if pod.ready and not pod.deleting]
-    if not ready:
-        return Told("", {})
-    read = ("get", "service", SERVICE, "--namespace", namespace, "-o", "jsonpath={.spec.clusterIP}")
-    name, inside = (
-        f"{SERVICE}.{namespace}.svc.{domain}.",
-        ("exec", "--namespace", namespace, ready[0].name, "--"),
-    )
-    answers = {
-        pod.name: kubectl(
-            *inside, "dig", "+short", "+time=2", "+tries=1", f"@{pod.ip}", name, record(pod.ip)
-        ).stdout.strip()
-        for pod in dns
-        if pod.ready and not pod.deleting
-    }
-    return Told(kubectl(*read).stdout.strip(), answers)
+    clients = _list_ready(service_pods)
+    if not clients:
+        return DnsAnswers("", {})
+    in_client = ("exec", "--namespace", namespace, clients[0].name, "--")
+    name = f"{SERVICE}.{namespace}.svc.{domain}."
+    answers = {}
+    for server in _list_ready(coredns_pods):
+        dig = ("dig", "+short", "+time=2", "+tries=1", f"@{server.ip}", name, record(server.ip))
+        answers[server.name] = kubectl(*in_client, *dig).stdout.strip()
+    get_service = ("get", "service", SERVICE, "--namespace", namespace)
+    cluster_ip = kubectl(*get_service, "-o", "jsonpath={.spec.clusterIP}").stdout.strip()
+    return DnsAnswers(cluster_ip, answers)
 
 
 def record(address: str) -> str:
-    """Return the type of DNS record for addresses of this one's IP family."""
+    """Return the type of DNS record, A or AAAA, for the IP family of an address."""
     return "AAAA" if ":" in address else "A"
 
 
-def right(told: Told) -> CheckResult:
+@old_parameters(told="lookup")
+def check_answers(lookup: DnsAnswers) -> CheckResult:
     """Check that there are CoreDNS pods, and that each gives the Service's current address."""
-    if not told.answers:
-        return False, f"no pod of {'CoreDNS' if told.address else SERVICE} is ready"
-    wrong = [
-        f"{pod} says {said or 'nothing'}"
-        for pod, said in told.answers.items()
-        if said != told.address
-    ]
-    return (
-        not wrong,
-        f"{SERVICE} is {told.address}; {', '.join(wrong)}"
-        if wrong
-        else f"{len(told.answers)} agree",
-    )
+    if not lookup.answers:
+        unready_application = "CoreDNS" if lookup.address else SERVICE
+        return False, f"no pod of {unready_application} is ready"
+    mistakes = []
+    for pod, address in lookup.answers.items():
+        if address != lookup.address:
+            mistakes.append(f"{pod} says {address or 'nothing'}")
+    if mistakes:
+        return False, f"{SERVICE} is {lookup.address}; {', '.join(mistakes)}"
+    return True, f"{len(lookup.answers)} agree"
+
+
+def _list_ready(pods: Sequence[PodSnapshot]) -> list[PodSnapshot]:
+    return [pod for pod in pods if pod.ready and not pod.deleting]
+
+
+# Names of earlier releases.
+Told = DnsAnswers
+right = check_answers

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
 
 from kubedrill.endpoints import causes
 from kubedrill.endpoints.causes import Harm, SlowFailover
@@ -21,21 +20,32 @@ from kubedrill.judge.findings import failovers
 from kubedrill.judge.findings.failovers import PROBES
 from kubedrill.judge.limits import RECOVERY_TIME, Doubt, RequestLimit
 from kubedrill.judge.verdict import InterruptedWithResults, Unmet
-from kubedrill.results.run import Failover, Requirement, Window
+from kubedrill.results.run import Failover, Recovery, Requirement, Window
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 from kubedrill.terminal.console import several
 
 # Seconds that a fault lasts at least, and at most unless the limit is longer. The kubelet restarts
-# a hung API server after 80 s. A fault from which nothing can recover is brief.
-_SHORTEST, _LONGEST, _BRIEF = 12, 60, 3
-# A proxy that cannot see a silent server tries it again and again, with calm times in between.
-_UNCHECKED = 35
+# a hung API server after 80 s.
+_SHORTEST_FAULT = 12
+_LONGEST_FAULT = 60
+# Seconds of a fault from which nothing can recover, such as the loss of the only load balancer.
+_HOPELESS_FAULT = 3
+# Seconds of a fault that the proxy's health checks cannot see. The proxy then tries the silent
+# server again and again, with calm times in between.
+_UNCHECKED_FAULT = 35
 
 
 @dataclass(frozen=True)
-class _Played:
+class _PlayedFault:
+    """A fault that was injected and undone.
+
+    Args:
+        was_holder: whether the node held the floating address when the fault began.
+        is_limited: whether clients must recover in time while the fault lasts.
+    """
+
     title: str
     harm: Harm
     node: str
@@ -45,23 +55,26 @@ class _Played:
 
 
 class FailoverCheck:
-    """The failovers of one run. Create it after `lab.baseline`.
+    """Plays and judges the failovers of one run. Create it after `lab.baseline`.
 
     Args:
         within: seconds that a recovery may take, unless `--within` limits it.
     """
 
     def __init__(self, lab: Lab, within: float) -> None:
-        self._lab, self._endpoint = lab, lab.endpoint
-        api = lab.probe_limits.take_over("api-read", RECOVERY_TIME, within)
-        self._limits = dict.fromkeys(PROBES, api)
-        self._limits["watch"] = lab.probe_limits.take_over("watch", RECOVERY_TIME, api)
-        self._played: list[_Played] = []
+        self._lab = lab
+        self._endpoint = lab.endpoint
+        api_limit = lab.probe_limits.take_over("api-read", RECOVERY_TIME, within)
+        # The seconds that each probe may take to recover.
+        self._limits = dict.fromkeys(PROBES, api_limit)
+        self._limits["watch"] = lab.probe_limits.take_over("watch", RECOVERY_TIME, api_limit)
+        self._played: list[_PlayedFault] = []
         # For each undo that was awaited, whether its recovery has a limit. An outage that only the
         # undo ends lasts as long as the node's start, but it must end.
-        self._returns: list[bool] = []
+        self._is_undo_limited: list[bool] = []
+        # Whether the endpoint has worked whenever no fault was in place.
         self._is_sound = True
-        self._began = lab.now()
+        self._began_at = lab.now()
 
     def active_node(self) -> str:
         """Return the node through which the probes reach the API."""
@@ -69,46 +82,37 @@ class FailoverCheck:
 
     def active_server(self) -> str:
         """Return a control plane that gets requests: the active node, if that is one."""
-        servers, active = self._endpoint.list_servers(), self.active_node()
+        servers = self._endpoint.list_servers()
+        active_node = self.active_node()
         if self._is_sound and not servers:
             self._lab.assume_true("the endpoint leads to an API server", False, "to none")
-        return active if active in servers or not servers else servers[0]
+        if active_node in servers or not servers:
+            return active_node
+        return servers[0]
 
     def play(self, title: str, harm: Harm, node: str, *, is_limited: bool = True) -> None:
         """Harm a node until requests succeed again, then wait until it is back in use.
 
         Nothing is played on an endpoint that is broken already.
         """
-        lab, endpoint = self._lab, self._endpoint
+        lab = self._lab
         self._is_sound = self._is_sound and self._await_one_holder()
         if not self._is_sound:
             lab.note("the endpoint did not work without a fault, so no further fault was played")
             return
         lab.say(f"next: {title}")
-        servers = endpoint.list_servers()
+        servers = self._endpoint.list_servers()
         if node in servers and len(servers) > 1:
             self._move_connections(node, title)
-        lab.moments.pause()
-        was_holder = endpoint.floats and node == self.active_node()
-        with lab.fault(self._fault(harm, node), role=title):
-            shortest = self._choose_duration(harm) if is_limited else _BRIEF
-            lab.hold(shortest)
-            if is_limited:
-                self._await_calm(max(_LONGEST - shortest, *self._limits.values()))
-        played = _Played(title, harm, node, was_holder, is_limited, lab.span())
-        lab.hold(1)  # the last requests of the fault are still open
-        self._played.append(played)
-        has_recovered = self._print_row(title, is_limited=is_limited, of_undo=False)
-        with lab.folded(""):
-            recovery.await_apis(lab, within=180)
-            recovery.await_members(lab, within=120)
-        for host, program in endpoint.list_stopped():
-            lab.note(f"{program} stays stopped after {title}; the drill has started it again")
-            lab.node(host.node).run(["systemctl", "start", program], timeout=60)
-        recovery.await_endpoint(lab, servers)
-        self._is_sound = self._await_calm(_LONGEST)
-        self._returns.append(has_recovered or not self._is_sound)
-        self._print_row("it comes back", is_limited=self._returns[-1], of_undo=True)
+
+        self._hold_fault(title, harm, node, is_limited=is_limited)
+        has_recovered = self._print_recoveries(title, is_limited=is_limited, of_undo=False)
+
+        self._await_return(title, servers)
+        self._is_sound = self._await_calm(_LONGEST_FAULT)
+        is_undo_limited = has_recovered or not self._is_sound
+        self._is_undo_limited.append(is_undo_limited)
+        self._print_recoveries("it comes back", is_limited=is_undo_limited, of_undo=True)
 
     @contextlib.contextmanager
     def judging(self) -> Iterator[None]:
@@ -121,8 +125,8 @@ class FailoverCheck:
             self._lab.say(
                 "interrupted: judging the finished faults; to skip that, press Ctrl-C again"
             )
-            seen = f"it was interrupted after {several(len(self._played), 'fault')}"
-            unfinished = Requirement("the drill runs to its end", seen, False, undecided="other")
+            detail = f"it was interrupted after {several(len(self._played), 'fault')}"
+            unfinished = Requirement("the drill runs to its end", detail, False, undecided="other")
             self._lab.add_requirement(unfinished)
             with contextlib.suppress(KubedrillError):  # no error may let the next drill begin
                 self.require_recoveries()
@@ -131,32 +135,85 @@ class FailoverCheck:
         if self._is_sound:  # nothing can be read back through a broken endpoint
             self._lab.require_writes()
 
-    def _print_row(self, title: str, *, is_limited: bool, of_undo: bool) -> bool:
-        """Print the recoveries from the newest fault or its undo. Return whether all have come."""
-        preview = partial(self._lab.probe_limits.preview_recovery, of_undo=of_undo)
-        results = {PROBES[probe]: preview(probe, limit) for probe, limit in self._limits.items()}
+    def require_recoveries(self) -> None:
+        """End sampling, and require each recovery, and one holder of the address at a time."""
+        lab = self._lab
+        endpoint = self._endpoint
+        lab.verify()
+        endpoint.read_holders(lab.spans)
+        if endpoint.floats:
+            self._require_one_holder()
+        # The seconds and the occasion of each recovery that has a limit.
+        limited_recoveries = [(0.0, "")]
+        for number, played in enumerate(self._played, 1):
+            failover = self._judge_fault(number, played)
+            endpoint.failovers.append(failover)
+            if number <= len(self._is_undo_limited):  # Ctrl-C may have ended the last wait
+                endpoint.failovers.append(self._judge_return(number, played))
+            if played.is_limited:
+                for seconds in failover.recoveries:
+                    limited_recoveries.append((seconds or 0, failover.when))
+        if not self._is_sound and all(requirement.ok for requirement in lab.requirements):
+            raise Unmet("the endpoint did not work although no fault was in place")
+        slowest_seconds, slowest_occasion = max(limited_recoveries)
+        lab.summary = f"the slowest failover took {slowest_seconds:.1f} s, {slowest_occasion}"
+
+    def _hold_fault(self, title: str, harm: Harm, node: str, *, is_limited: bool) -> None:
+        """Inject a fault, keep it until requests succeed again, undo it, and remember it."""
+        lab = self._lab
+        lab.moments.pause()
+        was_holder = self._endpoint.floats and node == self.active_node()
+        with lab.fault(self._create_fault(harm, node), role=title):
+            least_seconds = self._choose_duration(harm) if is_limited else _HOPELESS_FAULT
+            lab.hold(least_seconds)
+            if is_limited:
+                self._await_calm(max(_LONGEST_FAULT - least_seconds, *self._limits.values()))
+        played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.span())
+        lab.hold(1)  # the last requests of the fault are still open
+        self._played.append(played)
+
+    def _await_return(self, title: str, servers: Collection[str]) -> None:
+        """Wait until the control plane is healthy, and the endpoint uses its servers again."""
+        lab = self._lab
+        with lab.folded(""):
+            recovery.await_apis(lab, within=180)
+            recovery.await_members(lab, within=120)
+        for host, program in self._endpoint.list_stopped():
+            lab.note(f"{program} stays stopped after {title}; the drill has started it again")
+            lab.node(host.node).run(["systemctl", "start", program], timeout=60)
+        recovery.await_endpoint(lab, servers)
+
+    def _print_recoveries(self, title: str, *, is_limited: bool, of_undo: bool) -> bool:
+        """Print the recoveries from the newest fault or its undo. Return whether all recovered."""
         figures = []
-        for column, result in results.items():
-            took = result.figure.value
-            figures.append(
-                f"{column} {took:.1f} s" if took < math.inf else f"{column} kept failing"
-            )
-        states = [result.state for result in results.values() if is_limited]
+        states = []
+        have_all_recovered = True
+        for probe, limit in self._limits.items():
+            result = self._lab.probe_limits.preview_recovery(probe, limit, of_undo=of_undo)
+            seconds = result.figure.value
+            if seconds < math.inf:
+                figures.append(f"{PROBES[probe]} {seconds:.1f} s")
+            else:
+                figures.append(f"{PROBES[probe]} kept failing")
+                have_all_recovered = False
+            if is_limited:
+                states.append(result.state)
         self._lab.say(f"{title}: {', '.join(figures)}: {failovers.describe_states(states)}")
-        return all(result.figure.value < math.inf for result in results.values())
+        return have_all_recovered
 
     def _choose_duration(self, harm: Harm) -> float:
-        """Return the seconds before which good requests do not show that failures have stopped."""
+        """Return how long a fault must last before good requests prove that failures have ended."""
         proxy = self._endpoint.layout.proxy
         if proxy is None or harm in (Harm.API_STOPS, Harm.PROXY_DIES):
-            return _SHORTEST
+            return _SHORTEST_FAULT
         check = proxy.check
         if check is None or (check.depth == "tcp" and harm is not Harm.POWER):
-            return _UNCHECKED
-        wait = check.hang_timeout if harm is Harm.API_HANGS else check.timeout
-        return min(max(_SHORTEST, check.fall * (check.retry + wait)), _UNCHECKED)
+            return _UNCHECKED_FAULT
+        timeout = check.hang_timeout if harm is Harm.API_HANGS else check.timeout
+        seconds_to_notice = check.fall * (check.retry + timeout)
+        return min(max(_SHORTEST_FAULT, seconds_to_notice), _UNCHECKED_FAULT)
 
-    def _fault(self, harm: Harm, node: str) -> Fault:
+    def _create_fault(self, harm: Harm, node: str) -> Fault:
         proxy = self._endpoint.layout.proxy
         if harm is Harm.API_STOPS:
             return StopApiServer(node)
@@ -171,7 +228,7 @@ class FailoverCheck:
         return KillNode(node)
 
     def _move_connections(self, node: str, title: str) -> None:
-        """Otherwise the fault would hit the kept connection and the watch only by chance."""
+        """Connect the long-lived probes to a node's API server, so that its fault hits them."""
         for probe in ("api-read-kept", "watch"):
             if link := self._endpoint.connect_to(node):
                 self._lab.monitor.use_connection(probe, link)
@@ -180,101 +237,110 @@ class FailoverCheck:
         self._lab.hold(1)
 
     def _await_one_holder(self) -> bool:
+        """Return whether exactly one node is active within 10 s."""
         with contextlib.suppress(TimedOut):
-            read = self._endpoint.list_active
-            self._lab.expect_quietly(read, lambda nodes: (len(nodes) == 1, ""), within=10)
+            self._lab.expect_quietly(
+                self._endpoint.list_active, lambda nodes: (len(nodes) == 1, ""), within=10
+            )
             return True
         return False
 
     def _await_calm(self, seconds: float) -> bool:
+        """Return whether all probes stop failing within some seconds."""
+
         def list_failing() -> list[str]:
             return [probe for probe in PROBES if not self._lab.monitor.is_calm(probe)]
 
         with contextlib.suppress(TimedOut), live_line.running("requests to stop failing"):
-            self._lab.expect_quietly(list_failing, lambda bad: (not bad, ""), within=seconds)
+            self._lab.expect_quietly(list_failing, lambda probes: (not probes, ""), within=seconds)
             return True
         return False
 
-    def require_recoveries(self) -> None:
-        """End sampling, and require each recovery, and one holder at a time."""
-        lab, endpoint = self._lab, self._endpoint
-        lab.verify()
-        endpoint.read_holders(lab.spans)
-        if endpoint.floats:
-            self._require_one_holder()
-        slowest = (0.0, "")
-        for number, played in enumerate(self._played, 1):
-            failover = self._judge_fault(number, played)
-            endpoint.failovers.append(failover)
-            if number <= len(self._returns):
-                endpoint.failovers.append(self._judge_return(number, played))
-            if played.is_limited:
-                slowest = max(
-                    slowest, *((took or 0, failover.when) for took in failover.recoveries)
-                )
-        if not self._is_sound and all(requirement.ok for requirement in lab.requirements):
-            raise Unmet("the endpoint did not work although no fault was in place")
-        lab.summary = f"the slowest failover took {slowest[0]:.1f} s, {slowest[1]}"
-
     def _require_one_holder(self) -> None:
-        excused = [(-math.inf, self._began)]
+        """Require that two nodes held the address together only while the network was cut."""
+        excused_windows = [(-math.inf, self._began_at)]
         for played in self._played:
             if played.harm is Harm.CUT_OFF:
-                excused.append((played.span[0], played.span[1] + self._limits["api-read"]))
-        last_end = self._played[-1].span[1] if self._played else self._began
-        # Ctrl-C may have ended a cut.
-        excused += [(start, math.inf) for start, _ in self._lab.windows() if start > last_end]
+                cut_at, healed_at = played.span
+                excused_windows.append((cut_at, healed_at + self._limits["api-read"]))
+        # Ctrl-C may have ended a later cut, which is not among the played faults.
+        last_end = self._played[-1].span[1] if self._played else self._began_at
+        for start, _ in self._lab.windows():
+            if start > last_end:
+                excused_windows.append((start, math.inf))
+
         holders = self._endpoint.holders
         if not holders:
             self._lab.doubts.append("the nodes have not logged who held the address")
-        conflicts = failovers.list_conflicts(holders, excused)
-        seen = "never two while the network was whole"
+        conflicts = failovers.list_conflicts(holders, excused_windows)
+        detail = "never two while the network was whole"
         if conflicts:
-            seen = f"{conflicts[0]}; cause: {causes.explain_holders(self._endpoint.layout)}"
-        self._lab.require("one node at a time holds the address", not conflicts, seen)
+            detail = f"{conflicts[0]}; cause: {causes.explain_holders(self._endpoint.layout)}"
+        self._lab.require("one node at a time holds the address", not conflicts, detail)
 
-    def _judge_fault(self, number: int, played: _Played) -> Failover:
-        lab, when = self._lab, f"when {played.title}"
-        found = []
+    def _judge_fault(self, number: int, played: _PlayedFault) -> Failover:
+        """Require each probe's recovery from a fault, and return the row for the report."""
+        when = f"when {played.title}"
+        probe_recoveries = []
         for probe, limit in self._limits.items():
             if played.is_limited:
-                lab.require_recovery(probe, limit, between=played.span, when=when)
-            of_fault = [item for item in lab.figures(probe).recoveries if item.fault == number]
-            found.append(of_fault[0])
-        explained = []
-        if self._was_slow(when):
-            start, end = found[0].start, found[0].end
-            others = [holder for holder in self._endpoint.holders if holder.node != played.node]
-            moves = [holder.start - start for holder in others if start <= holder.start < end]
-            node = played.node.removeprefix(f"{lab.cluster.spec.name}-")
-            failing = max(item.lasted for item in found)
-            seen = SlowFailover(
-                played.harm, node, failing, played.was_holder, min(moves, default=None)
-            )
-            explained = causes.explain(self._endpoint.layout, seen)
-        failover = Failover(played.title, when, (), tuple(explained))
-        return failovers.with_recoveries(failover, list(map(recoveries.as_measurement, found)))
+                self._lab.require_recovery(probe, limit, between=played.span, when=when)
+            probe_recoveries.append(self._list_recoveries(probe, number)[0])
+        reasons = (
+            self._explain_slow_failover(played, probe_recoveries) if self._was_slow(when) else []
+        )
+        failover = Failover(played.title, when, (), tuple(reasons))
+        measurements = [recoveries.as_measurement(item) for item in probe_recoveries]
+        return failovers.with_recoveries(failover, measurements)
 
-    def _judge_return(self, number: int, played: _Played) -> Failover:
-        """A node takes its time to come back, so this recovery counts from a failed request."""
-        lab, when = self._lab, f'after the undo of "{played.title}"'
-        found = []
+    def _explain_slow_failover(
+        self, played: _PlayedFault, probe_recoveries: Sequence[Recovery]
+    ) -> list[str]:
+        """Return the settings of the endpoint that may have slowed a failover down."""
+        start = probe_recoveries[0].start
+        end = probe_recoveries[0].end
+        seconds_to_moves = [
+            holder.start - start
+            for holder in self._endpoint.holders
+            if holder.node != played.node and start <= holder.start < end
+        ]
+        first_move = min(seconds_to_moves, default=None)
+        short_name = played.node.removeprefix(f"{self._lab.cluster.spec.name}-")
+        failing_seconds = max(item.lasted for item in probe_recoveries)
+        failover = SlowFailover(
+            played.harm, short_name, failing_seconds, played.was_holder, first_move
+        )
+        return causes.explain(self._endpoint.layout, failover)
+
+    def _judge_return(self, number: int, played: _PlayedFault) -> Failover:
+        """Require each probe's recovery from an undo, and return the row for the report.
+
+        A node takes its time to come back, so this recovery counts from the first failed request.
+        """
+        lab = self._lab
+        when = f'after the undo of "{played.title}"'
+        measurements = []
         for probe, limit in self._limits.items():
-            undo = [item for item in lab.figures(probe).recoveries if item.fault == number][-1]
-            window = (undo.start, undo.end)
-            if self._returns[number - 1]:
+            after_undo = self._list_recoveries(probe, number)[-1]
+            window = (after_undo.start, after_undo.end)
+            if self._is_undo_limited[number - 1]:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
-            description, samples = lab.monitor.find_probe(probe), lab.monitor.samples()[probe]
-            found.append(failovers.measure_return(description, samples, window))
-        known = causes.explain_reunion(self._endpoint.layout) if played.harm is Harm.CUT_OFF else []
-        explained = tuple(known or [causes.UNKNOWN]) if self._was_slow(when) else ()
-        failover = Failover("it comes back", when, (), explained, is_return=True)
-        return failovers.with_recoveries(failover, found)
+            description = lab.monitor.find_probe(probe)
+            samples = lab.monitor.samples()[probe]
+            measurements.append(failovers.measure_return(description, samples, window))
+        known_reasons = []
+        if played.harm is Harm.CUT_OFF:
+            known_reasons = causes.explain_reunion(self._endpoint.layout)
+        reasons = tuple(known_reasons or [causes.UNKNOWN]) if self._was_slow(when) else ()
+        failover = Failover("it comes back", when, (), reasons, is_return=True)
+        return failovers.with_recoveries(failover, measurements)
+
+    def _list_recoveries(self, probe: str, fault_number: int) -> list[Recovery]:
+        """Return a probe's recovery from a fault, and then that from its undo."""
+        return [item for item in self._lab.figures(probe).recoveries if item.fault == fault_number]
 
     def _was_slow(self, when: str) -> bool:
-        """Return whether a recovery has missed its limit, or may have,
-        and no busy host explains it.
-        """
+        """Return whether a recovery missed its limit, or may have, without a busy host to blame."""
         limits = failovers.list_limits(self._lab.requirements, when)
         return any(
             requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE

@@ -19,14 +19,15 @@ from kubedrill.kube.timers import Timers
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
-_PROBES = ("api-read", "api-write")
-# A working API never leaves a probe without an answer for this many seconds. Slow nodes are sampled
-# less often, so their limit is longer.
-_SILENT = 2
+_API_PROBES = ("api-read", "api-write")
+# A working API never leaves a probe without a response for this many seconds. Slow nodes are
+# sampled less often, so their limit is longer.
+_SILENCE_SECONDS = 2
 # Seconds for which the last requests before a recovery may still fail.
-_OPEN = 1
+_OPEN_REQUEST_SECONDS = 1
 # Seconds for which a proxy without checks may skip a server that has failed.
-_SKIPPED = 15
+_SKIPPED_SERVER_SECONDS = 15
+# Seconds for which a drill waits at most until keepalived has chosen the holder of its address.
 _LONGEST_ELECTION = 60
 # Seconds for a network plugin on a node that has booted. Cilium's agent compiles its programs
 # again.
@@ -36,9 +37,9 @@ _BOOT_TIME = "echo $(($(date +%s) - $(ps -o etimes= -p 1) - 1))"
 
 
 def read_timers(lab: Lab) -> Timers:
-    """Return the timers of the running cluster.
+    """Return the timers of the running cluster. Call this before a fault.
 
-    Call it before a fault. What it hides has Kubernetes' defaults.
+    A timer that the cluster does not reveal has Kubernetes' default.
     """
     return timers.read(lab.api, lab.cluster.spec.extra_args)
 
@@ -49,39 +50,41 @@ def node_grace(lab: Lab) -> int:
 
 
 def blame_election(lab: Lab, timers: Timers) -> None:
-    """Let a longer election timeout explain the API's outage.
+    """Name a long election timeout as the cause of the API's outage.
 
-    Call it once etcd has lost its leader.
+    Call this once etcd has lost its leader.
     """
-    if (timeout := timers.etcd_timeout) > Timers.etcd_timeout:
-        takes = f"{timeout:g} to {2 * timeout:g} s"
-        reason = (
-            f"etcd has --election-timeout={1000 * timeout:g}, so it needs {takes} for a new leader"
-        )
-        lab.probe_limits.of_settings.append(Explanation(lab.now(), lab.now() + timeout, reason))
+    timeout = timers.etcd_timeout
+    if timeout <= Timers.etcd_timeout:  # the default
+        return
+    reason = (
+        f"etcd has --election-timeout={1000 * timeout:g}, "
+        f"so it needs {timeout:g} to {2 * timeout:g} s for a new leader"
+    )
+    lab.probe_limits.of_settings.append(Explanation(lab.now(), lab.now() + timeout, reason))
 
 
 def blame_cluster(lab: Lab, since: float, reason: str) -> None:
-    """Let a state that the drill has seen until now explain the failed requests of all Services,
-    at any load.
+    """Name the cause of all failed requests to Services from `since` until now.
+
+    The drill has seen this cause itself, so load on the host does not excuse these failures.
     """
     for probe in lab.monitor.list_probes():
         if probe.kind == "service":
-            lab.probe_limits.of_probes.setdefault(probe.name, []).append(
-                Explanation(since, lab.now(), reason)
-            )
+            explanations = lab.probe_limits.of_probes.setdefault(probe.name, [])
+            explanations.append(Explanation(since, lab.now(), reason))
 
 
 def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:
     """Note that the drill's pods leave a dead node at another time than the user's would."""
     if seconds != timers.toleration:
-        usual = f"other pods stay for {timers.toleration:g} s, unless they say otherwise"
-        lab.note(f"the drill's pods tolerate a dead node for {seconds:g} s; {usual}")
+        other_pods = f"other pods stay for {timers.toleration:g} s, unless they say otherwise"
+        lab.note(f"the drill's pods tolerate a dead node for {seconds:g} s; {other_pods}")
 
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:
     """Return a check that a probe has been silent for longer than a working API ever is."""
-    limit = lab.cluster.limit(_SILENT)
+    limit = lab.cluster.limit(_SILENCE_SECONDS)
     return lambda seconds: (seconds > limit, f"for {seconds:.1f} s")
 
 
@@ -95,23 +98,21 @@ def await_answer(
     predicted: float | None = None,
     recent: float = 1,
 ) -> None:
-    """Wait until each of these probes had a good answer in the last second, or in another time."""
+    """Wait until each of these probes has had a good response in the last `recent` seconds."""
 
-    def quiet() -> float:
+    def read_longest_silence() -> float:
         return max(map(lab.monitor.silent_for, probes))
 
-    def check(seconds: float) -> CheckResult:
+    def is_recent(seconds: float) -> CheckResult:
         return seconds < recent, f"silent for {seconds:.1f} s"
 
-    lab.expect(what, quiet, check, within=within, predicted=predicted)
+    lab.expect(what, read_longest_silence, is_recent, within=within, predicted=predicted)
 
 
 def await_requests(lab: Lab) -> None:
-    """Keep a fault in place until each probe has sent enough further requests to show that it
-    has recovered.
-    """
+    """Wait until each probe has sent enough further requests to show whether it has recovered."""
     interval = max(lab.monitor.find_probe(name).interval for name in lab.monitor.names())
-    lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN)
+    lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN_REQUEST_SECONDS)
 
 
 def await_api(
@@ -126,7 +127,7 @@ def await_api(
     lab.expect(
         what,
         lab.api.readyz,
-        lambda said: (said == "ok", said),
+        lambda response: (response == "ok", response),
         within=within,
         predicted=predicted,
         every=every,
@@ -134,7 +135,7 @@ def await_api(
 
 
 def await_apis(lab: Lab, *, within: float, predicted: float | None = None) -> None:
-    """Wait until the API of every control plane answers."""
+    """Wait until the API of every control plane responds."""
     probes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
     await_answer(
         lab, "the API of every control plane responds", probes, within=within, predicted=predicted
@@ -155,38 +156,38 @@ def await_members(lab: Lab, *, within: float, predicted: float | None = None) ->
 def await_balancer(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the load balancer uses every control plane."""
     planes = names(lab.control_planes())
-    if lab.endpoint.swapped:  # only kubedrill's own tells its state
+    if lab.endpoint.swapped:  # only kubedrill's own load balancer reports its state
         layout = lab.endpoint.swapped
         await_endpoint(lab, layout.planes if layout.proxy else layout.planes[:1])
         return
 
-    def check(found: Sequence[Target]) -> CheckResult:
-        return len(found) == len(
-            planes
-        ), f"it uses {', '.join(target.node for target in found) or 'none'}"
+    def uses_all(servers: Sequence[Target]) -> CheckResult:
+        used_nodes = ", ".join(server.node for server in servers) or "none"
+        return len(servers) == len(planes), f"it uses {used_nodes}"
 
-    what = "the load balancer uses every control plane"
     lab.expect(
-        what,
+        "the load balancer uses every control plane",
         lambda: targets.behind_balancer(lab.cluster),
-        check,
+        uses_all,
         within=within,
         predicted=predicted,
     )
 
 
 def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
-    """Give the API's endpoint the time to use as many servers again, and to move its address back.
+    """Give the API endpoint time to use as many servers as before, and to move its address back.
 
-    A proxy may prefer one server for good, so this is no expectation.
+    A proxy may prefer one server for good, so a timeout is no failure.
     """
     layout = lab.endpoint.layout
     lab.hold(seconds_to_settle(layout))
-    check = layout.proxy.check if layout.proxy else None
-    within = _SKIPPED + (check.rise * check.interval if check else 0)
+    health_check = layout.proxy.check if layout.proxy else None
+    within = _SKIPPED_SERVER_SECONDS + (
+        health_check.rise * health_check.interval if health_check else 0
+    )
 
-    def are_used(found: Sequence[str]) -> CheckResult:
-        return len(found) >= len(servers), ", ".join(found)
+    def are_used(used_servers: Sequence[str]) -> CheckResult:
+        return len(used_servers) >= len(servers), ", ".join(used_servers)
 
     with contextlib.suppress(TimedOut):
         lab.expect_quietly(lab.endpoint.list_servers, are_used, within=within, every=2)
@@ -194,23 +195,23 @@ def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
 
 def seconds_to_settle(layout: Layout) -> float:
     """Return after how many seconds keepalived has chosen its holder among healthy nodes."""
-    seconds = [0.0]
+    seconds_of_hosts = [0.0]
     for host in layout.hosts:
         if instance := host.instance:
-            rise = max((script.rise * script.interval for script in instance.scripts), default=0)
-            seconds.append(rise + 4 * instance.advert + instance.preempt_delay)
-    return min(max(seconds) + 1, _LONGEST_ELECTION)
+            rise_seconds = max(
+                (script.rise * script.interval for script in instance.scripts), default=0
+            )
+            seconds_of_hosts.append(rise_seconds + 4 * instance.advert + instance.preempt_delay)
+    return min(max(seconds_of_hosts) + 1, _LONGEST_ELECTION)
 
 
 def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> None:
-    """Wait until all nodes of Kubernetes are Ready,
-    and then all pods of the user's network plugin.
-    """
-    wanted = names([*lab.control_planes(), *lab.workers()])
+    """Wait until all nodes are Ready, and then all pods of the user's network plugin."""
+    node_names = names([*lab.control_planes(), *lab.workers()])
     lab.expect(
         "all nodes are Ready",
         lab.api.nodes,
-        lambda nodes: checks.nodes_ready(nodes, wanted),
+        lambda nodes: checks.nodes_ready(nodes, node_names),
         within=within,
         predicted=predicted,
     )
@@ -224,23 +225,23 @@ def await_plugin(lab: Lab) -> None:
     """
     if lab.shared or lab.cluster.spec.has_flannel:
         return
+    nodes = [node for node in (*lab.control_planes(), *lab.workers()) if node.state() == "running"]
+    boot_times = {
+        node.name: int(node.run(["sh", "-c", _BOOT_TIME], show=False).stdout) for node in nodes
+    }
 
-    def read() -> CheckResult:
+    def check_plugin() -> CheckResult:
         plugin = lab.api.plugin()
         results = [checks.plugin_ready(plugin)]
         # Soon after a node's boot, the API still has the state of its pods from before.
         for agent in plugin.agents if plugin else ():
             for pod in lab.api.pods(agent.namespace):
-                if pod.owner == f"DaemonSet/{agent.name}" and pod.node in boots:
-                    results.append(checks.started_since([pod], boots[pod.node]))
+                if pod.owner == f"DaemonSet/{agent.name}" and pod.node in boot_times:
+                    results.append(checks.started_since([pod], boot_times[pod.node]))
         return checks.combine(results)
 
-    nodes = [node for node in (*lab.control_planes(), *lab.workers()) if node.state() == "running"]
-    boots = {
-        node.name: int(node.run(["sh", "-c", _BOOT_TIME], show=False).stdout) for node in nodes
-    }
     what = "all pods of the network plugin are ready"
-    lab.expect(what, read, lambda result: result, within=PLUGIN_RESTART, every=1)
+    lab.expect(what, check_plugin, lambda result: result, within=PLUGIN_RESTART, every=1)
 
 
 def require_quorum(lab: Lab) -> None:
@@ -270,13 +271,18 @@ def require(lab: Lab, *, within: float, when: str = "") -> bool:
     Returns:
         Whether they succeeded in time.
     """
+    requirement = "reads and writes succeed again"
+    if when:
+        requirement += f" {when}"
     return lab.require_seen(
-        f"reads and writes succeed again{when and ' '}{when}",
-        lambda: [name for name in _PROBES if not lab.monitor.works(name)],
-        _none,
+        requirement,
+        lambda: [name for name in _API_PROBES if not lab.monitor.works(name)],
+        _do_both_succeed,
         within=within,
     )
 
 
-def _none(silent: Sequence[str]) -> CheckResult:
-    return not silent, f"failing: {', '.join(silent)}" if silent else "both succeed"
+def _do_both_succeed(failing_probes: Sequence[str]) -> CheckResult:
+    if failing_probes:
+        return False, f"failing: {', '.join(failing_probes)}"
+    return True, "both succeed"

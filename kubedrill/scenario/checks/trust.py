@@ -19,15 +19,22 @@ class NarratedRun(SampledRun, Protocol):
 
 
 def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
-    """Add these requirements if they are not met, and say if somebody has set the wall clock."""
-    steps = [jump for jump in jumps if jump.stepped]
-    if steps:
-        each = [f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start" for jump in steps]
-        lab.fact("the wall clock was set", "; ".join(each))
-        lab.say(f"the wall clock was set {'; '.join(each)}: the run has a clock of its own")
+    """Add each of these requirements that is not met. Also report if somebody set the clock."""
+    clock_changes = [
+        f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start"
+        for jump in jumps
+        if jump.stepped
+    ]
+    if clock_changes:
+        description = "; ".join(clock_changes)
+        lab.fact("the wall clock was set", description)
+        lab.say(f"the wall clock was set {description}: the run has a clock of its own")
+
     sleeps = [(jump.at, jump.slept) for jump in jumps if jump.slept]
-    probes = [lab.figures(name) for name in lab.monitor.samples()]
-    by_title = {lab.monitor.find_probe(probe.lane).title: probe for probe in probes}
-    for requirement in (rules.awake(sleeps), rules.answered(by_title)):
-        if requirement is not None:
+    figures_by_title = {}
+    for name in lab.monitor.samples():
+        figures = lab.figures(name)
+        figures_by_title[lab.monitor.find_probe(figures.lane).title] = figures
+    for requirement in (rules.awake(sleeps), rules.answered(figures_by_title)):
+        if requirement is not None:  # None means that it is met
             lab.add_requirement(requirement)

@@ -16,14 +16,15 @@ from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
-_CERTIFICATES = """cd /etc/kubernetes || exit 0
+_HASH_CERTIFICATES = """cd /etc/kubernetes || exit 0
 for file in pki/*.crt pki/etcd/*.crt; do echo "$file $(sha256sum <$file)"; done
 for file in admin.conf controller-manager.conf scheduler.conf; do
     echo "$file $(grep client-certificate-data $file | sha256sum)"
 done"""
-# Prints each program with a file that it does not use. Some servers read a new certificate by
-# themselves, so they are asked. A kubeconfig is read only at the start.
-_STALE = """cd /etc/kubernetes || exit 0
+# Prints "PROGRAM FILE" for each program that does not use the current version of that file. Some
+# servers reload a certificate by themselves, so the script connects to them. A kubeconfig is read
+# only at the start.
+_LIST_STALE = """cd /etc/kubernetes || exit 0
 ask() {
     shown=$(timeout 5 openssl s_client -connect 127.0.0.1:$2 </dev/null | openssl x509) &&
         [ "$shown" != "$(openssl x509 -in $3)" ] && echo "$1 $3"
@@ -38,70 +39,78 @@ done"""  # noqa: E501
 
 def read_certificates(node: Node) -> set[str]:
     """Return the path of each certificate of a node, with a hash of its content."""
-    return set(_run(node, _CERTIFICATES).splitlines())
+    return set(_run_script(node, _HASH_CERTIFICATES).splitlines())
 
 
-def list_renewed(node: Node, before: set[str]) -> set[str]:
+def list_renewed(node: Node, old_certificates: set[str]) -> set[str]:
     """Return the paths of the certificates that have changed since `read_certificates`."""
-    return {line.split()[0] for line in read_certificates(node) - before}
+    return {line.split()[0] for line in read_certificates(node) - old_certificates}
 
 
 def list_stale_servers(node: Node, renewed: set[str]) -> list[str]:
     """Return a sentence for each server that does not use its renewed certificate."""
-    stale = re.findall(r"(\S+) (\S+)", _run(node, _STALE)) if renewed else []
+    if not renewed:
+        return []
+    stale_files = re.findall(r"(\S+) (\S+)", _run_script(node, _LIST_STALE))
     return [
-        f"{name} on {node.name} still has its old certificate"
-        for name, path in stale
+        f"{program} on {node.name} still has its old certificate"
+        for program, path in stale_files
         if path in renewed
     ]
 
 
 def list_cordoned(lab: Lab) -> dict[str, float | None]:
-    """Return the cordoned nodes, each with the second since 1970 of its taint,
-    if it has one yet.
-    """
-    cordoned: dict[str, float | None] = {}
-    for node in lab.read(
+    """Return when each cordoned node got its taint, in seconds since 1970; None if it has none."""
+    nodes = lab.read(
         lambda: lab.api.items("/api/v1/nodes", fieldSelector="spec.unschedulable=true")
-    ):
-        taints = {taint["key"]: taint.get("timeAdded") for taint in node["spec"].get("taints", ())}
-        added = taints.get("node.kubernetes.io/unschedulable")
-        cordoned[node["metadata"]["name"]] = (
-            datetime.fromisoformat(added).timestamp() if added else None
-        )
-    return cordoned
+    )
+    cordon_times: dict[str, float | None] = {}
+    for node in nodes:
+        taints = node["spec"].get("taints", ())
+        taint_times = {taint["key"]: taint.get("timeAdded") for taint in taints}
+        added_at = taint_times.get("node.kubernetes.io/unschedulable")
+        name = node["metadata"]["name"]
+        cordon_times[name] = datetime.fromisoformat(added_at).timestamp() if added_at else None
+    return cordon_times
 
 
 def list_stopped_balancers(lab: Lab) -> list[str]:
     """Return a sentence for each program of the user's load balancer that does not run."""
     with contextlib.suppress(KubedrillError):  # a node that is down is damage of its own
-        stopped = lab.endpoint.list_stopped() if lab.endpoint.swapped else []
-        return [f"{program} is stopped on {host.node}" for host, program in stopped]
+        stopped_programs = lab.endpoint.list_stopped() if lab.endpoint.swapped else []
+        return [f"{program} is stopped on {host.node}" for host, program in stopped_programs]
     return []
 
 
 def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckResult:
-    """Check all that heals by itself. Times are seconds since 1970.
+    """Check the parts of a cluster that recover by themselves: etcd, API servers, nodes and pods.
 
     Args:
-        boots: the newest boot of each node that has rebooted.
-        since: each node needs a newer heartbeat, since Ready stays true for a while after its end.
+        boots: the newest boot of each node that has rebooted, in seconds since 1970.
+        since: each node needs a heartbeat after this time, because a dead node shows Ready for a
+            while.
     """
-    members, healthy = etcd.etcd_nodes(lab.cluster.nodes), etcd.healthy(lab.cluster)
-    if missing := [
-        node.name for node in members if not any(f"//{node.address}:" in url for url in healthy)
-    ]:
-        return False, f"etcd has no healthy member on {', '.join(missing)}"
-    if unready := client.unready(baseline.list_servers(lab, lab.cluster)):
-        return False, "; ".join(unready)
-    nodes, seen = names([*lab.control_planes(), *lab.workers()]), lifecycle.look(lab.api)
+    members = etcd.etcd_nodes(lab.cluster.nodes)
+    healthy_urls = etcd.healthy(lab.cluster)
+    unhealthy_members = []
+    for member in members:
+        if not any(f"//{member.address}:" in url for url in healthy_urls):
+            unhealthy_members.append(member.name)
+    if unhealthy_members:
+        return False, f"etcd has no healthy member on {', '.join(unhealthy_members)}"
+
+    unready_servers = client.unready(baseline.list_servers(lab, lab.cluster))
+    if unready_servers:
+        return False, "; ".join(unready_servers)
+
+    nodes = names([*lab.control_planes(), *lab.workers()])
+    state = lifecycle.look(lab.api)
     has_flannel = lab.cluster.spec.has_flannel
-    results = [lifecycle.is_whole(seen, nodes, [], since, resumed=nodes, flannel=has_flannel)]
-    results += [
-        lifecycle.is_whole(seen, nodes, [node], boots[node], flannel=has_flannel) for node in boots
-    ]
-    return min(results)
+    results = [lifecycle.is_whole(state, nodes, [], since, resumed=nodes, flannel=has_flannel)]
+    for node, booted_at in boots.items():
+        results.append(lifecycle.is_whole(state, nodes, [node], booted_at, flannel=has_flannel))
+    return min(results)  # a failure, if there is one: False sorts first
 
 
-def _run(node: Node, script: str) -> str:
+def _run_script(node: Node, script: str) -> str:
     return node.run(["sh", "-c", script], check=False, show=False, timeout=60).stdout

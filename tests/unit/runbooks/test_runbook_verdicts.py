@@ -55,7 +55,7 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
     for name in ("require_writes", "await_watched"):
         monkeypatch.setattr(Lab, name, lambda _: None)
     monkeypatch.setattr(RunbookSession, "read_histories", lambda _: None)
-    monkeypatch.setattr(SettingsCheck, "_read", lambda _: {})
+    monkeypatch.setattr(SettingsCheck, "_read_nodes", lambda _: {})
     monkeypatch.setattr(RunbookCheck, "_list_pods", lambda _: set())
     monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
 

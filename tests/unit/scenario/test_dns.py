@@ -41,7 +41,7 @@ class Kubectl:
 
 def test_all_agree() -> None:
     kubectl = Kubectl(at3=NOW, at4=NOW)
-    assert dns.right(dns.ask(kubectl, "drill", [HELLO], DNS)) == (True, "2 agree")
+    assert dns.check_answers(dns.ask(kubectl, "drill", [HELLO], DNS)) == (True, "2 agree")
     assert sum("exec --namespace drill hello-1 -- dig" in line for line in kubectl.lines) == 2
     assert all(
         line.endswith(" hello.drill.svc.cluster.local. A")
@@ -52,7 +52,7 @@ def test_all_agree() -> None:
 
 def test_one_that_remembers_the_last_drill_is_noticed() -> None:
     told = dns.ask(Kubectl(at3=NOW, at4=BEFORE), "drill", [HELLO], DNS)
-    assert dns.right(told) == (False, f"hello is {NOW}; coredns-4 says {BEFORE}")
+    assert dns.check_answers(told) == (False, f"hello is {NOW}; coredns-4 says {BEFORE}")
 
 
 def test_one_that_does_not_answer_is_an_error() -> None:
@@ -62,7 +62,7 @@ def test_one_that_does_not_answer_is_an_error() -> None:
 
 def test_a_coredns_that_is_on_its_way_out_is_not_asked() -> None:
     pods = [DNS[0], replace(DNS[1], deleting=True)]
-    assert dns.right(dns.ask(Kubectl(at3=NOW), "drill", [HELLO], pods)) == (True, "1 agree")
+    assert dns.check_answers(dns.ask(Kubectl(at3=NOW), "drill", [HELLO], pods)) == (True, "1 agree")
 
 
 @pytest.mark.parametrize(
@@ -70,13 +70,16 @@ def test_a_coredns_that_is_on_its_way_out_is_not_asked() -> None:
 )
 def test_without_a_pod_of_the_service_nobody_is_asked(asking: list[PodSnapshot]) -> None:
     kubectl = Kubectl()
-    assert dns.right(dns.ask(kubectl, "drill", asking, DNS)) == (False, "no pod of hello is ready")
+    assert dns.check_answers(dns.ask(kubectl, "drill", asking, DNS)) == (
+        False,
+        "no pod of hello is ready",
+    )
     assert kubectl.lines == []
 
 
 @pytest.mark.parametrize("pods", [[], [replace(DNS[0], ready=False)]])
 def test_a_cluster_without_coredns_knows_no_name(pods: list[PodSnapshot]) -> None:
-    assert dns.right(dns.ask(Kubectl(), "drill", [HELLO], pods)) == (
+    assert dns.check_answers(dns.ask(Kubectl(), "drill", [HELLO], pods)) == (
         False,
         "no pod of CoreDNS is ready",
     )

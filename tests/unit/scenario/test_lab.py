@@ -17,7 +17,7 @@ from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.client import ApiUnavailable, PodSnapshot
 from kubedrill.results.run import FaultSpan
 from kubedrill.scenario.checks import dns
-from kubedrill.scenario.checks.dns import Told
+from kubedrill.scenario.checks.dns import DnsAnswers
 
 make, world = lab_world.make, lab_world.world  # fixtures
 
@@ -316,9 +316,9 @@ class TestPhases:
     ) -> None:
         said = ["10.96.0.9", "10.96.0.9", "10.96.0.7"]
 
-        def ask(*_: object) -> Told:
+        def ask(*_: object) -> DnsAnswers:
             assert world.monitor.inside == []
-            return Told("10.96.0.7", {"coredns-1": said.pop(0) if len(said) > 1 else said[0]})
+            return DnsAnswers("10.96.0.7", {"coredns-1": said.pop(0) if len(said) > 1 else said[0]})
 
         monkeypatch.setattr(dns, "ask", ask)
         hello = PodSnapshot(
