@@ -1,4 +1,4 @@
-"""What belongs to a lab outside the namespace shop.
+"""Faults that claim a lab's objects and files outside the namespace shop.
 
 A lab does not begin if the user has something of the same name.
 """
@@ -20,7 +20,7 @@ class Reserved(Described):
 
     Args:
         names: arguments of kubectl that name the objects, such as storageclass/keep.
-        listed: its standard input.
+        listed: kubectl's standard input, if `names` has --filename=-.
         manifest: creates the objects at once; '' leaves that to the learner.
     """
 
@@ -33,40 +33,35 @@ class Reserved(Described):
     @classmethod
     def of(cls, objects: Iterable[Mapping[str, Any]], manifest: str = "") -> Reserved:
         """Return the fault for whole objects. The journal gets only their names."""
-        named = [
-            {key: item[key] for key in ("apiVersion", "kind")}
-            | {
-                "metadata": {
-                    key: item["metadata"][key]
-                    for key in ("name", "namespace")
-                    if key in item["metadata"]
-                }
-            }
-            for item in objects
-        ]
-        return cls(("--filename=-",), to_yaml(named), manifest)
+        references = []
+        for item in objects:
+            metadata = item["metadata"]
+            identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
+            references.append(
+                {"apiVersion": item["apiVersion"], "kind": item["kind"], "metadata": identity}
+            )
+        return cls(("--filename=-",), to_yaml(references), manifest)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        names = f"--ignore-not-found {shlex.join(self.names)}"
-        found = (
-            f"found=$(kubectl --request-timeout=10s get --output name {names}) && echo $found && [ "
-            '-z "$found" ]'
+        selection = f"--ignore-not-found {shlex.join(self.names)}"
+        absence_script = (
+            f"found=$(kubectl --request-timeout=10s get --output name {selection}) "
+            '&& echo $found && [ -z "$found" ]'
         )
-        gone = Command.shell(ANY_CONTROL_PLANE, found, stdin=self.listed)
+        are_absent = Command.shell(ANY_CONTROL_PLANE, absence_script, stdin=self.listed)
         create = Command.shell(
             ANY_CONTROL_PLANE, "kubectl create --filename=-", stdin=self.manifest, timeout=120
         )
         delete = Command.shell(
-            ANY_CONTROL_PLANE, f"kubectl delete --wait=false {names}", stdin=self.listed
+            ANY_CONTROL_PLANE, f"kubectl delete --wait=false {selection}", stdin=self.listed
         )
-        return (
-            Plan(
-                before=(gone,),
-                inject=(create,) if self.manifest else (),
-                undo=(delete,),
-                healed=(gone,),
-            ),
+        plan = Plan(
+            before=(are_absent,),
+            inject=(create,) if self.manifest else (),
+            undo=(delete,),
+            healed=(are_absent,),
         )
+        return (plan,)
 
 
 @dataclass(frozen=True)
@@ -83,16 +78,16 @@ class Directory(OnNode):
     files: tuple[tuple[str, str], ...] = ()
 
     def plan(self, node: str) -> Plan:
-        top = f"/root/{self.directory}"
-        gone = Command(node, ("test", "!", "-e", top))
-        write = 'mkdir -p "$(dirname "$1")" && cat >"$1"'
-        files = [
-            Command(node, ("sh", "-c", write, "sh", f"{top}/{path}"), text)
+        directory = f"/root/{self.directory}"
+        is_absent = Command(node, ("test", "!", "-e", directory))
+        write_script = 'mkdir -p "$(dirname "$1")" && cat >"$1"'
+        write_files = [
+            Command(node, ("sh", "-c", write_script, "sh", f"{directory}/{path}"), text)
             for path, text in self.files
         ]
         return Plan(
-            before=(gone,),
-            inject=(Command(node, ("mkdir", top)), *files),
-            undo=(Command(node, ("rm", "-rf", top)),),
-            healed=(gone,),
+            before=(is_absent,),
+            inject=(Command(node, ("mkdir", directory)), *write_files),
+            undo=(Command(node, ("rm", "-rf", directory)),),
+            healed=(is_absent,),
         )

@@ -1,9 +1,9 @@
-"""Check a cluster that a learner installs with kubeadm, and take it in as one like any other."""
+"""Check a cluster that a learner has installed with kubeadm, and make it a usual cluster."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 
 from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import bare_nodes
@@ -32,107 +32,120 @@ from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Reporter
 
 # Seconds for a node that has just joined, and for the first pods.
-_STARTS = 60.0
+_START_SECONDS = 60.0
 _CURL = "curl --silent --show-error --fail-early --fail --max-time 3 --output /dev/null"
+
+# Each question comes with the seconds to wait until it passes.
+_TimedQuestions = Generator[tuple[Question, float], None, None]
 
 
 def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bool:
     """Return whether the cluster works, from its API to its pods.
 
-    The first answer that is not good ends the check.
+    The first question that fails ends the check.
+
+    Args:
+        tell: is called with each question and its result.
     """
-    with contextlib.closing(_questions(cluster)) as questions:
+    # Closing the generator removes the shop, which it deploys for some of its questions.
+    with contextlib.closing(_generate_questions(cluster)) as questions:
         for question, within in questions:
-            found = ask(cluster, cluster.spec.name, question, within=within)
-            tell(question, found)
-            if not found[0]:
+            result = ask(cluster, cluster.spec.name, question, within=within)
+            tell(question, result)
+            has_passed, _ = result
+            if not has_passed:
                 return False
     return True
 
 
-def _questions(cluster: Cluster) -> Generator[tuple[Question, float], None, None]:
-    """Yield questions with the seconds to wait for a good answer.
-
-    Each one relies on those before it.
-    """
-    keys = cluster.spec.node_keys()
-    planes = [key for key in keys if key.startswith("control-plane")]
-    yield (
-        _question(
-            "the API responds on a control plane",
-            "控制平面上的 API 有响应",
-            "kubectl get --raw /readyz",
-        ),
-        5,
+def _generate_questions(cluster: Cluster) -> _TimedQuestions:
+    """Yield all questions. Each one relies on those before it."""
+    nodes = cluster.spec.node_keys()
+    planes = [node for node in nodes if node.startswith("control-plane")]
+    workers = [node for node in nodes if node not in planes]
+    api_responds = _question(
+        "the API responds on a control plane",
+        "控制平面上的 API 有响应",
+        "kubectl get --raw /readyz",
     )
-    for key in keys:
-        node = f"{{{key}}}"
-        yield _question(f"{node} has joined", f"{node} 已经加入", f"kubectl get node {node}"), 1
-    for key in keys:
-        node = f"{{{key}}}"
-        ready = f"kubectl wait --for=condition=Ready --timeout=5s node/{node}"
-        yield _question(f"{node} is Ready", f"{node} 处于 Ready 状态", ready), _STARTS
-    versions = (
-        "kubectl get nodes --output 'jsonpath={range "
-        '.items[*]}{.status.nodeInfo.kubeletVersion}{"\\n"}{end}\''
-    )
-    same = f"! {versions} | grep -vxF {cluster.spec.version()}"
-    yield (
-        _question(
-            f"all nodes have {cluster.spec.version()}",
-            f"所有节点都是 {cluster.spec.version()}",
-            same,
-        ),
-        1,
-    )
+    yield api_responds, 5
+    yield from _ask_about_nodes(nodes, cluster.spec.version())
     with inject(shop.application(), cluster, Journal.of(cluster.spec.name)):
-        rollout = (
-            f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} "
-            "--timeout=10s"
-        )
-        yield _question("a Deployment gets its pods", "Deployment 能得到它的 Pod", rollout), _STARTS
-        pods = _addresses(cluster)
-        for key in planes:
-            asked = _question(
-                f"{{{key}}} reaches the pods", f"{{{key}}} 能访问这些 Pod", f"{_CURL} {pods}"
-            )
-            yield asked.model_copy(update={"at": key}), 5
-        service = f"http://{shop.WEB}.{shop.NAMESPACE}"
-        reach = _question(
-            "pods reach the pods of other nodes, a Service and its name",
-            "Pod 能访问其他节点上的 Pod、Service 及其域名",
-            f"{_CURL} {pods} {service} && {_CURL} --insecure https://kubernetes.default/version",
-        )
-        workers = [key for key in keys if key not in planes]
-        yield reach.model_copy(update={"pods": workers or planes}), _STARTS
+        yield from _ask_about_pods(cluster, planes, workers)
     if len(planes) > 1:
-        members = f"{etcd.LIST} | grep -c ', started, ' | grep -qx {len(planes)}"
-        yield (
-            _question(f"etcd has {len(planes)} members", f"etcd 有 {len(planes)} 个成员", members),
-            5,
+        yield from _ask_about_control_planes(len(planes))
+
+
+def _ask_about_nodes(nodes: Sequence[str], version: str) -> _TimedQuestions:
+    placeholders = [_placeholder(node) for node in nodes]
+    for node in placeholders:
+        yield _question(f"{node} has joined", f"{node} 已经加入", f"kubectl get node {node}"), 1
+    for node in placeholders:
+        await_ready = f"kubectl wait --for=condition=Ready --timeout=5s node/{node}"
+        yield _question(f"{node} is Ready", f"{node} 处于 Ready 状态", await_ready), _START_SECONDS
+    list_versions = (
+        "kubectl get nodes --output "
+        """'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\\n"}{end}'"""
+    )
+    has_no_other_version = f"! {list_versions} | grep -vxF {version}"
+    yield _question(f"all nodes have {version}", f"所有节点都是 {version}", has_no_other_version), 1
+
+
+def _ask_about_pods(cluster: Cluster, planes: list[str], workers: list[str]) -> _TimedQuestions:
+    await_rollout = (
+        f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} --timeout=10s"
+    )
+    gets_pods = _question("a Deployment gets its pods", "Deployment 能得到它的 Pod", await_rollout)
+    yield gets_pods, _START_SECONDS
+
+    pod_urls = _list_pod_urls(cluster)
+    for plane in planes:
+        node = _placeholder(plane)
+        node_reaches_pods = _question(
+            f"{node} reaches the pods", f"{node} 能访问这些 Pod", f"{_CURL} {pod_urls}"
         )
-        servers = _question(
-            f"the load balancer knows {len(planes)} API servers that are ready",
-            f"负载均衡器后面有 {len(planes)} 个就绪的 API server",
-            loadbalancer.all_ready(len(planes)),
-        )
-        yield servers.model_copy(update={"at": "load-balancer"}), 5
+        yield node_reaches_pods.model_copy(update={"at": plane}), 5
+
+    service_url = f"http://{shop.WEB}.{shop.NAMESPACE}"
+    pods_reach_all = _question(
+        "pods reach the pods of other nodes, a Service and its name",
+        "Pod 能访问其他节点上的 Pod、Service 及其域名",
+        f"{_CURL} {pod_urls} {service_url} "
+        f"&& {_CURL} --insecure https://kubernetes.default/version",
+    )
+    yield pods_reach_all.model_copy(update={"pods": workers or planes}), _START_SECONDS
+
+
+def _ask_about_control_planes(count: int) -> _TimedQuestions:
+    count_members = f"{etcd.LIST} | grep -c ', started, ' | grep -qx {count}"
+    yield _question(f"etcd has {count} members", f"etcd 有 {count} 个成员", count_members), 5
+    balancer_knows_all = _question(
+        f"the load balancer knows {count} API servers that are ready",
+        f"负载均衡器后面有 {count} 个就绪的 API server",
+        loadbalancer.all_ready(count),
+    )
+    yield balancer_knows_all.model_copy(update={"at": "load-balancer"}), 5
+
+
+def _placeholder(short_name: str) -> str:
+    """Return a node's short name in braces. Questions replace that by its full name."""
+    return "{" + short_name + "}"
 
 
 def _question(english: str, chinese: str, run: str) -> Question:
     return Question(says={"en": english, "zh": chinese}, run=run)
 
 
-def _addresses(cluster: Cluster) -> str:
-    where = ("--namespace", shop.NAMESPACE, "--selector", f"app={shop.WEB}")
-    argv = ("kubectl", "get", "pods", *where, "--output", "jsonpath={.items[*].status.podIP}")
-    found = on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, argv)).stdout.split()
-    return " ".join(f"http://{address}:{workload.PORT}" for address in found)
+def _list_pod_urls(cluster: Cluster) -> str:
+    selection = ("--namespace", shop.NAMESPACE, "--selector", f"app={shop.WEB}")
+    argv = ("kubectl", "get", "pods", *selection, "--output", "jsonpath={.items[*].status.podIP}")
+    pod_ips = on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, argv)).stdout.split()
+    return " ".join(f"http://{address}:{workload.PORT}" for address in pod_ips)
 
 
 @old_parameters(place="platform")
 def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
-    """Give a cluster that works what `up` gives to others, and allow all tasks.
+    """Add to a working cluster what `up` adds to others, so that all commands accept it.
 
     Return its new handle.
     """
@@ -151,14 +164,11 @@ def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.write([File(JOINED, "")])
     losses.mark_cluster({node.name: node for node in planes})
-    host = host_name.find_address(
-        planes[0],
-        addresses(platform.provider, spec.name).gateway,
-        is_docker_remote=bool(cluster.proxy),
-    )
-    host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host)
-    known = record.load(platform.provider, spec.name)
-    record.save(platform.provider, known, known.ended("install"))
+    gateway = addresses(platform.provider, spec.name).gateway
+    host_address = host_name.find_address(planes[0], gateway, is_docker_remote=bool(cluster.proxy))
+    host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host_address)
+    cluster_record = record.load(platform.provider, spec.name)
+    record.save(platform.provider, cluster_record, cluster_record.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)
     applications.provide(cluster, platform.docker, cluster.nodes, console)
     return attach(platform.provider, spec.name)

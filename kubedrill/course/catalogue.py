@@ -27,28 +27,30 @@ ALLOWED_DOCS = (
     "https://helm.sh/docs/",
     "https://gateway-api.sigs.k8s.io/",
 )
-_NODE = re.compile(r"\{((?:control-plane|worker)-\d+)\}")
+_NODE_PLACEHOLDER = re.compile(r"\{((?:control-plane|worker)-\d+)\}")
 
 
-def _in_all(text: Mapping[str, str]) -> Mapping[str, str]:
-    if missing := [language for language in LANGUAGES if not text.get(language)]:
-        raise ValueError(f"missing in {', '.join(missing)}")
+def _require_all_languages(text: Mapping[str, str]) -> Mapping[str, str]:
+    missing_languages = [language for language in LANGUAGES if not text.get(language)]
+    if missing_languages:
+        raise ValueError(f"missing in {', '.join(missing_languages)}")
     return text
 
 
-def _known(topic: str) -> str:
+def _require_known_topic(topic: str) -> str:
     if topic not in curriculum.topics():
         raise ValueError(f"no topic '{topic}'{nearest(topic, list(curriculum.topics()))}")
     return topic
 
 
-def _allowed(url: str) -> str:
+def _require_allowed_page(url: str) -> str:
     if not url.startswith(ALLOWED_DOCS):
         raise ValueError(f"the exam allows only pages below {', '.join(ALLOWED_DOCS)}")
     return url
 
 
-Spoken = Annotated[Mapping[str, str], AfterValidator(_in_all)]
+# A text in each language of the course: {"en": ..., "zh": ...}.
+Spoken = Annotated[Mapping[str, str], AfterValidator(_require_all_languages)]
 
 
 class _Strict(BaseModel):
@@ -56,17 +58,18 @@ class _Strict(BaseModel):
 
 
 class Question(_Strict):
-    """A question to the cluster. All answers must be good, else the lab is not solved.
+    """One check of a lab. The lab is solved when all its checks pass.
 
     Args:
-        says: what a user wants, in words that do not tell the cause.
-        run: a script that succeeds if all is well, and else says in its last line what it saw. It
-            runs on a control plane, or on the node `at`, with the functions of prelude.sh.
-        pods: the command runs in a new pod on each of these nodes instead. Without a command, the
-            pods must start.
+        says: the expected state as a user sees it, in words that do not reveal the cause.
+        run: a script that succeeds if the check passes, and otherwise prints what it saw as its
+            last line. It runs on a control plane, or on the node `at`, with the functions of
+            prelude.sh.
+        pods: the script runs in a new pod on each of these nodes instead. Without a script, the
+            pods only have to start.
         namespace: of the new pods.
         labels: of the new pods.
-        stays: seconds for which the command must go on succeeding.
+        stays: seconds for which the script must go on succeeding.
         part: in an exam, this check earns a part of the task's points. It must fail while the lab
             is untouched.
     """
@@ -82,11 +85,11 @@ class Question(_Strict):
 
 
 class Cheat(_Strict):
-    """A way around what a report demands. Tests run it.
+    """A shortcut that evades a lab's task. Tests run it to see that the checks catch it.
 
     Args:
         fails: the numbers of the checks that catch it, from 1. All others pass.
-        clean: commands that remove what the lab's undo would leave of it.
+        clean: commands that remove the traces that the lab's undo would leave.
     """
 
     run: Sequence[str]
@@ -102,10 +105,10 @@ class Repair(_Strict):
     minutes: int
     needs: Mapping[str, Any] = {"controlPlanes": 1, "workers": 2}
     title: Spoken | None = None
-    covers: Sequence[Annotated[str, AfterValidator(_known)]] = Field(
+    covers: Sequence[Annotated[str, AfterValidator(_require_known_topic)]] = Field(
         default=("components",), min_length=1
     )
-    docs: tuple[Annotated[str, AfterValidator(_allowed)], ...] = ()
+    docs: tuple[Annotated[str, AfterValidator(_require_allowed_page)], ...] = ()
     task: bool = False
     exam: Sequence[Literal["web", "dns", "worker-2"]] | None = None
     tools: Sequence[Literal["helm", "yq", "metrics-server", "traefik", "metallb", "packages"]] = ()
@@ -138,13 +141,13 @@ class Repair(_Strict):
 
     def faults(self, cluster: str) -> list[Fault]:
         """Return the faults that break a cluster, in order."""
-        return [_fault(self.name, step, cluster) for step in self.fault]
+        return [_parse_fault(self.name, step, cluster) for step in self.fault]
 
 
 def repairs() -> tuple[Repair, ...]:
     """Return all labs, the easiest level first."""
-    found = [read(path.stem, path.read_text("utf-8")) for path in sorted(FOLDER.glob("*.toml"))]
-    return tuple(sorted(found, key=lambda repair: (repair.level, repair.minutes, repair.name)))
+    labs = [read(path.stem, path.read_text("utf-8")) for path in sorted(FOLDER.glob("*.toml"))]
+    return tuple(sorted(labs, key=lambda repair: (repair.level, repair.minutes, repair.name)))
 
 
 def read(name: str, text: str) -> Repair:
@@ -156,8 +159,8 @@ def find(name: str) -> Repair:
     """Return a lab by its name."""
     names = [path.stem for path in FOLDER.glob("*.toml")]
     if name not in names:
-        near = difflib.get_close_matches(name, names, n=1)
-        guess = f"; did you mean '{near[0]}'?" if near else ""
+        similar_names = difflib.get_close_matches(name, names, n=1)
+        guess = f"; did you mean '{similar_names[0]}'?" if similar_names else ""
         raise InvalidSpec(
             f"there is no lab '{name}'{guess}", todo=["see all labs: invoke course --list"]
         )
@@ -165,13 +168,12 @@ def find(name: str) -> Repair:
 
 
 def on_cluster(text: str, cluster: str) -> str:
-    """Replace each node in braces by its full name:
-    {worker-1} is lab-worker-1 in the cluster `lab`.
+    """Replace each node in braces by its full name.
 
-    Args:
-        cluster: '' for the short names.
+    In the cluster `lab`, {worker-1} becomes lab-worker-1. If `cluster` is '', it becomes worker-1.
     """
-    return _NODE.sub(lambda found: f"{cluster}-{found[1]}" if cluster else found[1], text)
+    prefix = f"{cluster}-" if cluster else ""
+    return _NODE_PLACEHOLDER.sub(lambda match: prefix + match[1], text)
 
 
 def _find_fault_class(name: str) -> type[Fault] | None:
@@ -183,17 +185,17 @@ def _find_fault_class(name: str) -> type[Fault] | None:
     return None
 
 
-def _fault(lab: str, data: Mapping[str, Any], cluster: str) -> Fault:
-    kind = _find_fault_class(str(data.get("kind")))
-    if kind is None:
+def _parse_fault(lab: str, data: Mapping[str, Any], cluster: str) -> Fault:
+    """Return the fault that a [[fault]] table of a lab's file describes."""
+    fault_class = _find_fault_class(str(data.get("kind")))
+    if fault_class is None:
         raise ValueError(f"{lab}: there is no fault '{data.get('kind')}'")
-    given = {
-        key: on_cluster(value, cluster) if isinstance(value, str) else value
-        for key, value in data.items()
-        if key != "kind"
-    }
+    fields = {}
+    for key, value in data.items():
+        if key != "kind":
+            fields[key] = on_cluster(value, cluster) if isinstance(value, str) else value
     try:
-        fault: Fault = TypeAdapter(kind).validate_python(given)
+        fault: Fault = TypeAdapter(fault_class).validate_python(fields)
     except ValidationError as error:
         raise ValueError(f"{lab}: {data['kind']}: {error}") from error
     return fault

@@ -12,6 +12,7 @@ import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -24,11 +25,15 @@ from kubedrill.system import paths
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Passing, Reporter
 
-# What stands for a lab's name while an exam is open.
+# While an exam is open, this stands where the name of the open lab would.
 NAME = "exam"
-AT_ONCE, IN_TURN = "tasks", "repairs"
+# The two forms.
+AT_ONCE = "tasks"
+IN_TURN = "repairs"
 MINUTES = {AT_ONCE: 90, IN_TURN: 60}
-TASKS, PASS_MARK = 12, 66
+# The number of labs in the form `tasks`.
+TASKS = 12
+PASS_MARK = 66
 # The form `repairs` takes two of each.
 BROKEN_NODES = ("logs-fail", "runtime-lost", "join-refused", "after-upgrade", "never-created")
 BROKEN_CONTROL_PLANES = (
@@ -39,14 +44,16 @@ BROKEN_CONTROL_PLANES = (
     "waits-for-itself",
     "only-reads",
 )
-_IN_EVERY_EXAM = ("helm", "yq")
+_TOOLS_OF_EVERY_EXAM = ("helm", "yq")
 # A lab that takes this node leaves it without new pods, so those of all other labs run on worker-1.
-_SPARE = "worker-2"
-_LEAVE_SPARE = """until kubectl get node {worker-2} --output jsonpath='{.spec.taints[*].effect}' | grep -q NoSchedule
+_SPARE_WORKER = "worker-2"
+# Waits for that node's taint, and then moves CoreDNS and the volume provisioner off it.
+_EMPTY_SPARE_WORKER = """until kubectl get node {worker-2} --output jsonpath='{.spec.taints[*].effect}' | grep -q NoSchedule
 do sleep 0.5; done
 delete="kubectl delete pods --field-selector spec.nodeName={worker-2} --force --grace-period=0"
 $delete --namespace kube-system --selector k8s-app=kube-dns
 $delete --namespace local-path-storage"""  # noqa: E501
+# The checks of one task, each with its result.
 Answers = Sequence[tuple[Question, CheckResult]]
 
 
@@ -89,27 +96,33 @@ class Exam:
 def choose(seed: str, form: str = AT_ONCE) -> list[Repair]:
     """Return the labs of a seed, which are the same on every machine."""
 
-    def place(name: str) -> bytes:
+    def shuffle_key(name: str) -> bytes:
         return hashlib.sha256(f"{seed} {name}".encode()).digest()
 
     if form == IN_TURN:
-        nodes = sorted(BROKEN_NODES, key=place)
-        planes = sorted(BROKEN_CONTROL_PLANES, key=place)
-        return [catalogue.find(name) for name in (nodes[0], planes[0], nodes[1], planes[1])]
-    pool = [repair for repair in catalogue.repairs() if repair.exam is not None]
-    pool.sort(key=lambda repair: place(repair.name))
-    chosen: list[Repair] = []
+        node_labs = sorted(BROKEN_NODES, key=shuffle_key)
+        plane_labs = sorted(BROKEN_CONTROL_PLANES, key=shuffle_key)
+        names = (node_labs[0], plane_labs[0], node_labs[1], plane_labs[1])
+        return [catalogue.find(name) for name in names]
+
+    candidates = [lab for lab in catalogue.repairs() if lab.exam is not None]
+    candidates.sort(key=lambda lab: shuffle_key(lab.name))
+    chosen_labs: list[Repair] = []
+    # A lab's field `exam` lists the parts of the cluster that it cannot share with another lab.
+    taken_parts: set[str] = set()
     for domain in curriculum.domains().values():
-        full = len(chosen) + round(TASKS * domain.weight / 100)
-        for repair in pool:
-            taken = {thing for other in chosen for thing in other.exam or ()}
+        free_places = round(TASKS * domain.weight / 100)
+        for lab in candidates:
+            needed_parts = lab.exam or ()
             if (
-                repair.domain.name == domain.name
-                and len(chosen) < full
-                and not taken & {*(repair.exam or ())}
+                lab.domain.name == domain.name
+                and free_places
+                and taken_parts.isdisjoint(needed_parts)
             ):
-                chosen.append(repair)
-    return chosen
+                chosen_labs.append(lab)
+                taken_parts.update(needed_parts)
+                free_places -= 1
+    return chosen_labs
 
 
 def begin(
@@ -125,23 +138,27 @@ def begin(
         KubedrillError: a lab could not be prepared; all are undone.
     """
     exam = Exam(seed, [lab.name for lab in labs], {}, form)
-    _note(cluster.spec.name, exam)
+    _save_state(cluster.spec.name, exam)
     if form == IN_TURN:
         prepare_next(cluster, exam, console)
         return exam
-    spare = [lab for lab in labs if _SPARE in (lab.exam or ())]
-    others = [lab for lab in labs if lab not in spare]
-    with practice.preparing(cluster, NAME, labs, console) as setting:
-        setting.equip(_IN_EVERY_EXAM)
-        for lab in spare:  # before the rest, so that no pod of a tool or of another lab runs there
+    spare_worker_labs = [lab for lab in labs if _SPARE_WORKER in (lab.exam or ())]
+    other_labs = [lab for lab in labs if lab not in spare_worker_labs]
+    further_tools: list[str] = []
+    for lab in labs:
+        further_tools += [tool for tool in lab.tools if tool not in _TOOLS_OF_EVERY_EXAM]
+    with practice.preparing(cluster, NAME, labs, console) as setup:
+        setup.equip(_TOOLS_OF_EVERY_EXAM)
+        # These come first, so that no pod of a tool or of another lab runs on the spare worker.
+        for lab in spare_worker_labs:
             with console.step("preparation of the nodes"):
-                setting.cause(lab)
-                setting.run(_LEAVE_SPARE)
-        setting.equip([tool for lab in labs for tool in lab.tools if tool not in _IN_EVERY_EXAM])
+                setup.cause(lab)
+                setup.run(_EMPTY_SPARE_WORKER)
+        setup.equip(further_tools)
         with console.step(f"preparation of {len(labs)} tasks"):
-            for number, lab in enumerate(others, len(spare)):
+            for number, lab in enumerate(other_labs, len(spare_worker_labs)):
                 console.say(Passing(f"{number} of {len(labs)} tasks are prepared"))
-                setting.cause(lab)
+                setup.cause(lab)
     return exam
 
 
@@ -152,8 +169,8 @@ def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
     """
     number = len(exam.done) + 1
     lab = catalogue.find(exam.labs[number - 1])
-    with practice.preparing(cluster, NAME, [lab], console, stays_open=bool(exam.done)) as setting:
-        setting.set_up(lab, f"preparation of task {number} of {len(exam.labs)}")
+    with practice.preparing(cluster, NAME, [lab], console, stays_open=bool(exam.done)) as setup:
+        setup.set_up(lab, f"preparation of task {number} of {len(exam.labs)}")
 
 
 def current(cluster: str) -> Exam | None:
@@ -161,31 +178,36 @@ def current(cluster: str) -> Exam | None:
 
     Between two tasks, its lab has no `since`.
     """
-    now, file = practice.current(cluster), practice.exam_file(cluster)
-    if now is None or now.lab != NAME or not file.exists():
+    open_lab = practice.current(cluster)
+    file = practice.exam_file(cluster)
+    if open_lab is None or open_lab.lab != NAME or not file.exists():
         return None
     exam = Exam(**json.loads(file.read_text()))
     is_between_tasks = exam.done and not exam.result
-    return exam if now.since or is_between_tasks else None
+    return exam if open_lab.since or is_between_tasks else None
 
 
-def hand_in(cluster: Cluster, exam: Exam, now: Practice) -> Exam:
+def hand_in(cluster: Cluster, exam: Exam, open_lab: Practice) -> Exam:
     """Check the open tasks, and keep their grades. After the last task, the exam has its result."""
-    name, ended = cluster.spec.name, replace(now, solved=time.time())
+    name = cluster.spec.name
+    ended_lab = replace(open_lab, solved=time.time())
     labs = [catalogue.find(exam.labs[number - 1]) for number in exam.open_numbers]
     if exam.form == IN_TURN:
-        found = [practice.check_patiently(cluster, labs[0])]
+        answers_by_task = [practice.check_patiently(cluster, labs[0])]
     else:
         within = 2 * questions.WITHIN  # twice as patient as usual, since there is no second try
+        check_lab = partial(practice.check, cluster, within=within)
         with ThreadPoolExecutor(max_workers=3) as pool:
-            found = list(pool.map(lambda lab: practice.check(cluster, lab, within=within), labs))
-    exam = graded(name, exam, ended, found, practice.outages(cluster, labs[0], ended))
+            answers_by_task = list(pool.map(check_lab, labs))
+    outages = practice.outages(cluster, labs[0], ended_lab)
+    exam = graded(name, exam, ended_lab, answers_by_task, outages)
     if exam.result:
         paths.write_whole(saved_in(exam), json.dumps(exam.result, indent=1) + "\n")
     else:
-        # First, or a crash would grade the next task unseen.
+        # Stop the clock before the grades are saved. Otherwise a crash in between would let the
+        # next task be graded unseen.
         practice.note(name, Practice(NAME, 0.0))
-    _note(name, exam)
+    _save_state(name, exam)
     return exam
 
 
@@ -195,39 +217,44 @@ def share(answers: Answers) -> float:
     Only checks that are a `part` earn points alone, and only if all other checks pass. Those
     others hold before anything is done, or catch a shortcut that does harm.
     """
-    parts = [good for question, (good, _) in answers if question.part]
-    if not all(good for question, (good, _) in answers if not question.part):
+    part_results = [has_passed for question, (has_passed, _) in answers if question.part]
+    if not all(has_passed for question, (has_passed, _) in answers if not question.part):
         return 0.0
-    return sum(parts) / len(parts) if parts else 1.0
+    return sum(part_results) / len(part_results) if part_results else 1.0
 
 
 def graded(
     cluster: str,
     exam: Exam,
-    ended: Practice,
-    found: Sequence[Answers],
-    gaps: Sequence[Gap] | None,
+    ended_lab: Practice,
+    answers_by_task: Sequence[Answers],
+    outages: Sequence[Gap] | None,
 ) -> Exam:
     """Return an exam with the grades of its open tasks, and with its result if no task is left."""
-    points, done = exam.points(), list(exam.done)
-    for number, answers in zip(exam.open_numbers, found, strict=True):
-        done.append(
-            _grade(cluster, catalogue.find(exam.labs[number - 1]), points[number - 1], answers)
-        )
+    points = exam.points()
+    grades = list(exam.done)
+    for number, answers in zip(exam.open_numbers, answers_by_task, strict=True):
+        lab = catalogue.find(exam.labs[number - 1])
+        grades.append(_grade_task(cluster, lab, points[number - 1], answers))
     downtime = None
-    if gaps is not None and exam.downtime is not None:
-        downtime = exam.downtime + sum(gap.measured for gap in gaps)
-    seconds = exam.seconds + ended.solved - ended.since
+    if outages is not None and exam.downtime is not None:
+        downtime = exam.downtime + sum(outage.measured for outage in outages)
     exam = replace(
-        exam, done=done, began=exam.began or ended.since, seconds=seconds, downtime=downtime
+        exam,
+        done=grades,
+        began=exam.began or ended_lab.since,
+        seconds=exam.seconds + ended_lab.solved - ended_lab.since,
+        downtime=downtime,
     )
-    return exam if exam.open_numbers else replace(exam, result=_result(exam))
+    if exam.open_numbers:
+        return exam
+    return replace(exam, result=_compute_result(exam))
 
 
-def _grade(cluster: str, lab: Repair, points: float, answers: Answers) -> dict[str, Any]:
+def _grade_task(cluster: str, lab: Repair, points: float, answers: Answers) -> dict[str, Any]:
     checks = [
-        {"says": on_cluster(question.says["en"], cluster), "passed": good, "seen": seen}
-        for question, (good, seen) in answers
+        {"says": on_cluster(question.says["en"], cluster), "passed": has_passed, "seen": detail}
+        for question, (has_passed, detail) in answers
     ]
     return {
         "name": lab.name,
@@ -239,22 +266,15 @@ def _grade(cluster: str, lab: Repair, points: float, answers: Answers) -> dict[s
     }
 
 
-def _result(exam: Exam) -> dict[str, Any]:
+def _compute_result(exam: Exam) -> dict[str, Any]:
     domains: list[dict[str, Any]] = []
     for name in curriculum.domains():
         tasks = [task for task in exam.done if task["domain"] == name]
         if tasks:
-            domains.append(
-                {
-                    "name": name,
-                    "weight": round(sum(task["points"] for task in tasks)),
-                    "tasks": len(tasks),
-                    "solved": sum(task["solved"] for task in tasks),
-                    "score": round(sum(task["score"] for task in tasks), 1),
-                }
-            )
+            domains.append(_sum_up_domain(name, tasks))
     total = round(sum(domain["score"] for domain in domains), 1)
-    seconds, limit = round(exam.seconds), 60 * MINUTES[exam.form]
+    seconds = round(exam.seconds)
+    limit = 60 * MINUTES[exam.form]
     return {
         "format": 1,
         "form": exam.form,
@@ -271,10 +291,21 @@ def _result(exam: Exam) -> dict[str, Any]:
     }
 
 
+def _sum_up_domain(name: str, tasks: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    return {
+        "name": name,
+        "weight": round(sum(task["points"] for task in tasks)),
+        "tasks": len(tasks),
+        "solved": sum(task["solved"] for task in tasks),
+        "score": round(sum(task["score"] for task in tasks), 1),
+    }
+
+
 def saved_in(exam: Exam) -> Path:
     """Return the file that keeps the result of an exam beyond its cluster."""
-    return paths.state() / "exams" / f"{exam.result['began'].replace(':', '')}-{exam.seed}.json"
+    timestamp = exam.result["began"].replace(":", "")
+    return paths.state() / "exams" / f"{timestamp}-{exam.seed}.json"
 
 
-def _note(cluster: str, exam: Exam) -> None:
+def _save_state(cluster: str, exam: Exam) -> None:
     paths.write_whole(practice.exam_file(cluster), json.dumps(asdict(exam)))

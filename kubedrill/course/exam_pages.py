@@ -35,8 +35,8 @@ _WORDS = {
         "points": "{:g} of {:g} points",
         "score": "{}: {:g} of 100 points (needed: {}), in {} (allowed: {})",
         "late": "You handed in {} late.",
-        "felt": "The shop was down for {:.1f} s while you worked.",
-        "spared": "The shop's customers noticed nothing.",
+        "downtime": "The shop was down for {:.1f} s while you worked.",
+        "no downtime": "The shop's customers noticed nothing.",
         "unknown": "The shop's downtime is unknown: the process that measures it was stopped.",
         "saved": "As JSON: {}",
         "after": "see how task {} is solved",
@@ -59,8 +59,8 @@ _WORDS = {
         "points": "{:g}/{:g} 分",
         "score": "{}：{:g} 分（满分 100，{} 分及格），用时 {}（限时 {}）",
         "late": "交卷晚了 {}。",
-        "felt": "在你操作期间，商店有 {:.1f} 秒无法访问。",
-        "spared": "商店的顾客什么也没有察觉。",
+        "downtime": "在你操作期间，商店有 {:.1f} 秒无法访问。",
+        "no downtime": "商店的顾客什么也没有察觉。",
         "unknown": "商店的停机时间未知：测量它的进程被停止了。",
         "saved": "JSON 格式的成绩：{}",
         "after": "查看第 {} 题的答案",
@@ -69,77 +69,82 @@ _WORDS = {
 }
 
 
-def tasks(given: Exam, cluster: str, elapsed: float, language: str) -> Iterator[str]:
-    """Yield the open tasks of an exam, which were first shown so many seconds ago."""
+def tasks(open_exam: Exam, cluster: str, elapsed: float, language: str) -> Iterator[str]:
+    """Yield the open tasks of an exam. `elapsed` is the seconds since they were first shown."""
     words = _WORDS[language]
-    yield words[given.form].format(given.seed, len(given.labs), exam.PASS_MARK)
+    yield words[open_exam.form].format(open_exam.seed, len(open_exam.labs), exam.PASS_MARK)
     yield words["where"]
-    for number in given.open_numbers:
+    for number in open_exam.open_numbers:
         yield ""
-        yield from task(given, number, cluster, language)
+        yield from task(open_exam, number, cluster, language)
     yield ""
-    yield clock(given, elapsed, language)
-    again = ("invoke course --exam", words["again"])
-    if given.form == exam.AT_ONCE:
-        again = ("invoke course --exam 4", words["one"])
-    is_last = len(given.labs) in given.open_numbers
+    yield clock(open_exam, elapsed, language)
+    show_again = ("invoke course --exam", words["again"])
+    if open_exam.form == exam.AT_ONCE:
+        show_again = ("invoke course --exam 4", words["one"])
+    is_last = len(open_exam.labs) in open_exam.open_numbers
     commands = [
         ("invoke shell control-plane-1", words["shell"]),
-        again,
+        show_again,
         ("invoke course --exam --check", words["hand in" if is_last else "go on"]),
     ]
     yield from pages.next_commands(commands, language)
 
 
-def task(given: Exam, number: int, cluster: str, language: str) -> Iterator[str]:
-    """Yield one task; numbers begin with 1. The name of its lab would be a hint."""
-    lab, points = catalogue.find(given.labs[number - 1]), given.points()[number - 1]
+def task(open_exam: Exam, number: int, cluster: str, language: str) -> Iterator[str]:
+    """Yield one task, without the name of its lab, which would be a hint. Numbers begin with 1."""
+    lab = catalogue.find(open_exam.labs[number - 1])
+    points = open_exam.points()[number - 1]
     yield _WORDS[language]["task"].format(number, lab.domain.title[language], round(points, 1))
     yield f"   {on_cluster(lab.report[language], cluster)}"
 
 
-def clock(given: Exam, elapsed: float, language: str) -> str:
-    """Return how much time is left, so many seconds after the open tasks were first shown."""
-    left = 60 * exam.MINUTES[given.form] - given.seconds - elapsed
-    return _WORDS[language]["left" if left > 0 else "over"].format(duration(abs(left)))
+def clock(open_exam: Exam, elapsed: float, language: str) -> str:
+    """Return how much time is left. `elapsed` is the seconds since the open tasks were shown."""
+    seconds_left = 60 * exam.MINUTES[open_exam.form] - open_exam.seconds - elapsed
+    template = _WORDS[language]["left" if seconds_left > 0 else "over"]
+    return template.format(duration(abs(seconds_left)))
 
 
-def handing_in(given: Exam, language: str) -> str:
-    """Return what is said before the open task of the form `repairs` is checked."""
-    lab = catalogue.find(given.labs[len(given.done)])
-    return _WORDS[language]["handing in"].format(
-        len(given.done) + 1, duration(practice.patience(lab))
-    )
+def handing_in(open_exam: Exam, language: str) -> str:
+    """Return the line that is printed before the open task of the form `repairs` is checked."""
+    number = len(open_exam.done) + 1
+    lab = catalogue.find(open_exam.labs[number - 1])
+    return _WORDS[language]["handing in"].format(number, duration(practice.patience(lab)))
 
 
 def verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator[str]:
     """Yield the verdict and the points of each task, and below it each check that failed."""
-    width = max(len(graded["name"]) for graded in result["tasks"])
-    for number, graded in enumerate(result["tasks"], 1):
-        score, points = _score(result, graded)
-        verdict = "PART" if score else "FAIL"
-        if graded["solved"]:
+    width = max(len(grade["name"]) for grade in result["tasks"])
+    for number, grade in enumerate(result["tasks"], 1):
+        score, points = _score(result, grade)
+        if grade["solved"]:
             verdict = "PASS"
-        earned = _WORDS[language]["points"].format(round(score, 1), round(points, 1))
-        yield f"{verdict}  {number:>2}. {graded['name']:<{width}}  {earned}"
-        translated = _translations(graded["name"], cluster, language)
-        for check in graded["checks"]:
+        elif score:
+            verdict = "PART"
+        else:
+            verdict = "FAIL"
+        points_text = _WORDS[language]["points"].format(round(score, 1), round(points, 1))
+        yield f"{verdict}  {number:>2}. {grade['name']:<{width}}  {points_text}"
+        translations = _translations(grade["name"], cluster, language)
+        for check in grade["checks"]:
             if not check["passed"]:
-                says = translated.get(check["says"], check["says"])
-                for half in pages.failure(says, check["seen"], language):
-                    yield f"          {half}"
+                expectation = translations.get(check["says"], check["says"])
+                for line in pages.failure(expectation, check["seen"], language):
+                    yield f"          {line}"
 
 
-def _score(result: Mapping[str, Any], graded: Mapping[str, Any]) -> tuple[float, float]:
+def _score(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, float]:
     """Return what a task has earned, and what it is worth.
 
     Older results have only the points of domains.
     """
-    if "points" in graded:
-        return graded["score"], graded["points"]
-    domain = next(domain for domain in result["domains"] if domain["name"] == graded["domain"])
+    if "points" in grade:
+        return grade["score"], grade["points"]
+    domain = next(domain for domain in result["domains"] if domain["name"] == grade["domain"])
     points = domain["weight"] / domain["tasks"]
-    return points * graded["solved"], points
+    score = points if grade["solved"] else 0.0
+    return score, points
 
 
 def _translations(lab: str, cluster: str, language: str) -> dict[str, str]:
@@ -164,23 +169,32 @@ def domains(result: Mapping[str, Any], language: str) -> Iterator[tuple[str, str
         )
 
 
-def end(given: Exam, language: str) -> Iterator[str]:
+def end(ended_exam: Exam, language: str) -> Iterator[str]:
     """Yield the score, the downtime, and what to type next."""
-    words, result = _WORDS[language], given.result
-    verdict, limit = "PASSED" if result["passed"] else "FAILED", result["limit_seconds"]
-    took = duration(result["seconds"])
+    words = _WORDS[language]
+    result = ended_exam.result
+    verdict = "PASSED" if result["passed"] else "FAILED"
+    seconds = result["seconds"]
+    limit = result["limit_seconds"]
     yield words["score"].format(
-        verdict, result["score"], result["pass_mark"], took, duration(limit)
+        verdict, result["score"], result["pass_mark"], duration(seconds), duration(limit)
     )
-    if result["seconds"] > limit:
-        yield words["late"].format(duration(result["seconds"] - limit))
-    down = result["downtime_seconds"]
-    yield words["unknown"] if down is None else words["felt" if down else "spared"].format(down)
-    yield words["saved"].format(exam.saved_in(given))
-    unsolved = [number for number, graded in enumerate(result["tasks"], 1) if not graded["solved"]]
-    first = min(unsolved, default=1)
+    if seconds > limit:
+        yield words["late"].format(duration(seconds - limit))
+
+    downtime = result["downtime_seconds"]
+    if downtime is None:
+        yield words["unknown"]
+    elif downtime:
+        yield words["downtime"].format(downtime)
+    else:
+        yield words["no downtime"]
+    yield words["saved"].format(exam.saved_in(ended_exam))
+
+    grades = enumerate(result["tasks"], 1)
+    first_unsolved = min((number for number, grade in grades if not grade["solved"]), default=1)
     commands = [
-        (f"invoke course --solution {first}", words["after"].format(first)),
+        (f"invoke course --solution {first_unsolved}", words["after"].format(first_unsolved)),
         ("invoke course --undo", words["undo"]),
     ]
     yield from pages.next_commands(commands, language)

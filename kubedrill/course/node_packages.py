@@ -20,9 +20,10 @@ from kubedrill.system import paths
 
 # Seconds. The lists of packages have 10 to 40 MB. After a timeout, the next try continues.
 _DOWNLOAD_LIMIT = 120
-_WORK = "/var/cache/kubedrill-packages"
-_ARCHIVE = f"{_WORK}/files.tar.gz"
-# Prints nothing if the node has all binaries. Otherwise prints what decides which files it needs.
+_WORK_DIRECTORY = "/var/cache/kubedrill-packages"
+_ARCHIVE = f"{_WORK_DIRECTORY}/files.tar.gz"
+# Prints nothing if the node has all binaries. Otherwise prints its distribution and libraries,
+# which decide the files that it needs.
 _DESCRIBE = """set -e
 for name in ssh scp ssh-keygen sshd nano; do
     if ! command -v $name >/dev/null; then
@@ -34,8 +35,8 @@ done"""
 # apt verifies the packages. It gets its own directories, so `apt-cache` in the node is unchanged.
 _DOWNLOAD = f"""set -e
 eval "$(cat)"
-mkdir -p {_WORK}/lists/partial {_WORK}/archives/partial
-cd {_WORK}
+mkdir -p {_WORK_DIRECTORY}/lists/partial {_WORK_DIRECTORY}/archives/partial
+cd {_WORK_DIRECTORY}
 config=$(mktemp)
 trap 'rm -f "$config"' EXIT
 printf '%s' "$settings" >"$config"
@@ -56,9 +57,9 @@ tar --create --gzip --file {_ARCHIVE} --exclude=usr/lib/systemd --exclude=usr/li
 _UNPACK = f"""set -e
 tar --extract --skip-old-files --file {_ARCHIVE} -C /
 ldconfig
-rm -r {_WORK}"""
+rm -r {_WORK_DIRECTORY}"""
 # Without a network, apt must give up soon: a lab waits for it.
-_IMPATIENT = {
+_SHORT_APT_TIMEOUTS = {
     "Acquire::Retries": "0",
     "Acquire::http::Timeout": "8",
     "Acquire::https::Timeout": "8",
@@ -68,33 +69,36 @@ _IMPATIENT = {
 
 def install(node: Node, say: Callable[[str], None]) -> None:
     """Give a node the binaries of OpenSSH and nano, unless it has them."""
-    system = node.run(["sh", "-c", _DESCRIBE], show=False).stdout
-    if not system:
+    system_description = node.run(["sh", "-c", _DESCRIBE], show=False).stdout
+    if not system_description:
         return
-    name = f"ssh-and-nano-{digest.content_address(system, _DOWNLOAD)}.tar.gz"
+    name = f"ssh-and-nano-{digest.content_address(system_description, _DOWNLOAD)}.tar.gz"
     report = cache.timed(say, "fetching ssh and nano (first time only)", "fetched ssh and nano")
-    cached = paths.cache() / "packages" / name
-    cache.ensure(cached, lambda target: _download(node, target), report)
-    node.send(cached, _ARCHIVE)
+    cached_archive = paths.cache() / "packages" / name
+    cache.ensure(cached_archive, lambda target: _download(node, target), report)
+    node.send(cached_archive, _ARCHIVE)
     node.run(["sh", "-c", _UNPACK], show=False)
 
 
 def _download(node: Node, target: Path) -> None:
     # The settings go through standard input, since the URL of a proxy may contain a password.
     try:
-        node.run(["sh", "-c", _DOWNLOAD], stdin=_settings(), timeout=_DOWNLOAD_LIMIT, show=False)
+        node.run(
+            ["sh", "-c", _DOWNLOAD], stdin=_export_settings(), timeout=_DOWNLOAD_LIMIT, show=False
+        )
     except CommandFailed as error:
-        what = f"apt in {node.name} could not download the packages"
-        raise BuildFailed(what, evidence=error.evidence) from error
+        message = f"apt in {node.name} could not download the packages"
+        raise BuildFailed(message, evidence=error.evidence) from error
     save_file(node.stream_tree(_ARCHIVE), target)
 
 
-def _settings() -> str:
+def _export_settings() -> str:
     """Return shell code with the proxy and apt settings of this machine that a node can use."""
     settings = base_images.apt_settings()
     for name in base_images.on_loopback(settings):
         del settings[name]
-    config = "".join(f'{name} "{value}";\n' for name, value in (settings | _IMPATIENT).items())
+    settings = settings | _SHORT_APT_TIMEOUTS
+    config = "".join(f'{name} "{value}";\n' for name, value in settings.items())
     lines = [f"settings={shlex.quote(config)}"]
     if not proxy.is_local():
         for name, value in proxy.variables().items():

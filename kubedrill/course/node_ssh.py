@@ -22,7 +22,8 @@ CLIENT_CONFIG = "/etc/ssh/ssh_config.d/kubedrill.conf"
 UNIT = "kubedrill-ssh"
 _KEYS = ("host_key", "root_key")
 # In a VM, Vagrant's sshd has the usual port.
-_PORT, _PORT_IN_VMS = 22, 2222
+_PORT = 22
+_PORT_IN_VMS = 2222
 _MAKE_KEYS = f"""set -e
 mkdir -p {DIRECTORY}
 cd {DIRECTORY}
@@ -85,7 +86,7 @@ def provide(cluster: Cluster, console: Reporter) -> None:
         _set_up(cluster, console)
     except (KubedrillError, OSError) as error:
         console.say(
-            f"warning: ssh between nodes and nano are not set up ({_reason(error)}); "
+            f"warning: ssh between nodes and nano are not set up ({_describe_error(error)}); "
             f"the next lab tries again. Until then: invoke shell NODE --name {cluster.spec.name}"
         )
 
@@ -93,44 +94,49 @@ def provide(cluster: Cluster, console: Reporter) -> None:
 def _set_up(cluster: Cluster, console: Reporter) -> None:
     for node in cluster.nodes:
         node_packages.install(node, console.say)
-    first = of_role(cluster.nodes, "control-plane")[0]
-    keys = _keys(first)
+    first_plane = of_role(cluster.nodes, "control-plane")[0]
+    keys = _ensure_keys(first_plane)
     for node in cluster.nodes:
-        node.write(_files(cluster, node, keys))
+        node.write(_list_files(cluster, node, keys))
         node.run(["sh", "-c", _START], show=False)
     login = ["ssh", "-n", "-o", "BatchMode=yes", cluster.nodes[-1].name, "true"]
-    first.run(login, timeout=cluster.limit(_LOGIN_LIMIT), show=False)
+    first_plane.run(login, timeout=cluster.limit(_LOGIN_LIMIT), show=False)
 
 
-def _reason(error: KubedrillError | OSError) -> str:
+def _describe_error(error: KubedrillError | OSError) -> str:
     if isinstance(error, CommandFailed) and error.output.strip():
         return f"{error.where}: {error.output.strip().splitlines()[-1]}"
-    return error.what if isinstance(error, KubedrillError) else error.strerror or str(error)
+    if isinstance(error, KubedrillError):
+        return error.what
+    return error.strerror or str(error)
 
 
-def _keys(node: Node) -> dict[str, str]:
+def _ensure_keys(node: Node) -> dict[str, str]:
     """Return the cluster's key files by name. Create them in the node if it has none."""
     node.run(["sh", "-c", _MAKE_KEYS], show=False)
     keys = {}
-    # Read as files: the output of a failed command is printed.
+    # Do not read the keys with a command: if it failed, its output would be printed.
     with tarfile.open(fileobj=io.BytesIO(node.read_tree(DIRECTORY))) as tar:
         for entry in tar:
             name = entry.name.rpartition("/")[2]
-            if name.removesuffix(".pub") in _KEYS and (content := tar.extractfile(entry)):
+            if name.removesuffix(".pub") not in _KEYS:
+                continue
+            content = tar.extractfile(entry)
+            if content:
                 keys[name] = content.read().decode(errors="replace")
     return keys
 
 
-def _files(cluster: Cluster, node: Node, keys: Mapping[str, str]) -> list[File]:
+def _list_files(cluster: Cluster, node: Node, keys: Mapping[str, str]) -> list[File]:
     """Return the keys, settings and units of one node."""
     port = _PORT_IN_VMS if cluster.spec.kind.virtual else _PORT
-    server = _SERVER_CONFIG
+    server_config = _SERVER_CONFIG
     if node.role == "control-plane":  # `ssh NODE COMMAND` reads no profile
-        server += "SetEnv KUBECONFIG=/etc/kubernetes/admin.conf\n"
+        server_config += "SetEnv KUBECONFIG=/etc/kubernetes/admin.conf\n"
     return [
         *(File(f"{DIRECTORY}/{name}", text, 0o600) for name, text in keys.items()),
         File(f"{DIRECTORY}/known_hosts", f"{cluster.spec.name} {keys['host_key.pub']}"),
-        File(f"{DIRECTORY}/sshd_config", server),
+        File(f"{DIRECTORY}/sshd_config", server_config),
         File(CLIENT_CONFIG, _client_config(cluster, port)),
         File(f"/etc/systemd/system/{UNIT}.socket", _SOCKET.format(port=port)),
         File(f"/etc/systemd/system/{UNIT}@.service", _SERVICE),
@@ -141,9 +147,9 @@ def _client_config(cluster: Cluster, port: int) -> str:
     """Return the settings of ssh for each node. They need no DNS, and apply to no other host."""
     blocks = []
     for node in cluster.nodes:
-        short = node.name.removeprefix(f"{cluster.spec.name}-")
+        short_name = node.name.removeprefix(f"{cluster.spec.name}-")
         blocks.append(
-            f"Host {node.name} {short} {node.address}\n"
+            f"Host {node.name} {short_name} {node.address}\n"
             f"    HostName {node.address}\n"
             f"    Port {port}\n"
             f"    IdentityFile {DIRECTORY}/root_key\n"

@@ -8,10 +8,10 @@ from kubedrill.course import curriculum, pages, study
 from kubedrill.course.catalogue import Repair
 from kubedrill.terminal.terminal_text import width_of
 
-# What `invoke course` takes for the list of lessons.
+# The argument of `invoke course` that lists the lessons.
 LESSONS = "lessons"
-_BAR = 10
-_UPCOMING = 3
+_BAR_WIDTH = 10
+_UPCOMING_COUNT = 3
 _WORDS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
@@ -68,24 +68,25 @@ def first_page(
         is_unfinished: whether a command is still preparing or undoing a lab, or was interrupted.
     """
     words = _WORDS[language]
-    done = sum(lab.name in solved for lab in labs)
-    yield words["head"].format(len(labs), done)
+    solved_count = sum(lab.name in solved for lab in labs)
+    yield words["head"].format(len(labs), solved_count)
     if open_lab:
         yield words["open"].format(open_lab)
     if is_unfinished:
         yield words["unfinished"]
+    other_language = "zh" if language == "en" else "en"
     commands = [
         ("invoke course --list", words["list"]),
         ("invoke course --exam", words["exam"]),
         (f"invoke course {LESSONS}", words["lessons"]),
-        (f"invoke course --language {'zh' if language == 'en' else 'en'}", words["language"]),
+        (f"invoke course --language {other_language}", words["language"]),
     ]
-    upcoming = study.upcoming(labs, solved, open_lab)[:_UPCOMING]
-    if upcoming:
+    next_labs = study.upcoming(labs, solved, open_lab)[:_UPCOMING_COUNT]
+    if next_labs:
         yield ""
-        yield words["continue" if done or open_lab else "begin"]
-        yield from pages.contents(upcoming, solved, language)
-        commands.insert(0, (f"invoke course --break {upcoming[0].name}", words["first"]))
+        yield words["continue" if solved_count or open_lab else "begin"]
+        yield from pages.contents(next_labs, solved, language)
+        commands.insert(0, (f"invoke course --break {next_labs[0].name}", words["first"]))
     yield ""
     yield from _progress(labs, solved, language)
     yield from pages.next_commands(commands, language)
@@ -95,12 +96,17 @@ def _progress(labs: Sequence[Repair], solved: Mapping[str, float], language: str
     domains = curriculum.domains().values()
     width = max(width_of(domain.title[language]) for domain in domains)
     for domain in domains:
-        own = [lab.name for lab in labs if lab.domain.name == domain.name]
-        done = sum(name in solved for name in own)
-        filled = _BAR * done // len(own) or min(done, 1)
-        bar = ("#" * filled).ljust(_BAR, ".")
+        domain_labs = [lab.name for lab in labs if lab.domain.name == domain.name]
+        solved_count = sum(name in solved for name in domain_labs)
+        filled = _BAR_WIDTH * solved_count // len(domain_labs)
+        if solved_count:
+            filled = max(filled, 1)  # the first solved lab must show
+        bar = ("#" * filled).ljust(_BAR_WIDTH, ".")
         title = pages.padded(domain.title[language], width)
-        yield f"{title}  [{bar}] {_WORDS[language]['progress'].format(done, len(own), domain.weight)}"  # noqa: E501
+        progress = _WORDS[language]["progress"].format(
+            solved_count, len(domain_labs), domain.weight
+        )
+        yield f"{title}  [{bar}] {progress}"
 
 
 def labs_page(
@@ -115,15 +121,17 @@ def labs_page(
         only: the name of the one domain to show, with its topics.
     """
     words = _WORDS[language]
-    shown = [domain for domain in curriculum.domains().values() if only in ("", domain.name)]
-    for domain in shown:
-        if domain is not shown[0]:
+    shown_domains = [
+        domain for domain in curriculum.domains().values() if only in ("", domain.name)
+    ]
+    for domain in shown_domains:
+        if domain is not shown_domains[0]:
             yield ""
         yield words["domain"].format(domain.title[language], domain.weight)
         if only:
             topics = [topic[language] for topic in domain.topics.values()]
             yield words["topics"].format("; ".join(topics))
-        own = [lab for lab in study.ordered(labs) if lab.domain.name == domain.name]
-        yield from pages.contents(own, solved, language)
+        domain_labs = [lab for lab in study.ordered(labs) if lab.domain.name == domain.name]
+        yield from pages.contents(domain_labs, solved, language)
     commands = [("invoke course LAB", words["read"]), ("invoke course --break LAB", words["break"])]
     yield from pages.next_commands(commands, language)

@@ -45,8 +45,8 @@ _WORDS = {
             "A correct fix can take up to {} to show. To wait for it: invoke course --check --wait"
         ),
         "again": "Downtime cannot be taken back. To try again: invoke course --break {}",
-        "felt": "The shop was down for {:.1f} s while you worked.",
-        "spared": "The shop's customers noticed nothing.",
+        "downtime": "The shop was down for {:.1f} s while you worked.",
+        "no downtime": "The shop's customers noticed nothing.",
         "hurt": "The fault itself caused downtime, so each second of the repair counted.",
         "onward": "begin the next lab",
         "compare": "compare with the solution",
@@ -56,9 +56,10 @@ _WORDS = {
         "solution": "The solution:",
         "teaches": "Why: {}",
         "docs": "In the documentation:",
-        "installed": "you have installed {0}. kubedrill has added volumes and network policies, "
-        "as `up` does, and "
-        "every command works with it now: invoke scenario hello --name {0}",
+        "installed": (
+            "you have installed {0}. kubedrill has added volumes and network policies, "
+            "as `up` does, and every command works with it now: invoke scenario hello --name {0}"
+        ),
         "unfinished": "Fix this next. To see all steps: invoke course by-hand",
     },
     "zh": {
@@ -86,8 +87,8 @@ _WORDS = {
         "unsolved one": "尚未解决。",
         "settles": "正确的修复最多要过 {} 才见效。等待它生效：invoke course --check --wait",
         "again": "已经发生的停机无法挽回。重新开始：invoke course --break {}",
-        "felt": "在你操作期间，商店有 {:.1f} 秒无法访问。",
-        "spared": "商店的顾客什么也没有察觉。",
+        "downtime": "在你操作期间，商店有 {:.1f} 秒无法访问。",
+        "no downtime": "商店的顾客什么也没有察觉。",
         "hurt": "故障本身就会造成停机，所以修复的每一秒都很重要。",
         "onward": "开始下一个实验",
         "compare": "对照答案",
@@ -97,8 +98,10 @@ _WORDS = {
         "solution": "答案：",
         "teaches": "原因：{}",
         "docs": "相关文档：",
-        "installed": "{0} 已经由你安装完成。kubedrill 像 `up` 一样为它加上了卷和网络策略，"
-        "现在所有命令都可以使用它：invoke scenario hello --name {0}",
+        "installed": (
+            "{0} 已经由你安装完成。kubedrill 像 `up` 一样为它加上了卷和网络策略，"
+            "现在所有命令都可以使用它：invoke scenario hello --name {0}"
+        ),
         "unfinished": "下一步先解决它。查看全部步骤：invoke course by-hand",
     },
 }
@@ -127,21 +130,21 @@ def contents(
     words = _WORDS[language]
     width = max(len(lab.name) for lab in repairs)
     for lab in repairs:
-        about = words["about"].format(lab.level, lab.minutes)
+        details = words["about"].format(lab.level, lab.minutes)
         if lab.name in solved:
-            about += f"; {words['solved'].format(duration(solved[lab.name]))}"
-        yield f"  {lab.name:<{width}}  {on_cluster(title(lab, language), '')} ({about})"
+            details += f"; {words['solved'].format(duration(solved[lab.name]))}"
+        yield f"  {lab.name:<{width}}  {on_cluster(title(lab, language), '')} ({details})"
 
 
 def report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
     """Yield what a colleague reports, and what to type next.
 
     Args:
-        cluster: the one that is broken; '' for none.
+        cluster: the cluster in which the lab is set up; '' if it has not begun.
     """
     words = _WORDS[language]
-    told = on_cluster(repair.report[language], cluster)
-    yield words["task" if repair.task else "report"].format(told)
+    text = on_cluster(repair.report[language], cluster)
+    yield words["task" if repair.task else "report"].format(text)
     if repair.checkpoint:
         yield words["saved"]
     if cluster:
@@ -160,9 +163,11 @@ def report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
 
 def _describe_needs(repair: Repair, language: str) -> str:
     words = _WORDS[language]
-    planes, workers = repair.needs["controlPlanes"], repair.needs["workers"]
+    planes = repair.needs["controlPlanes"]
+    workers = repair.needs["workers"]
     if language == "en":
-        planes, workers = several(planes, "control-plane node"), several(workers, "worker")
+        planes = several(planes, "control-plane node")
+        workers = several(workers, "worker")
     version = words["previous"] if repair.needs.get("kubernetes") == "previous" else ""
     return words["needs"].format(planes, workers, version)
 
@@ -180,27 +185,29 @@ def answers(
     found: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
 ) -> Iterator[tuple[str, str, str]]:
     """Yield a row for each check: the verdict, what it expects, and what it saw."""
-    for question, (good, seen) in found:
-        yield "PASS" if good else "FAIL", on_cluster(question.says[language], cluster), seen
+    for question, (has_passed, detail) in found:
+        verdict = "PASS" if has_passed else "FAIL"
+        yield verdict, on_cluster(question.says[language], cluster), detail
 
 
 def checks(
-    found: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
+    results: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
 ) -> Iterator[str]:
     """Yield one line for each check that passed, and two for each that failed."""
-    for verdict, says, seen in answers(found, cluster, language):
+    for verdict, expectation, detail in answers(results, cluster, language):
         if verdict == "PASS":
-            yield f"PASS  {says}"
+            yield f"PASS  {expectation}"
         else:
-            expected, saw = failure(says, seen, language)
-            yield f"FAIL  {expected}"
-            yield f"      {saw}"
+            expected_line, seen_line = failure(expectation, detail, language)
+            yield f"FAIL  {expected_line}"
+            yield f"      {seen_line}"
 
 
-def failure(says: str, seen: str, language: str) -> tuple[str, str]:
-    """Return the two labelled halves of a failed check: what it expected, and what it saw."""
-    expected, saw = _WORDS[language]["expected"], _WORDS[language]["saw"]
-    return f"{expected} {says}", f"{padded(saw, width_of(expected))} {seen}"
+def failure(expectation: str, detail: str, language: str) -> tuple[str, str]:
+    """Return two aligned lines about a failed check: what it expected, and what it saw."""
+    expected_label = _WORDS[language]["expected"]
+    seen_label = padded(_WORDS[language]["saw"], width_of(expected_label))
+    return f"{expected_label} {expectation}", f"{seen_label} {detail}"
 
 
 def end(
@@ -212,19 +219,20 @@ def end(
     *,
     peeked: bool = False,
 ) -> Iterator[str]:
-    """Yield what is said about a solved lab.
+    """Yield the lines about a solved lab: its time, the shop's downtime, and what to type next.
 
     Args:
-        gaps: when the shop was down; None if nobody knows.
+        gaps: the shop's outages; None if they are unknown.
+        peeked: whether the learner has read the solution.
     """
     words = _WORDS[language]
     yield words["peeked" if peeked else "done"].format(duration(seconds), hints)
     if gaps:
-        yield words["felt"].format(sum(gap.measured for gap in gaps))
+        yield words["downtime"].format(sum(gap.measured for gap in gaps))
         if repair.hurts:
             yield words["hurt"]
     elif gaps is not None:
-        yield words["spared"]
+        yield words["no downtime"]
     commands = [
         ("invoke course --break", words["onward"]),
         ("invoke course --solution", words["compare"]),
@@ -235,25 +243,25 @@ def end(
     yield from next_commands(commands, language)
 
 
-def unsolved(language: str, found: Sequence[tuple[Question, CheckResult]] = ()) -> str:
+def unsolved(language: str, results: Sequence[tuple[Question, CheckResult]] = ()) -> str:
     """Return the verdict on a lab that is not solved."""
-    failed = sum(not good for _, (good, _) in found)
-    return _WORDS[language]["unsolved" if len(found) > 1 else "unsolved one"].format(
-        failed, len(found)
-    )
+    failed_count = sum(not has_passed for _, (has_passed, _) in results)
+    template = _WORDS[language]["unsolved" if len(results) > 1 else "unsolved one"]
+    return template.format(failed_count, len(results))
 
 
 def advice(
     repair: Repair,
-    found: Sequence[tuple[Question, CheckResult]],
+    results: Sequence[tuple[Question, CheckResult]],
     language: str,
     *,
     waited: bool = False,
 ) -> Iterator[str]:
-    """Yield what is true of these failed checks, if anything."""
+    """Yield advice after failed checks, if there is any: to begin again, or to wait."""
     words = _WORDS[language]
-    failed = [question for question, (good, _) in found if not good]
-    if any(question not in repair.ask for question in failed):
+    failed_questions = [question for question, (has_passed, _) in results if not has_passed]
+    # The only check that is not the lab's own is the one for downtime.
+    if any(question not in repair.ask for question in failed_questions):
         yield words["again"].format(repair.name)
     elif repair.settles and not waited:
         yield words["settles"].format(duration(repair.settles))
@@ -265,30 +273,29 @@ def installed(cluster: str, language: str) -> str:
 
 
 def unfinished(language: str) -> str:
-    """Return what is said after the first failed check, while a learner installs a cluster."""
+    """Return the line that follows the first failed check of a cluster installed by hand."""
     return _WORDS[language]["unfinished"]
 
 
 def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
-    """Yield the commands that find the cause and those that fix it, the reason,
-    and what to read.
-    """
+    """Yield the commands that find and fix the cause, the reason, and links to documentation."""
     words = _WORDS[language]
     if repair.find:
         yield words["find"]
-    for command, shows in repair.find:
+    for command, output in repair.find:
         yield f"    {on_cluster(command, cluster)}"
-        yield f"    #   ... {on_cluster(shows, cluster)}"
+        yield f"    #   ... {on_cluster(output, cluster)}"
     yield words["solution"]
     for command in repair.solution:
         # A shell would not find the end of an indented here-document.
         indent = "" if "<<" in command else "    "
-        yield from (f"{indent}{line}" for line in on_cluster(command, cluster).strip().splitlines())
+        for line in on_cluster(command, cluster).strip().splitlines():
+            yield f"{indent}{line}"
     yield words["teaches"].format(repair.teaches[language])
     if repair.docs:
         yield words["docs"]
-    for address in repair.docs:
-        yield f"    {address}"
+    for url in repair.docs:
+        yield f"    {url}"
 
 
 def padded(text: str, width: int) -> str:

@@ -1,4 +1,4 @@
-"""Ask a cluster whether a lab is solved, as its users would notice.
+"""Run one check of a lab against a cluster, the way that its users would notice a problem.
 
 A failed check says what a user would see: the last line of its command, or the state of its pod.
 """
@@ -11,6 +11,7 @@ import secrets
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 from kubedrill.course import steps
@@ -30,10 +31,11 @@ from kubedrill.terminal import terminal_text
 WITHIN = 4.0
 # Seconds for one command, and for the start of a pod that a kubelet works on: a busy host is slow,
 # but not broken.
-_BUSY = 30.0
+_COMMAND_TIMEOUT = 30.0
 LABEL = "asked-by"
-_CREATING, _NO_SANDBOX = "ContainerCreating", "FailedCreatePodSandBox"
-_STATES = (
+_CREATING = "ContainerCreating"
+_NO_SANDBOX = "FailedCreatePodSandBox"
+_STATES_JSONPATH = (
     "jsonpath={range .items[*]}{.metadata.name} {.status.phase} "
     '{.status.containerStatuses[*].state.waiting.reason}{"\\n"}{end}'
 )
@@ -44,42 +46,48 @@ _NO_RESPONSE = re.compile(
     r"^(?!Error from server).*(The connection to the server|Unable to connect to the server"
     r'|\b(Get|Post|Put|Patch|Delete) \\?"https?://)'
 )
-_REASON = re.compile(r"^Error from server \(\w+\): ")
+_SERVER_ERROR_PREFIX = re.compile(r"^Error from server \(\w+\): ")
 
 
 def ask(
     cluster: ClusterNodes, name: str, question: Question, *, within: float = WITHIN
 ) -> CheckResult:
-    """Return whether a user's wish is fulfilled, and what was seen.
+    """Run a check. Return whether it passed, and then how long it took, or else what it saw.
 
     Args:
         name: of the cluster.
-        within: seconds to wait for a good answer.
+        within: seconds for which a failing check is repeated.
     """
-    began, within = time.monotonic(), speed.limit(within, cluster.slow)
+    began_at = time.monotonic()
+    within = speed.limit(within, cluster.slow)
     script = ("sh", "-c", steps.READ_FIRST + on_cluster(question.run, name))
 
     def run() -> Result:
         if question.at:
-            return cluster.node(question.at).run(
-                script, stdin=steps.prelude(), check=False, show=False, timeout=_BUSY
+            node = cluster.node(question.at)
+            return node.run(
+                script, stdin=steps.prelude(), check=False, show=False, timeout=_COMMAND_TIMEOUT
             )
-        command = Command(ANY_CONTROL_PLANE, script, steps.prelude(), timeout=_BUSY)
+        command = Command(ANY_CONTROL_PLANE, script, steps.prelude(), timeout=_COMMAND_TIMEOUT)
         return perform.on_a_control_plane(cluster, command, check=False)
 
     if question.pods:
-        wrong = _NewPods(cluster, name, question).failure(script, within)
+        failure = _NewPods(cluster, name, question).find_failure(script, within)
     else:
-        wrong = _failure(run, within) or (question.stays and _relapse(run, question.stays)) or ""
-    return not wrong, wrong or f"{time.monotonic() - began:.1f} s"
+        failure = _retry_until_success(run, within)
+        if not failure and question.stays:
+            failure = _watch_for_relapse(run, question.stays)
+    if failure:
+        return False, failure
+    return True, f"{time.monotonic() - began_at:.1f} s"
 
 
-def _attempt(run: Callable[[], Result]) -> str:
-    """Run a command once. Return '' if it succeeds, else its last words."""
+def _run_once(run: Callable[[], Result]) -> str:
+    """Run a command once. Return '' if it succeeds, or else a description of its failure."""
     try:
         result = run()
     except CommandFailed:
-        return f"the check did not end within {_BUSY:g} s"
+        return f"the check did not end within {_COMMAND_TIMEOUT:g} s"
     except KubedrillError as error:
         return error.what
     if result.status == 0:
@@ -90,23 +98,22 @@ def _attempt(run: Callable[[], Result]) -> str:
 def describe_failure(result: Result) -> str:
     """Return what a failed check saw: that the API is not available, else its last line."""
     # kubectl exec adds a line of its own.
-    errors = [
+    error_lines = [
         line
         for line in result.stderr.splitlines()
         if not line.startswith("command terminated with")
     ]
-    for line in reversed(errors):
+    for line in reversed(error_lines):
         if _NO_RESPONSE.match(line):
             return _describe_api_failure(line)
-    lines = [line.strip() for line in (*result.stdout.splitlines(), *errors) if line.strip()]
+    lines = [line.strip() for line in (*result.stdout.splitlines(), *error_lines) if line.strip()]
     if not lines:
         return f"the check ended with exit status {result.status}"
-    last = _REASON.sub("", terminal_text.printable(lines[-1]))
-    return (
-        last
-        if len(last) <= _LONGEST_LINE
-        else f"{last[: _LONGEST_LINE // 2]} ... {last[-_LONGEST_LINE // 2 :]}"
-    )
+    last_line = _SERVER_ERROR_PREFIX.sub("", terminal_text.printable(lines[-1]))
+    if len(last_line) <= _LONGEST_LINE:
+        return last_line
+    half = _LONGEST_LINE // 2
+    return f"{last_line[:half]} ... {last_line[-half:]}"
 
 
 def _describe_api_failure(line: str) -> str:
@@ -117,148 +124,165 @@ def _describe_api_failure(line: str) -> str:
     return "the API server does not respond"
 
 
-def _failure(run: Callable[[], Result], within: float) -> str:
-    """Repeat a command until it succeeds. Return '' then, else what it said last."""
-    seen: list[str] = []
+def _retry_until_success(run: Callable[[], Result], within: float) -> str:
+    """Repeat a command until it succeeds, and return ''. After a timeout, return its failure."""
+    failures: list[str] = []
 
     def attempt() -> str:
-        seen.append(_attempt(run))
-        return seen[-1]
+        failures.append(_run_once(run))
+        return failures[-1]
 
     with contextlib.suppress(TimedOut):
-        until(attempt, lambda said: (not said, said), within=within, what="success")
-    return seen[-1]
+        until(attempt, lambda failure: (not failure, failure), within=within, what="success")
+    return failures[-1]
 
 
-def _relapse(run: Callable[[], Result], seconds: float) -> str:
-    """Return '' if a command goes on succeeding for so long,
-    else when it failed and what it said.
-    """
-    began = time.monotonic()
-    said = until(
-        lambda: _attempt(run),
-        lambda said: (bool(said) or time.monotonic() - began >= seconds, "it still succeeds"),
-        within=seconds + _BUSY,
+def _watch_for_relapse(run: Callable[[], Result], seconds: float) -> str:
+    """Repeat a command for some seconds. Return '' if it never fails, or else when and how."""
+    began_at = time.monotonic()
+
+    def is_decided(failure: str) -> CheckResult:
+        return bool(failure) or time.monotonic() - began_at >= seconds, "it still succeeds"
+
+    failure = until(
+        lambda: _run_once(run),
+        is_decided,
+        within=seconds + _COMMAND_TIMEOUT,
         every=1,
         what="the end of the question",
     )
-    return said and f"it held for {time.monotonic() - began:.0f} s, then: {said}"
+    if not failure:
+        return ""
+    return f"it held for {time.monotonic() - began_at:.0f} s, then: {failure}"
 
 
 class _NewPods:
-    """The pods of one question: one on each of its nodes."""
+    """The pods in which a check runs: one on each of its nodes."""
 
     def __init__(self, cluster: ClusterNodes, name: str, question: Question) -> None:
-        self._cluster, self._question, self._mark = cluster, question, secrets.token_hex(4)
-        nodes = [on_cluster(f"{{{node}}}", name) for node in question.pods]
-        self._nodes = {f"ask-{self._mark}-{number}": node for number, node in enumerate(nodes, 1)}
-        self._mine = ("pods", "--selector", f"{LABEL}={self._mark}")
+        self._cluster = cluster
+        self._question = question
+        self._mark = secrets.token_hex(4)
+        self._selection = ("pods", "--selector", f"{LABEL}={self._mark}")
+        self._node_of_pod: dict[str, str] = {}
+        for number, short_name in enumerate(question.pods, 1):
+            node = on_cluster("{" + short_name + "}", name)
+            self._node_of_pod[f"ask-{self._mark}-{number}"] = node
 
-    def failure(self, script: tuple[str, ...], within: float) -> str:
-        """Return '' if all pods start and the script succeeds in each,
-        else what was seen on which node.
+    def find_failure(self, script: tuple[str, ...], within: float) -> str:
+        """Start the pods, run the script in each, and delete them.
+
+        Return '' if all of that succeeds, or else what failed on which node.
         """
-        began = time.monotonic()
-        pods = to_yaml([self._pod(pod, within) for pod in self._nodes])
+        began_at = time.monotonic()
+        manifests = to_yaml([self._manifest(pod, within) for pod in self._node_of_pod])
         try:
-            if refused := _failure(lambda: self._kubectl("apply", "-f", "-", stdin=pods), within):
-                return refused
-            stuck = wrong = self._not_running(began + within)
-            if not stuck and self._question.run:
-
-                def one(pod: str) -> str:
-                    inside = ("-i", pod, "--", *script)
-                    return _failure(
-                        lambda: self._kubectl("exec", *inside, stdin=steps.prelude()), within / 2
-                    )
-
-                with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
-                    wrong = dict(zip(self._nodes, pool.map(one, self._nodes), strict=True))
-        finally:
-            _attempt(
-                lambda: self._kubectl(
-                    "delete", *self._mine, "--wait=false", "--grace-period=0", "--force"
-                )
-            )
-        failed = [pod for pod, said in wrong.items() if said]
-        if not failed:
+            apply = partial(self._kubectl, "apply", "-f", "-", stdin=manifests)
+            refusal = _retry_until_success(apply, within)
+            if refusal:
+                return refusal
+            stuck_pods = self._await_start(deadline=began_at + within)
+            if stuck_pods:
+                nodes, state = self._group_first_failure(stuck_pods)
+                return f"a new pod for {nodes} does not start ({state})"
+            failures = self._run_in_each(script, within / 2) if self._question.run else {}
+            if failures:
+                nodes, failure = self._group_first_failure(failures)
+                return f"in a new pod on {nodes}: {failure}"
             return ""
-        said = wrong[failed[0]]
-        nodes = " and ".join(self._nodes[pod] for pod in failed if wrong[pod] == said)
-        if stuck:
-            return f"a new pod for {nodes} does not start ({said})"
-        return f"in a new pod on {nodes}: {said}"
+        finally:
+            flags = ("--wait=false", "--grace-period=0", "--force")
+            _run_once(partial(self._kubectl, "delete", *self._selection, *flags))
 
-    def _not_running(self, due: float) -> Mapping[str, str]:
-        """Wait until the pods run, or until one is overdue and no kubelet works on it.
+    def _group_first_failure(self, failure_of_pod: Mapping[str, str]) -> tuple[str, str]:
+        """Return all nodes whose pods failed like the first one, in words, and that failure."""
+        first_failure = next(iter(failure_of_pod.values()))
+        pods = [pod for pod, failure in failure_of_pod.items() if failure == first_failure]
+        return " and ".join(self._node_of_pod[pod] for pod in pods), first_failure
 
-        Return the states of such.
+    def _run_in_each(self, script: tuple[str, ...], within: float) -> dict[str, str]:
+        """Run a script in all pods at once. Return the failure of each pod in which it fails."""
+
+        def run_in(pod: str) -> str:
+            run = partial(self._kubectl, "exec", "-i", pod, "--", *script, stdin=steps.prelude())
+            return _retry_until_success(run, within)
+
+        pods = list(self._node_of_pod)
+        with ThreadPoolExecutor(max_workers=len(pods)) as pool:
+            failures = list(pool.map(run_in, pods))
+        return {pod: failure for pod, failure in zip(pods, failures, strict=True) if failure}
+
+    def _await_start(self, deadline: float) -> Mapping[str, str]:
+        """Wait until all pods run, or until one is stuck. Return the state of each stuck pod.
+
+        A pod is stuck if the deadline has passed, and no kubelet is creating its container.
         """
-        waiting = dict.fromkeys(self._nodes, "Pending")
+        waiting_pods = dict.fromkeys(self._node_of_pod, "Pending")
 
-        def read() -> Mapping[str, str]:
-            """Return the pods that are stuck."""
-            late = time.monotonic() >= due
-            for pod, *states in map(
-                str.split, self._read("get", *self._mine, "--output", _STATES).splitlines()
-            ):
-                waiting[pod] = states[-1]
+        def list_stuck_pods() -> Mapping[str, str]:
+            is_late = time.monotonic() >= deadline
+            listing = self._read("get", *self._selection, "--output", _STATES_JSONPATH)
+            for line in listing.splitlines():
+                pod, *states = line.split()  # the phase, and then why the container waits
+                waiting_pods[pod] = states[-1]
                 if states == ["Running"]:
-                    del waiting[pod]
-            for pod in [pod for pod, state in waiting.items() if late and state == _CREATING]:
-                if self._read(
-                    "get",
-                    "events",
-                    f"--field-selector=reason={_NO_SANDBOX},involvedObject.name={pod}",
-                ):
-                    waiting[pod] = _NO_SANDBOX
-            return {pod: state for pod, state in waiting.items() if late and state != _CREATING}
+                    del waiting_pods[pod]
+            if not is_late:
+                return {}
+            for pod, state in list(waiting_pods.items()):
+                if state == _CREATING and self._has_sandbox_failure(pod):
+                    waiting_pods[pod] = _NO_SANDBOX
+            return {pod: state for pod, state in waiting_pods.items() if state != _CREATING}
 
-        limit = max(due - time.monotonic(), 0) + speed.limit(_BUSY, self._cluster.slow)
+        seconds_left = max(deadline - time.monotonic(), 0)
         with contextlib.suppress(TimedOut):
             return until(
-                read,
-                lambda stuck: (bool(stuck) or not waiting, "starting"),
-                within=limit,
+                list_stuck_pods,
+                lambda stuck_pods: (bool(stuck_pods) or not waiting_pods, "starting"),
+                within=seconds_left + self._scale(_COMMAND_TIMEOUT),
                 what="new pods",
             )
-        return waiting
+        return waiting_pods
+
+    def _has_sandbox_failure(self, pod: str) -> bool:
+        selector = f"--field-selector=reason={_NO_SANDBOX},involvedObject.name={pod}"
+        return bool(self._read("get", "events", selector))
 
     def _read(self, *arguments: str) -> str:
-        """Return what kubectl prints; '' without an API,
-        so that pods keep the state that was seen last.
-        """
+        """Return kubectl's output; '' without an API, so that pods keep their last known state."""
         try:
             return self._kubectl(*arguments).stdout.strip()
         except KubedrillError:
             return ""
 
     def _kubectl(self, verb: str, *arguments: str, stdin: str = "") -> Result:
-        limit = (
-            ()
-            if verb == "exec"
-            else (f"--request-timeout={speed.limit(3, self._cluster.slow):g}s",)
-        )
-        argv = ("kubectl", verb, "--namespace", self._question.namespace, *limit, *arguments)
-        command = Command(ANY_CONTROL_PLANE, argv, stdin, timeout=_BUSY)
+        flags = ["--namespace", self._question.namespace]
+        if verb != "exec":
+            flags.append(f"--request-timeout={self._scale(3):g}s")
+        argv = ("kubectl", verb, *flags, *arguments)
+        command = Command(ANY_CONTROL_PLANE, argv, stdin, timeout=_COMMAND_TIMEOUT)
         return perform.on_a_control_plane(self._cluster, command, check=False)
 
-    def _pod(self, pod: str, within: float) -> dict[str, Any]:
+    def _scale(self, seconds: float) -> float:
+        """Return a time limit, stretched if the nodes are slow."""
+        return speed.limit(seconds, self._cluster.slow)
+
+    def _manifest(self, pod: str, within: float) -> dict[str, Any]:
         """Return a pod that the scheduler must bring to its node.
 
         It ends by itself if this process is killed.
         """
-        sleep = ["sleep", f"{2 * within + 4 * speed.limit(_BUSY, self._cluster.slow):.0f}"]
+        lifetime = 2 * within + 4 * self._scale(_COMMAND_TIMEOUT)
+        sleep = ["sleep", f"{lifetime:.0f}"]
+        container = {"name": "ask", "image": HELLO, "imagePullPolicy": "Never", "command": sleep}
         return {
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {"name": pod, "labels": {**self._question.labels, LABEL: self._mark}},
             "spec": {
-                "nodeSelector": {"kubernetes.io/hostname": self._nodes[pod]},
+                "nodeSelector": {"kubernetes.io/hostname": self._node_of_pod[pod]},
                 "restartPolicy": "Never",
                 "terminationGracePeriodSeconds": 0,
-                "containers": [
-                    {"name": "ask", "image": HELLO, "imagePullPolicy": "Never", "command": sleep}
-                ],
+                "containers": [container],
             },
         }

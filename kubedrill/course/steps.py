@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
+from itertools import chain
 from pathlib import Path
 
 from kubedrill.course.catalogue import on_cluster
@@ -13,19 +14,27 @@ from kubedrill.providers.base import ClusterNodes
 from kubedrill.system.shell import Result
 
 # Seconds. `kubeadm upgrade` restarts each static pod.
-_LONGEST = 600.0
+_STEP_LIMIT = 600.0
 # Runs the standard input, so that errors and logs do not quote a long prelude.
 READ_FIRST = 'eval "$(cat)"; '
-_PLACE = re.compile(r"((?:control-plane|worker)-\d+) # ")
-_CHANGES = re.compile(r"(?:\n# (?:[-+ ] .*|\.\.\.))+$")
+# A step that begins like "worker-1 # " runs on that node.
+_NODE_PROMPT = re.compile(r"((?:control-plane|worker)-\d+) # ")
+# A step that opens an editor ends with the edit, as a diff in comments. "# ..." separates hunks:
+#
+#     vim /etc/hosts
+#     # - an old line
+#     # + a new line
+#     #   an unchanged line
+_DIFF = re.compile(r"(?:\n# (?:[-+ ] .*|\.\.\.))+$")
 # Stands in for a person's editor. $CHANGES has old and new texts in turn.
-_EDIT = (
+_EDIT_IN_PERL = (
     r'open F, "+<", $ARGV[0] or die "$!\n'
     r'"; local $/; $_ = <F>; @all = split /\x1f/, $ENV{CHANGES}, -1; '
     r'while (($old, $new) = splice @all, 0, 2) { s/\Q$old\E/$new/g or die "not found: $old\n" } '
     "seek F, 0, 0; print F; truncate F, tell F"
 )
-_EDITOR = """vim() { perl -e "$EDIT" "$@"; }; export KUBE_EDITOR='perl -e "$EDIT"'\n"""
+# Makes `vim` and `kubectl edit` run that program.
+_REPLACE_EDITORS = """vim() { perl -e "$EDIT" "$@"; }; export KUBE_EDITOR='perl -e "$EDIT"'\n"""
 
 
 @functools.cache
@@ -35,16 +44,23 @@ def prelude() -> str:
 
 
 def changes(step: str) -> list[tuple[str, str]]:
-    """Return the old and the new text of each change that a step shows below its
-    editor's command.
-    """
-    found = _CHANGES.search(step)
-    hunks = [hunk.split("\n")[1:] for hunk in found[0].split("\n# ...")] if found else []
-
-    def without(sign: str, lines: list[str]) -> str:
-        return "\n".join(line[4:] for line in lines if line[2] != sign)
-
-    return [(without("+", lines), without("-", lines)) for lines in hunks]
+    """Return the old and the new text of each hunk in the diff at the end of a step."""
+    diff = _DIFF.search(step)
+    if not diff:
+        return []
+    replacements = []
+    for hunk in diff[0].split("\n# ..."):
+        old_lines = []
+        new_lines = []
+        for line in hunk.split("\n")[1:]:
+            sign = line[2]  # a line is "# ", its sign, a space, and its text
+            text = line[4:]
+            if sign != "+":
+                old_lines.append(text)
+            if sign != "-":
+                new_lines.append(text)
+        replacements.append(("\n".join(old_lines), "\n".join(new_lines)))
+    return replacements
 
 
 def run(
@@ -54,7 +70,7 @@ def run(
     *,
     first: str = "",
     check: bool = True,
-    limit: float = _LONGEST,
+    limit: float = _STEP_LIMIT,
 ) -> Result:
     """Run a step on the node that it names, else on a control plane.
 
@@ -63,20 +79,22 @@ def run(
         first: shell code that precedes the step.
     """
     step = on_cluster(step.strip(), name)
-    place = _PLACE.match(step)
-    script = (READ_FIRST if first else "") + step[place.end() if place else 0 :]
-    argv: tuple[str, ...] = ("sh", "-c", script)
-    if texts := [text for pair in changes(step) for text in pair]:
-        argv = (
-            "env",
-            f"EDIT={_EDIT}",
-            "CHANGES=" + "\x1f".join(texts),
-            "sh",
-            "-c",
-            _EDITOR + script,
-        )
-    if place:
-        return cluster.node(place[1]).run(argv, stdin=first or None, timeout=limit, check=check)
-    return on_a_control_plane(
-        cluster, Command(ANY_CONTROL_PLANE, argv, first, timeout=limit), check=check
-    )
+    prompt = _NODE_PROMPT.match(step)
+    script = step[prompt.end() :] if prompt else step
+    if first:
+        script = READ_FIRST + script
+    argv = _build_argv(script, changes(step))
+    if prompt:
+        node = cluster.node(prompt[1])
+        return node.run(argv, stdin=first or None, timeout=limit, check=check)
+    command = Command(ANY_CONTROL_PLANE, argv, first, timeout=limit)
+    return on_a_control_plane(cluster, command, check=check)
+
+
+def _build_argv(script: str, replacements: list[tuple[str, str]]) -> tuple[str, ...]:
+    """Return the command that runs a script, with an editor that makes these replacements."""
+    if not replacements:
+        return ("sh", "-c", script)
+    texts = "\x1f".join(chain.from_iterable(replacements))
+    variables = (f"EDIT={_EDIT_IN_PERL}", f"CHANGES={texts}")
+    return ("env", *variables, "sh", "-c", _REPLACE_EDITORS + script)

@@ -25,8 +25,8 @@ one-in-three one-more-loss nothing-changes
 
 def ordered(labs: Iterable[Repair]) -> list[Repair]:
     """Return labs in the order of study. A lab that the order does not name ends its level."""
-    places = {name: place for place, name in enumerate(_ORDER.split())}
-    return sorted(labs, key=lambda lab: (lab.level, places.get(lab.name, len(places))))
+    positions = {name: position for position, name in enumerate(_ORDER.split())}
+    return sorted(labs, key=lambda lab: (lab.level, positions.get(lab.name, len(positions))))
 
 
 def upcoming(labs: Iterable[Repair], solved: Collection[str], open_lab: str = "") -> list[Repair]:

@@ -1,6 +1,4 @@
-"""The lessons of the course, in English and Chinese: what to run, what to look at,
-and what that explains.
-"""
+"""The lessons of the course, in English and Chinese: what to run, and what it shows."""
 
 from __future__ import annotations
 
@@ -19,6 +17,11 @@ from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
 LANGUAGES = ("en", "zh")
 LESSONS = Path(__file__).parent / "lessons.toml"
+# The commands of lessons that take --name.
+_COMMAND_WITH_NAME = re.compile(
+    r"invoke (up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
+    r"|components|dashboard|addons|kubeconfig|heal)\b"
+)
 
 
 _WORDS = {
@@ -71,7 +74,7 @@ class Lesson:
         part: the title of the part of the course that the lesson belongs to.
         answer: two or three sentences.
         minutes: how long the commands take on two cores, approximately.
-        labs: in which the learner types what the commands then measure.
+        labs: the labs in which the learner does by hand what the commands then measure.
     """
 
     name: str
@@ -87,52 +90,48 @@ class Lesson:
 def lessons(text: str | None = None) -> tuple[Lesson, ...]:
     """Return all lessons in order."""
     data = tomllib.loads(LESSONS.read_text("utf-8") if text is None else text)
-    return tuple(
-        _lesson(lesson, _spoken(part, "title", part["name"]))
-        for part in data["part"]
-        for lesson in part["lesson"]
-    )
+    all_lessons = []
+    for part in data["part"]:
+        for entry in part["lesson"]:
+            part_title = _read_translations(part, "title", part["name"])
+            all_lessons.append(_parse_lesson(entry, part_title))
+    return tuple(all_lessons)
 
 
 def lesson(name: str) -> Lesson:
     """Return a lesson by its name."""
-    all_ = lessons()
-    for lesson in all_:
+    all_lessons = lessons()
+    for lesson in all_lessons:
         if lesson.name == name:
             return lesson
+    suggestion = nearest(name, [lesson.name for lesson in all_lessons])
     raise InvalidSpec(
-        f"there is no lesson '{name}'{nearest(name, [lesson.name for lesson in all_])}",
+        f"there is no lesson '{name}'{suggestion}",
         todo=["see all of them: invoke course lessons"],
     )
 
 
 def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
-    """Return the language to use: `asked`, else the environment's (LC_ALL, LC_MESSAGES, LANG),
-    else English.
-    """
+    """Return the language to use: `asked`, or else that of the locale, or else English."""
     if asked:
         if asked not in LANGUAGES:
             raise InvalidSpec(
                 f"the course is not in '{asked}'", evidence=[f"languages: {', '.join(LANGUAGES)}"]
             )
         return asked
-    there = next(
-        (environment[name] for name in ("LC_ALL", "LC_MESSAGES", "LANG") if environment.get(name)),
-        "",
-    )
-    return next(
-        (language for language in LANGUAGES if re.match(rf"{language}(_|\.|$)", there)), "en"
-    )
+    locale = environment.get("LC_ALL") or environment.get("LC_MESSAGES") or environment.get("LANG")
+    for code in LANGUAGES:
+        if re.match(rf"{code}(_|\.|$)", locale or ""):
+            return code
+    return "en"
 
 
 def on_cluster(command: str, name: str) -> str:
     """Add --name to a lesson's command, so that it runs on another cluster than `lab`.
 
-    Drills choose or create their own cluster, and some tasks need none. Their commands stay as they
-    are.
+    Drills choose or create their own cluster, and some commands need none. Those stay as they are.
     """
-    named = "up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
-    match = re.match(rf"invoke ({named}|components|dashboard|addons|kubeconfig|heal)\b", command)
+    match = _COMMAND_WITH_NAME.match(command)
     if match is None or "--name" in command:
         return command
     return f"{match.group(0)} --name {name}{command[match.end() :]}"
@@ -142,44 +141,41 @@ def for_cluster(lesson: Lesson, name: str) -> Lesson:
     """Return a lesson whose commands work on the cluster of this name."""
     if name == DEFAULT_CLUSTER:
         return lesson
-    return replace(
-        lesson,
-        commands=tuple(
-            replace(command, run=on_cluster(command.run, name)) for command in lesson.commands
-        ),
-    )
+    commands = [replace(command, run=on_cluster(command.run, name)) for command in lesson.commands]
+    return replace(lesson, commands=tuple(commands))
 
 
-def _lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
+def _parse_lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
     name = data["name"]
     commands = tuple(
         LessonCommand(
-            entry["run"],
-            _spoken(entry, "see", f"{name}: {entry['run']}"),
-            entry["expect"],
-            entry.get("status", 0),
-            entry.get("ends", True),
+            run=entry["run"],
+            see=_read_translations(entry, "see", f"{name}: {entry['run']}"),
+            expect=entry["expect"],
+            status=entry.get("status", 0),
+            ends=entry.get("ends", True),
         )
         for entry in data["command"]
     )
     return Lesson(
-        name,
-        part,
-        _spoken(data, "title", name),
-        _spoken(data, "question", name),
-        _spoken(data, "answer", name),
-        commands,
-        data["minutes"],
-        tuple(data.get("labs", ())),
+        name=name,
+        part=part,
+        title=_read_translations(data, "title", name),
+        question=_read_translations(data, "question", name),
+        answer=_read_translations(data, "answer", name),
+        commands=commands,
+        minutes=data["minutes"],
+        labs=tuple(data.get("labs", ())),
     )
 
 
-def _spoken(data: Mapping[str, Any], key: str, where: str) -> Mapping[str, str]:
-    said = data.get(key, {})
-    lacking = [language for language in LANGUAGES if not said.get(language)]
-    if lacking:
-        raise ValueError(f"{where}: no {key} in {', '.join(lacking)}")
-    return {language: said[language] for language in LANGUAGES}
+def _read_translations(data: Mapping[str, Any], key: str, location: str) -> Mapping[str, str]:
+    """Return a text in each language. If one is missing, the error names `location`."""
+    translations = data.get(key, {})
+    missing_languages = [language for language in LANGUAGES if not translations.get(language)]
+    if missing_languages:
+        raise ValueError(f"{location}: no {key} in {', '.join(missing_languages)}")
+    return {language: translations[language] for language in LANGUAGES}
 
 
 def contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
@@ -197,10 +193,8 @@ def contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
 def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
     """Yield the lines of one lesson."""
     words = _WORDS[language]
-    yield (
-        f"{lesson.part[language]}: "
-        f"{lesson.title[language]} ({words['minutes'].format(f'{lesson.minutes:g}')})"
-    )
+    minutes = words["minutes"].format(f"{lesson.minutes:g}")
+    yield f"{lesson.part[language]}: {lesson.title[language]} ({minutes})"
     yield f"{words['question']}: {lesson.question[language]}"
     if lesson.labs:
         yield ""

@@ -1,6 +1,6 @@
-"""Give a cluster what a lab needs, at first use.
+"""Install the tools that a lab needs, at first use.
 
-Binaries and images stay; what runs goes with the lab.
+Binaries and images stay in the nodes. Tools that run in the cluster are removed with the lab.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ from kubedrill.terminal.console import Reporter
 # Where a node finds the binaries of the images in its store.
 IN_IMAGES = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
 FIRST = "control-plane-1"
-# For nodes that an older kubedrill created.
-_AS_NEW_NODES = f"""for one in {IN_IMAGES}/etcdctl {IN_IMAGES}/etcdutl /usr/bin/vim.tiny; do
+# Nodes that an older kubedrill created lack the links to etcdctl, etcdutl and vim.
+_LINK_BASIC_TOOLS = f"""for one in {IN_IMAGES}/etcdctl {IN_IMAGES}/etcdutl /usr/bin/vim.tiny; do
     name=$(basename "$one" .tiny); command -v "$name" || [ ! -e "$one" ] || ln -s "$one" "/usr/bin/$name"
 done"""  # noqa: E501
 # Makes a repository for apt of the binaries in /srv/packages. $1 is their version.
-_PACKAGES = """set -e
+_MAKE_APT_REPOSITORY = """set -e
 cd /srv/packages
 for name in kubeadm kubelet kubectl; do
     mkdir -p $name/DEBIAN
@@ -56,90 +56,82 @@ apt-get update -qq -o Dir::Etc::sourcelist=$list -o Dir::Etc::sourceparts=- -o A
 
 
 def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[Fault]:
-    """Fetch or build tools, and copy them to nodes.
+    """Fetch or build tools, and copy them to nodes. Every lab also gets ssh and nano.
 
-    Return the faults that install those which run in the cluster.
-
-    Each lab gets ssh between the nodes, and nano.
+    Return the faults that install the tools that run in the cluster.
     """
     for node in of_role(cluster.nodes, *KUBERNETES):
-        node.run(["sh", "-c", _AS_NEW_NODES], show=False)
+        node.run(["sh", "-c", _LINK_BASIC_TOOLS], show=False)
     node_ssh.provide(cluster, console)
     faults: list[Fault] = []
     for tool in dict.fromkeys(tools):
         with console.step(f"{tool} for the lab"):
-            faults += _TOOLS[tool](cluster, console)
+            faults += _INSTALLERS[tool](cluster, console)
     return faults
 
 
-def _binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    conda_tools.send(
-        tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console
-    )
+def _provide_binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    planes = of_role(cluster.nodes, "control-plane")
+    conda_tools.send(tool, f"/usr/local/bin/{tool}", planes, console)
     return ()
 
 
-def _metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    look = [
-        "kubectl",
-        "get",
-        "apiservice",
-        metrics_server.API_SERVICE,
-        "--ignore-not-found",
-        "--output=name",
-    ]
-    if cluster.node(FIRST).run(look).stdout.strip():
+def _provide_metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    get_api_service = ["kubectl", "get", "apiservice", metrics_server.API_SERVICE]
+    listing = cluster.node(FIRST).run([*get_api_service, "--ignore-not-found", "--output=name"])
+    if listing.stdout.strip():  # the cluster has its own
         return ()
     spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)
     objects = metrics_server.objects()
     return (Reserved.of(objects, to_yaml(objects)),)
 
 
-def _traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    conda_tools.send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
-    kinds, objects = traefik.gateway_kinds(console.say), traefik.objects(cluster.node(FIRST).name)
+def _provide_traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    node = cluster.node(FIRST)
+    conda_tools.send("traefik", traefik.BINARY, [node], console)
+    crds = traefik.gateway_kinds(console.say)
+    crd_names = tuple(f"customresourcedefinition/{name}" for name in crds)
+    objects = traefik.objects(node.name)
     return (
-        Reserved(
-            tuple(f"customresourcedefinition/{name}" for name in kinds),
-            manifest="---\n".join(kinds.values()),
-        ),
-        Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # it goes with its CRD
+        Reserved(crd_names, manifest="---\n".join(crds.values())),
+        Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # no undo: it is deleted with its CRD
         Reserved.of(objects, to_yaml(objects)),
     )
 
 
-def _metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+def _provide_metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     manifest = applications.prepare_metallb(cluster, console)
     objects = filter(None, yaml.safe_load_all(manifest))
     return Reserved.of(objects), Directory(FIRST, "metallb", (("metallb.yaml", manifest),))
 
 
-def _packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Offer the next Kubernetes version to apt, and load its images.
 
     Only the lab's checkpoint takes them away.
     """
-    platform, wanted = (
-        clusters.local_platform(console),
-        versions.next_minor(versions.minor_of(cluster.spec.version())),
-    )
+    platform = clusters.local_platform(console)
+    next_minor = versions.next_minor(versions.minor_of(cluster.spec.version()))
     _, bundle = build.upgrade_bundle(
-        platform.docker, wanted, platform.missing, console.say, prefer=cluster.source
+        platform.docker, next_minor, platform.missing, console.say, prefer=cluster.source
     )
     with cache.workplace(paths.cache()) as directory:
         for node in of_role(cluster.nodes, *KUBERNETES):
             upgrade.carry_images(node, bundle, directory)
             for name in ("kubeadm", "kubelet", "kubectl"):
                 node.send(bundle.programs[name], f"/srv/packages/{name}/usr/bin/{name}")
-            node.run(["sh", "-c", _PACKAGES, "sh", bundle.version.removeprefix("v")], timeout=300)
+            node.run(
+                ["sh", "-c", _MAKE_APT_REPOSITORY, "sh", bundle.version.removeprefix("v")],
+                timeout=300,
+            )
     return ()
 
 
-_TOOLS: Mapping[str, Callable[[Cluster, Reporter], Sequence[Fault]]] = {
-    "helm": partial(_binary, "helm"),
-    "yq": partial(_binary, "yq"),
-    "metrics-server": _metrics_server,
-    "traefik": _traefik,
-    "metallb": _metallb,
-    "packages": _packages,
+_INSTALLERS: Mapping[str, Callable[[Cluster, Reporter], Sequence[Fault]]] = {
+    "helm": partial(_provide_binary, "helm"),
+    "yq": partial(_provide_binary, "yq"),
+    "metrics-server": _provide_metrics_server,
+    "traefik": _provide_traefik,
+    "metallb": _provide_metallb,
+    "packages": _provide_packages,
 }
