@@ -55,7 +55,7 @@ RBAC = "rbac.authorization.k8s.io"
 
 
 @dataclass(frozen=True)
-class Client:
+class Requester:
     """Somebody who sends requests to the API server.
 
     Args:
@@ -81,7 +81,7 @@ class AccessCheck:
     """
 
     title: str
-    client: Client
+    client: Requester
     path: str
     status: int
     decision: str
@@ -97,7 +97,7 @@ class ApiResponse:
     message: str
 
 
-READER_POD = Client(
+READER_POD = Requester(
     AS_READER, f"system:serviceaccount:{workload.NAMESPACE}:{READER}", is_in_pod=True
 )
 
@@ -311,7 +311,7 @@ def _list_token_checks() -> list[AccessCheck]:
 
 
 def _list_kubelet_checks(node: str, other_node: str) -> list[AccessCheck]:
-    kubelet = Client(AS_KUBELET, f"system:node:{node}")
+    kubelet = Requester(AS_KUBELET, f"system:node:{node}")
     role_label = json.dumps({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}})
     return [
         AccessCheck(
@@ -352,7 +352,7 @@ def _list_kubelet_checks(node: str, other_node: str) -> list[AccessCheck]:
 
 
 def _list_stranger_checks() -> list[AccessCheck]:
-    anonymous = Client(AS_ANONYMOUS, "system:anonymous")
+    anonymous = Requester(AS_ANONYMOUS, "system:anonymous")
     return [
         AccessCheck(
             "an anonymous client may read /livez", anonymous, "/livez", status=200, decision="allow"
@@ -366,7 +366,7 @@ def _list_stranger_checks() -> list[AccessCheck]:
         ),
         AccessCheck(
             "a token without a valid signature is refused, even for /livez",
-            Client(AS_STRANGER, user=""),
+            Requester(AS_STRANGER, user=""),
             "/livez",
             status=401,
             decision="",
@@ -388,13 +388,13 @@ def _shorten_reason(result: CheckResult) -> CheckResult:
     return holds, reason.rpartition("exit status ")[2]
 
 
-def _curl(plane: Node, client: Client, path: str, options: str = "") -> str:
+def _curl(plane: Node, client: Requester, path: str, options: str = "") -> str:
     """Return the command that sends a request directly to the API server of one control plane."""
     all_options = f"{client.credentials} {options}" if options else client.credentials
     return f"curl --include --silent {all_options} https://{plane.address}:{API_PORT}{path}"
 
 
-def _send(lab: Lab, worker: Node, client: Client, curl_command: str) -> ApiResponse:
+def _send(lab: Lab, worker: Node, client: Requester, curl_command: str) -> ApiResponse:
     """Run a curl command where the client is: in the reader's pod, or on the worker."""
     command = curl_command.replace("curl ", "curl --max-time 5 ", 1)
     if client.is_in_pod:
