@@ -27,10 +27,11 @@ from kubedrill.terminal.terminal_text import printable
 _Found = TypeVar("_Found")
 _SECONDS = 120
 _TIMED_OUT = 124
+_LOADER = f"{HOME}/load"
 # What the user's plugins print must not mix with the result.
 _LOAD = f"""\
 cd {FILES}; subject=$1; shift
-timeout {_SECONDS} python3 -P {HOME}/load.py "$subject" /tmp/result "$@" </dev/null >&2 &&
+timeout {_SECONDS} python3 -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
     cat /tmp/result"""
 _REQUIREMENTS = re.compile(r"((roles|collections)/)?requirements\.ya?ml")
 _INSTALL = f"""\
@@ -123,7 +124,7 @@ class OfflineAnsible:
     def _load(
         self, subject: str, kind: type[_Found], arguments: Sequence[str], texts: Mapping[str, str]
     ) -> _Found:
-        texts = {**texts, f"{HOME}/load.py": read_asset("load.py")}
+        texts = {**texts, _LOADER: read_asset("load.py")}
         own_files = tar_of({path: (text.encode(), 0o644) for path, text in texts.items()})
         result, _ = self._docker.run_once(
             self._image,
