@@ -27,7 +27,7 @@ from kubedrill.terminal.terminal_text import printable
 _Found = TypeVar("_Found")
 _SECONDS = 120
 _TIMED_OUT = 124
-_LOADER = f"{HOME}/load"
+_LOADER = f"{HOME}/load.py"
 # What the user's plugins print must not mix with the result.
 _LOAD = f"""\
 cd {FILES}; subject=$1; shift

@@ -137,7 +137,7 @@ def test_files_that_modules_name_are_there() -> None:
     }
     for module in (ROOT / "kubedrill").rglob("*.py"):
         if module.name != "_moved.py":
-            for named in re.findall(r"[\w/]+\.py\b", module.read_text()):
+            for named in re.findall(r"\w[\w/]*\.py\b", module.read_text()):
                 assert any(f"/{file}".endswith(f"/{named}") for file in here), f"{module}: {named}"
 
 
