@@ -56,7 +56,8 @@ def _is_on_its_node(pod: ObservedPod, moment: float) -> bool:
 
 def _may_hide_change(unknown: Window, pods: Sequence[ObservedPod], history: ClusterHistory) -> bool:
     """Return false if the watch has caught up after an interruption, and no pod had changed."""
-    start, end = unknown[0], unknown[1] + _CATCHING_UP
+    start, end = unknown
+    end += _CATCHING_UP
     recorded_until = max((node[-1].end for node in history.nodes.values() if node), default=0)
     if end >= recorded_until:
         return True

@@ -12,15 +12,24 @@ from collections.abc import Mapping
 from kubedrill.results import stored_words
 from kubedrill.results.run import ProbeInfo, Sample
 
-REFUSED, UNREACHABLE, TIMEOUT, CUT_OFF = "refused", "unreachable", "timeout", "cut-off"
-NOT_SERVING, WRONG = "not-serving", "wrong"
+REFUSED = "refused"
+UNREACHABLE = "unreachable"
+TIMEOUT = "timeout"
+CUT_OFF = "cut-off"
+NOT_SERVING = "not-serving"
+WRONG = "wrong"
 # An operation of the user's own client.
 OPERATION = "operation"
 # These three are failures of a workload, and of no request.
-NO_POD, KILLED, CRASHED = "no-pod", "killed", "crashed"
+NO_POD = "no-pod"
+KILLED = "killed"
+CRASHED = "crashed"
 
 _WORDS = {
-    **{kind: kind for kind in (REFUSED, UNREACHABLE, KILLED, CRASHED)},
+    REFUSED: "refused",
+    UNREACHABLE: "unreachable",
+    KILLED: "killed",
+    CRASHED: "crashed",
     TIMEOUT: "timed out",
     CUT_OFF: "cut off",
     NOT_SERVING: "× NOT_SERVING",

@@ -41,11 +41,11 @@ DOUBTS = {
 
 
 def as_requirement(
-    result: LimitResult, probe: ProbeInfo, when: str, more: Mapping[str, Any]
+    result: LimitResult, probe: ProbeInfo, when: str, conditions: Mapping[str, Any]
 ) -> Requirement:
     """Return the result of a limit as a report lists it.
 
-    `when` names its window, and `more` extends its rule.
+    `when` names its window, and `conditions` extend its rule.
     """
     limit = result.limit
     if limit.window and not when:
@@ -56,9 +56,9 @@ def as_requirement(
         "at_most": 0 if limit.kind == RECOVERY else limit.at_most,
         "between": list(limit.window) if limit.window else None,
         "when": when,
-        **more,
+        **conditions,
     }
-    found: dict[str, Any] = {
+    values: dict[str, Any] = {
         "measured": to_stored(result.figure.value),
         "at_least": to_stored(result.figure.at_least),
         "at_most": to_stored(result.figure.at_most),
@@ -67,15 +67,20 @@ def as_requirement(
         "doubt": result.doubt.value if result.doubt else "",
     }
     if result.explanation:
-        found["explanation"] = result.explanation
+        values["explanation"] = result.explanation
     if result.excuse and result.excuse.overload:
-        found["overload"] = result.excuse.overload
-    text = (
-        f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}{f' ({when})' if when else ''}"
-    )
-    is_met, excuse = result.state == "met", _explain_doubt(result)
+        values["overload"] = result.excuse.overload
+    text = f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}"
+    if when:
+        text += f" ({when})"
     return Requirement(
-        text, _describe_figure(result), is_met, rule, result.cause, excuse, found=found
+        text=text,
+        measured=_describe_figure(result),
+        ok=result.state == "met",
+        rule=rule,
+        undecided=result.cause,
+        excuse=_explain_doubt(result),
+        found=values,
     )
 
 
@@ -89,27 +94,25 @@ def _describe_limit(kind: str, at_most: float) -> str:
         return "it need not recover, as in the baseline"
     if kind == LATENCY:
         return f"p99 of latency is at most {milliseconds(at_most)}"
-    return "never down" if (kind, at_most) == (DOWNTIME, 0) else LIMITS[kind].format(at_most)
+    if kind == DOWNTIME and at_most == 0:
+        return "never down"
+    return LIMITS[kind].format(at_most)
 
 
 def _describe_figure(result: LimitResult) -> str:
-    kind, measured = result.limit.kind, result.figure.value
+    kind = result.limit.kind
+    measured = result.figure.value
     if kind == FAILURES:
         return f"{result.failed} of {result.sent} ({measured:.1f} %)"
+    if kind == LATENCY and measured == math.inf:
+        return f"p99 unknown, since {result.failed} failed, of {result.sent} requests"
     if kind == LATENCY:
-        p99 = (
-            f"unknown, since {result.failed} failed,"
-            if measured == math.inf
-            else milliseconds(measured)
-        )
-        return f"p99 {p99} of {result.sent} requests"
+        return f"p99 {milliseconds(measured)} of {result.sent} requests"
     if result.doubt is Doubt.FEW:
         return "unknown"
     if kind == DOWNTIME:
-        return (
-            f"longest outage {measured:.2f} "
-            f"s{_describe_bound(result) if result.limit.at_most else ''}"
-        )
+        bound = _describe_bound(result) if result.limit.at_most else ""
+        return f"longest outage {measured:.2f} s{bound}"
     if kind == RECOVERY:
         return "requests went on failing" if measured else "requests succeeded again"
     failed = f"{result.failed} of {result.sent} requests failed"
@@ -120,7 +123,8 @@ def _describe_figure(result: LimitResult) -> str:
 
 def _describe_bound(result: LimitResult) -> str:
     """Return the bound that decides, if it differs from the figure."""
-    figure, limit = result.figure, result.limit.at_most
+    figure = result.figure
+    limit = result.limit.at_most
     if limit < figure.at_least < figure.value:
         return f", at least {figure.at_least:.2f} s"
     return f", at most {figure.at_most:.2f} s" if figure.value < figure.at_most <= limit else ""
@@ -130,10 +134,10 @@ def _explain_doubt(result: LimitResult) -> str:
     if result.excuse:
         return result.excuse.reason
     if result.doubt is Doubt.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
-        what = "outage" if result.limit.kind == DOWNTIME else "recovery"
+        quantity = "outage" if result.limit.kind == DOWNTIME else "recovery"
         late = f", since requests were {result.unseen:.2f} s late" if result.unseen else ""
         return (
-            f"the {what} may have lasted from {result.figure.at_least:.2f} to "
+            f"the {quantity} may have lasted from {result.figure.at_least:.2f} to "
             f"{result.figure.at_most:.2f} s{late}"
         )
     return DOUBTS[result.doubt].format(result.unseen) if result.doubt else ""

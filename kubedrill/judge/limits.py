@@ -20,9 +20,11 @@ from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import CALM, Period
 from kubedrill.results.run import Cause, Gap, ProbeInfo, Sample, Window
 
-# The kinds of limits: the longest outage in seconds, the percentage of failed requests, the p99
-# of latency in seconds, and the seconds from a fault until requests stop failing.
-DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME = "downtime", "failures", "latency", "recovery-time"
+# The kinds of limits.
+DOWNTIME = "downtime"  # the longest outage, in seconds
+FAILURES = "failures"  # the percentage of failed requests
+LATENCY = "latency"  # the p99 of latency, in seconds
+RECOVERY_TIME = "recovery-time"  # the seconds from a fault until requests stop failing
 # The seconds in which a series of good requests must begin. Requests may fail again later.
 RECOVERY = "recovery"
 # A recovery that need not happen at all.
@@ -31,12 +33,14 @@ NEVER = 1e9
 # So many requests must fail in a row to prove an outage where single ones fail by chance.
 IN_A_ROW = 50
 # Requests that an outage needs, and requests that a share or a percentile needs.
-FEWEST, FEWEST_FOR_SHARE = 5, 20
+FEWEST = 5
+FEWEST_FOR_SHARE = 20
 # Seconds at the end of a crash in which requests must succeed, however late a recovery may be.
-_LAST = 1.0
+_LAST_SECONDS = 1.0
 # After a stall of the API, kube-proxy may send requests to ended pods for so many seconds on free
 # cores, plus a multiple of the stall: clients back off, and a controller manager loses its lease.
-_CATCHING_UP, _BACK_OFF = 5.0, 2
+_CATCHING_UP_SECONDS = 5.0
+_BACK_OFF_FACTOR = 2
 _API_READS = ProbeInfo("api-read", "", 0, "read", "new")
 
 
@@ -167,19 +171,17 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
     if result.state == "not met" and (excuse := sampling.load.excuse_slow_nodes()):
         return excuse_result(result, 0, excuse)
     if result.figure.at_least > 0 or result.state == "undecided":
-        quicker = _observe(limit, without_waits(samples, sampling), sampling)
-        on_free_cores = judge_observed(limit, quicker, sampling)
+        observed_on_free_cores = _observe(limit, without_waits(samples, sampling), sampling)
+        on_free_cores = judge_observed(limit, observed_on_free_cores, sampling)
         at_least = min(result.figure.at_least, on_free_cores.figure.at_least)
         if on_free_cores.state not in (result.state, "not met"):
-            late = [sample for sample in observed.sent if is_excused(sample, sampling)]
-            windows = [(sample.start, sample.end) for sample in late or observed.sent]
+            excused_samples = [sample for sample in observed.sent if is_excused(sample, sampling)]
+            windows = [(sample.start, sample.end) for sample in excused_samples or observed.sent]
             return excuse_result(result, at_least, sampling.load.blame(windows))
         result = replace(result, figure=replace(result.figure, at_least=at_least))
-    return (
-        replace(result, explanation=_explain(observed.sent, sampling))
-        if result.state == "not met"
-        else result
-    )
+    if result.state == "not met":
+        return replace(result, explanation=_explain(observed.sent, sampling))
+    return result
 
 
 def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:
@@ -218,25 +220,31 @@ def is_excused(sample: Sample, sampling: Sampling) -> bool:
 
 
 def _may_route_late(time: float, sampling: Sampling) -> bool:
-    """Return whether kube-proxy had no core while a pod lingered,
-    or may still lag after a stall of the API.
+    """Return whether kube-proxy may have had outdated rules at a moment.
+
+    That is so if it had no core while a pod lingered, or still lags after a stall of the API.
     """
     if sampling.load.explains((time - sampling.linger, time)):
         return True
     for start, end in sampling.api_stalls:
-        free = time - end - sampling.load.measure_wait((end, max(end, time)))
-        if start <= time and free < _CATCHING_UP + _BACK_OFF * (end - start):
+        waited = sampling.load.measure_wait((end, max(end, time)))
+        seconds_on_free_cores = time - end - waited
+        lag = _CATCHING_UP_SECONDS + _BACK_OFF_FACTOR * (end - start)
+        if start <= time and seconds_on_free_cores < lag:
             return True
     return False
 
 
 def list_api_stalls(samples: Mapping[str, Sequence[Sample]], load: HostLoad) -> list[Window]:
     """Return `Sampling.api_stalls` from the samples of a run, by probe."""
-    sampling, reads = Sampling(_API_READS, math.inf, load=load), samples.get(_API_READS.name, ())
+    sampling = Sampling(_API_READS, math.inf, load=load)
+    reads = samples.get(_API_READS.name, ())
+    # Keep only the failures that the load may have caused.
     by_load = [
         read if is_excused(read, sampling) else replace(read, outcome="ok") for read in reads
     ]
-    return list(outages.downtime(by_load, max((read.end for read in reads), default=0)))
+    run_end = max((read.end for read in reads), default=0)
+    return list(outages.downtime(by_load, run_end))
 
 
 def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]:
@@ -252,14 +260,18 @@ def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]
 
 def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
     """Return the gaps of a probe. While requests fail by chance, any success ends an outage."""
-    half = sampling.probe.interval / 2
-    good = [other.start for other in sampling.others if other.outcome == "ok"]
-    successes = [(time - half, time + half) for time in good if is_within(time, sampling.by_chance)]
-    changed = []
+    half_interval = sampling.probe.interval / 2
+    success_times = [other.start for other in sampling.others if other.outcome == "ok"]
+    successes = [
+        (time - half_interval, time + half_interval)
+        for time in success_times
+        if is_within(time, sampling.by_chance)
+    ]
+    adjusted = []
     for sample in samples:
         is_covered = sample.outcome != "ok" and is_within(sample.start, successes)
-        changed.append(Sample(sample.start, sample.start, "ok") if is_covered else sample)
-    return outages.gaps(changed, sampling.probe.interval, sampling.until, sampling.first_fault)
+        adjusted.append(Sample(sample.start, sample.start, "ok") if is_covered else sample)
+    return outages.gaps(adjusted, sampling.probe.interval, sampling.until, sampling.first_fault)
 
 
 def _list_reasons(sample: Sample, sampling: Sampling) -> list[str]:
@@ -268,48 +280,53 @@ def _list_reasons(sample: Sample, sampling: Sampling) -> list[str]:
 
 def _explain(sent: Sequence[Sample], sampling: Sampling) -> str:
     """Return the state of the cluster that made the most requests fail; '' if none did."""
-    reasons = [
-        reason
-        for sample in outages.select_failed(sent)
-        for reason in _list_reasons(sample, sampling)[:1]
-    ]
+    reasons = []
+    for sample in outages.select_failed(sent):
+        reasons += _list_reasons(sample, sampling)[:1]
     return max(dict.fromkeys(reasons), key=reasons.count, default="")
 
 
 def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Observed:
     ordered = outages.in_order(samples)
     start, end = limit.window or (-math.inf, math.inf)
-    due = min([sampling.first_fault, *(sample.start for sample in ordered[:1])])
-    window = (max(start, due), min(end, sampling.until))
-    of_outages = sampling if limit.at_most else replace(sampling, others=())
-    gaps = (
-        outages.in_part(find_gaps(ordered, of_outages), limit.window)
-        if limit.kind == DOWNTIME
-        else ()
-    )
+    first_due = min(sampling.first_fault, ordered[0].start) if ordered else sampling.first_fault
+    window = (max(start, first_due), min(end, sampling.until))
+    gaps: Sequence[Gap] = ()
+    if limit.kind == DOWNTIME:
+        # If no outage is allowed, a success on another connection makes up for no failure.
+        gap_sampling = sampling if limit.at_most else replace(sampling, others=())
+        gaps = outages.in_part(find_gaps(ordered, gap_sampling), limit.window)
     if sampling.is_slow:
         return Observed(window, ordered, len(ordered), gaps, (), (), has_died=False)
-    sent, interval = outages.select(ordered, (start, end)), sampling.probe.interval
-    pauses = outages.list_pauses(sent, window, (sampling.patience or interval) + sampling.unseen)
+
+    sent = outages.select(ordered, (start, end))
+    interval = sampling.probe.interval
+    allowed_pause = (sampling.patience or interval) + sampling.unseen
+    pauses = outages.list_pauses(sent, window, allowed_pause)
     skipped = outages.list_skipped(sent, window, interval, sampling.until)
     if sampling.patience or not limit.at_most:
         skipped = [moment for moment in skipped if is_within(moment, pauses)]
-    # A busy machine delays requests, but only a probe that died stops them for good.
-    has_died = bool(pauses) and not any(sample.start > sum(pauses[-1]) / 2 for sample in ordered)
+    has_died = False
+    if pauses:
+        # A busy machine delays requests, but only a probe that died stops them for good.
+        middle_of_last_pause = sum(pauses[-1]) / 2
+        has_died = not any(sample.start > middle_of_last_pause for sample in ordered)
     return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
 
 
 def _conclude(
     limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: Doubt
 ) -> LimitResult:
-    """With too few requests, nothing bounds a figure."""
-    figure = Measurement(figure.value, 0, math.inf) if doubt is Doubt.FEW else figure
+    """Return the result for a figure. With too few requests, the figure has no bounds."""
+    if doubt is Doubt.FEW:
+        figure = Measurement(figure.value, 0, math.inf)
     return LimitResult(limit, figure, len(sent), count_failed(sent), doubt)
 
 
 def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     gaps = observed.gaps
-    figure, failed = outages.measure_longest(gaps), sum(gap.bad for gap in gaps)
+    figure = outages.measure_longest(gaps)
+    failed = sum(gap.bad for gap in gaps)
     if limit.at_most:
         proven = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
         figure = replace(figure, at_least=max(proven, default=0))
@@ -318,14 +335,12 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
         # An outage that began before the window is no failure of it, as long as it ends soon.
         unseen = max((gap.longest - gap.silent for gap in gaps), default=0.0)
         doubt = Doubt.EARLIER if unseen > sampling.unseen and not failed else Doubt.LATE
-        figure = Measurement(
-            figure.value, failed, math.inf if observed.pauses or doubt is Doubt.EARLIER else failed
-        )
-    if (
-        observed.in_all < (1 if sampling.patience else FEWEST)
-        or observed.window[0] >= sampling.until
-    ):
-        figure, doubt = replace(figure, at_most=math.inf), Doubt.FEW
+        may_hide_failures = bool(observed.pauses) or doubt is Doubt.EARLIER
+        figure = Measurement(figure.value, failed, math.inf if may_hide_failures else failed)
+    fewest = 1 if sampling.patience else FEWEST
+    if observed.in_all < fewest or observed.window[0] >= sampling.until:
+        figure = replace(figure, at_most=math.inf)
+        doubt = Doubt.FEW
     return LimitResult(limit, figure, len(observed.sent), failed, doubt, unseen)
 
 
@@ -335,8 +350,9 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
 
 
 def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
-    """Return why an outage would be undecided,
-    and the delay if punctual requests had decided it.
+    """Return why an outage would be undecided, and by how many seconds requests were late.
+
+    The seconds are 0 if punctual requests would not have decided it either.
     """
     if any(gap.shortest > limit for gap in gaps):
         return Doubt.CHANCE, 0
@@ -344,41 +360,52 @@ def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
     is_close = any(
         gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long
     )
-    return Doubt.CLOSE, 0 if is_close else max((gap.silent for gap in too_long), default=0)
+    if is_close:
+        return Doubt.CLOSE, 0
+    return Doubt.CLOSE, max((gap.silent for gap in too_long), default=0)
 
 
 def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    sent, failed, skipped = observed.sent, count_failed(observed.sent), len(observed.skipped)
+    sent = observed.sent
+    failed = count_failed(sent)
+    skipped = len(observed.skipped)
     due = max(len(sent) + skipped, 1)
     figure = Measurement(
-        100 * failed / max(len(sent), 1), 100 * failed / due, 100 * (failed + skipped) / due
+        value=100 * failed / max(len(sent), 1),
+        at_least=100 * failed / due,
+        at_most=100 * (failed + skipped) / due,
     )
     return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
 
 
 def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    """A failed request is beyond any limit. Otherwise an outage would look fast."""
+    """Measure the p99. A failed request is beyond any limit, or an outage would look fast."""
     sent = observed.sent
     if limit.ignores_refusals:
-        sent = [
-            item
-            for item in sent
-            if item.outcome != "failed" or failures.kind_of(item) == failures.TIMEOUT
-        ]
-    seen = outages.list_latencies(sent) + count_failed(sent) * [math.inf] or [0.0]
-    best, worst = (
-        outages.percentile(seen + len(observed.skipped) * [took], 99) for took in (0.0, math.inf)
+        sent = [sample for sample in sent if not _has_failed_at_once(sample)]
+    latencies = outages.list_latencies(sent) + count_failed(sent) * [math.inf]
+    latencies = latencies or [0.0]
+    skipped = len(observed.skipped)
+    figure = Measurement(
+        value=outages.percentile(latencies, 99),
+        at_least=outages.percentile(latencies + skipped * [0.0], 99),
+        at_most=outages.percentile(latencies + skipped * [math.inf], 99),
     )
-    figure = Measurement(outages.percentile(seen, 99), best, worst)
     return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
 
 
+def _has_failed_at_once(sample: Sample) -> bool:
+    return sample.outcome == "failed" and failures.kind_of(sample) != failures.TIMEOUT
+
+
 def _doubt_share(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
-    return Doubt.FEW if len(sent) < (1 if sampling.is_slow else FEWEST_FOR_SHARE) else Doubt.CLOSE
+    fewest = 1 if sampling.is_slow else FEWEST_FOR_SHARE
+    return Doubt.FEW if len(sent) < fewest else Doubt.CLOSE
 
 
 def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    sent, (start, end) = observed.sent, observed.window
+    sent = observed.sent
+    start, end = observed.window
     if not sent:
         return _conclude(limit, sent, Measurement.exact(0), Doubt.FEW)
     period = Period(start, end, start, "failure", is_settled=sampling.is_settled)
@@ -388,40 +415,38 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     longest = recoveries.find_longest(recoveries.list_recoveries(sampling.probe, sent, period))
     if longest and longest.after == "failure":  # the other episodes are no part of this figure
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
-    return _conclude(
-        limit, sent, figure, Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
-    )
+    doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
+    return _conclude(limit, sent, figure, doubt)
 
 
 def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     """Return a figure of 1 if a series of good requests is missing, and of 0 if there is one."""
-    sent, (start, end) = observed.sent, observed.window
-    deadline = min(start + limit.at_most * sampling.load.log.slowdown, end - _LAST)
-    # Requests over kept connections alone are often too few for a series.
-    both = outages.in_order([*sent, *sampling.others]) if sampling.is_secondary else sent
-    has_series = bool(sent) and (
-        _has_good_series(sent, deadline) or _has_good_series(both, deadline)
-    )
-    fails_on = not has_series and any(
-        sample.start >= deadline for sample in outages.select_failed(sent)
-    )
-    is_shown = has_series or any(
-        sample.outcome == "ok" and sample.end >= deadline for sample in sent
-    )
+    sent = observed.sent
+    start, end = observed.window
+    deadline = min(start + limit.at_most * sampling.load.log.slowdown, end - _LAST_SECONDS)
+    has_series = _has_good_series(sent, deadline)
+    if sent and sampling.is_secondary and not has_series:
+        # Requests over kept connections alone are often too few for a series.
+        has_series = _has_good_series(outages.in_order([*sent, *sampling.others]), deadline)
+    fails_late = any(sample.start >= deadline for sample in outages.select_failed(sent))
+    succeeds_late = any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
+    is_missing = not has_series and fails_late
+    may_be_missing = not has_series and (fails_late or not succeeds_late)
     figure = Measurement(
-        int(fails_on), int(fails_on), int(fails_on or not is_shown) + len(observed.pauses)
+        value=int(is_missing),
+        at_least=int(is_missing),
+        at_most=int(may_be_missing) + len(observed.pauses),
     )
     return LimitResult(limit, figure, len(sent), count_failed(sent), Doubt.FEW)
 
 
 def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
-    """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
-    series = [
-        list(group)
-        for is_good, group in groupby(requests, lambda sample: sample.outcome == "ok")
-        if is_good
-    ]
-    return any(group[0].start <= deadline and len(group) >= CALM for group in series)
+    """Return whether a long enough series of good requests began by the deadline."""
+    for is_good, group in groupby(requests, lambda sample: sample.outcome == "ok"):
+        series = list(group)
+        if is_good and series[0].start <= deadline and len(series) >= CALM:
+            return True
+    return False
 
 
 _MEASURES = {

@@ -16,10 +16,10 @@ from kubedrill.results.run import Cause, Overload, Window
 
 # A wait for a core explains a timeout if it took this share of the time. A response that takes
 # more than the rest on free cores is nearly too slow anyway.
-_EXPLAINS = 0.5
+_EXPLAINING_SHARE = 0.5
 # A limit or other programs get the blame if they took this share of a time.
-_BLAMED = 0.25
-_TAKERS: dict[Overload, str] = {
+_BLAMED_SHARE = 0.25
+_OVERLOAD_WORDS: dict[Overload, str] = {
     "limit": "a CPU limit held the nodes back",
     "others": "other programs or the hypervisor took the cores",
     "nodes": "the nodes themselves used all cores",
@@ -67,18 +67,23 @@ class HostLoad:
     """The waits for a core during one run."""
 
     def __init__(self, log: LoadLog | None = None) -> None:
-        self.log = log = log or LoadLog()
-        self._stolen = [(time, 0.0) for time, _ in log.cpu[:1]]
-        self._others, full = list(self._stolen), list(self._stolen)
-        for (start, before), (end, after) in pairwise(log.cpu):
+        self.log = log or LoadLog()
+        origin = [(time, 0.0) for time, _ in self.log.cpu[:1]]
+        # Running totals of seconds: stolen by the hypervisor, taken by it or by other programs, and
+        # with all cores in use.
+        self._stolen = list(origin)
+        self._others = list(origin)
+        saturated = list(origin)
+        for (start, before), (end, after) in pairwise(self.log.cpu):
             busy, stolen = cpu.shares(before, after) or (0, 0)
             others = (after.others - before.others) / max(after.total - before.total, 1)
+            seconds = end - start
+            _extend(self._stolen, end, stolen * seconds)
             # If nodes wait for cores that seem idle, niced programs have them.
-            shares = (stolen, max(stolen + others, 1 - busy), busy >= cpu.SATURATED)
-            for totals, share in zip((self._stolen, self._others, full), shares, strict=True):
-                totals.append((end, totals[-1][1] + share * (end - start)))
+            _extend(self._others, end, max(stolen + others, 1 - busy) * seconds)
+            _extend(saturated, end, seconds if busy >= cpu.SATURATED else 0)
         # If the kernel does not tell, nodes may have waited whenever all cores were in use.
-        self._waits = log.waits or full
+        self._waits = self.log.waits or saturated
 
     def measure_wait(self, window: Window) -> float:
         """Return the seconds of a time in which a node waited. The kernel misses stolen time."""
@@ -88,16 +93,18 @@ class HostLoad:
     def explains(self, window: Window) -> bool:
         """Return whether the nodes waited for so long that something may have timed out."""
         start, end = window
-        return end > start and self.measure_wait(window) >= _EXPLAINS * (end - start)
+        return end > start and self.measure_wait(window) >= _EXPLAINING_SHARE * (end - start)
 
     def excuse(self, window: Window, late_by: float | None = None) -> Excuse | None:
-        """Return why the host may have made a state come `late_by` some seconds, or never;
-        else None.
+        """Return why the host may have delayed an awaited state; None if it cannot have.
+
+        Args:
+            late_by: the seconds by which the state came late; None if it never came.
         """
         if excuse := self.excuse_slow_nodes():
             return excuse
-        is_short = late_by is not None and self.measure_wait(window) >= late_by > 0
-        return self.blame([window]) if is_short or self.explains(window) else None
+        explains_delay = late_by is not None and self.measure_wait(window) >= late_by > 0
+        return self.blame([window]) if explains_delay or self.explains(window) else None
 
     def excuse_slow_nodes(self) -> Excuse | None:
         """Return the excuse of nodes that are slower than real hardware; None if they are not."""
@@ -110,20 +117,30 @@ class HostLoad:
         """Return the excuse that names who took the cores in some times."""
         overload: Overload = "nodes"
         seconds = sum(end - start for start, end in windows)
-        if sum(_add_up(self.log.throttled, window) for window in windows) > _BLAMED * seconds:
+        if sum(_add_up(self.log.throttled, window) for window in windows) > _BLAMED_SHARE * seconds:
             overload = "limit"
-        elif sum(_add_up(self._others, window) for window in windows) > _BLAMED * seconds:
+        elif sum(_add_up(self._others, window) for window in windows) > _BLAMED_SHARE * seconds:
             overload = "others"
-        return Excuse(f"{_TAKERS[overload]}: {cpu.TOO_BUSY}", "busy", overload)
+        return Excuse(f"{_OVERLOAD_WORDS[overload]}: {cpu.TOO_BUSY}", "busy", overload)
+
+
+def _extend(totals: list[tuple[float, float]], time: float, seconds: float) -> None:
+    _, total = totals[-1]
+    totals.append((time, total + seconds))
 
 
 def _add_up(totals: Totals, window: Window) -> float:
-    return _interpolate(totals, window[1]) - _interpolate(totals, window[0]) if totals else 0.0
+    """Return by how much a running total grew in a window."""
+    if not totals:
+        return 0.0
+    start, end = window
+    return _interpolate(totals, end) - _interpolate(totals, start)
 
 
 def _interpolate(totals: Totals, time: float) -> float:
     after = bisect_right(totals, time, key=lambda total: total[0])
     if after in (0, len(totals)):
         return totals[max(after - 1, 0)][1]
-    (start, first), (end, last) = totals[after - 1 : after + 1]
-    return first + (last - first) * (time - start) / (end - start)
+    start, start_total = totals[after - 1]
+    end, end_total = totals[after]
+    return start_total + (end_total - start_total) * (time - start) / (end - start)

@@ -17,7 +17,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
-from itertools import accumulate, groupby, pairwise
+from itertools import accumulate, groupby, pairwise, product
 
 from kubedrill._renamed import old_parameters
 from kubedrill.judge.measurement import Measurement, find_largest
@@ -32,9 +32,9 @@ SHORTEST_LIMIT = 1.0
 # Requests may be so late if none may fail. Drills that allow an outage at all allow no less.
 UNSEEN = 2.0
 # A request was skipped if two others are so many intervals apart. Less is only a late one.
-_SKIPPED = 1.9
-# Characters that are told of the first failed request.
-_TOLD = 120
+_SKIP_FACTOR = 1.9
+# The longest description of the first failed request.
+_MOST_CHARACTERS = 120
 
 
 def in_order(samples: Iterable[Sample]) -> list[Sample]:
@@ -88,9 +88,13 @@ def figures(
     """
     run_end = run_end if probe_info.ended is None else probe_info.ended
     ordered = in_order(samples)
-    windows, failed = downtime(ordered, run_end), select_failed(ordered)
+    windows = downtime(ordered, run_end)
+    failed = select_failed(ordered)
     first_fault = min((start for start, _ in faults), default=math.inf)
-    pauses = pairwise([*(sample.start for sample in ordered), run_end])
+    send_times = [sample.start for sample in ordered]
+    pauses = pairwise([*send_times, run_end])
+    delays = [later - earlier - probe_info.interval for earlier, later in pauses]
+    first_failure = f"{failed[0].start:.1f} s: {failed[0].detail}" if failed else ""
     return ProbeFigures(
         lane=probe_info.name,
         samples=len(ordered),
@@ -100,33 +104,38 @@ def figures(
         longest=max((end - start for start, end in windows), default=0.0),
         windows=windows,
         latency=_measure_latency(ordered, faults, first_fault),
-        stalled=max([0.0, *(later - earlier - probe_info.interval for earlier, later in pauses)]),
+        stalled=max([0.0, *delays]),
         overhead=overhead,
         refused=refused(ordered),
         gaps=gaps(ordered, probe_info.interval, run_end, first_fault),
         until=run_end,
         interval=probe_info.interval,
-        first_bad=f"{failed[0].start:.1f} s: {failed[0].detail}"[:_TOLD].rstrip(": ")
-        if failed
-        else "",
+        first_bad=first_failure[:_MOST_CHARACTERS].rstrip(": "),
     )
 
 
 def _measure_latency(
     samples: Sequence[Sample], faults: Sequence[Window], first_fault: float
 ) -> dict[str, dict[str, float]]:
-    """A request that was open during a fault is 'during', and one between two faults is 'after'."""
+    """Return percentiles of latency before, during and after the faults.
+
+    A request that was open during a fault is 'during', and one between two faults is 'after'.
+    """
     phases: dict[str, list[float]] = {"before": [], "during": [], "after": []}
     for sample in samples:
-        is_during = any(sample.start <= end and sample.end >= start for start, end in faults)
-        otherwise = "before" if sample.end < first_fault else "after"
-        phases["during" if is_during else otherwise] += list_latencies([sample])
+        if any(sample.start <= end and sample.end >= start for start, end in faults):
+            phase = "during"
+        elif sample.end < first_fault:
+            phase = "before"
+        else:
+            phase = "after"
+        phases[phase] += list_latencies([sample])
     ranks = {"p50": 50, "p95": 95, "p99": 99, "max": 100}
-    return {
-        phase: {key: percentile(took, ranks[key]) for key in ranks}
-        for phase, took in phases.items()
-        if took
-    }
+    percentiles = {}
+    for phase, latencies in phases.items():
+        if latencies:
+            percentiles[phase] = {name: percentile(latencies, rank) for name, rank in ranks.items()}
+    return percentiles
 
 
 def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
@@ -140,20 +149,21 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
             moments.append((sample.end, False))
         elif sample.detail.endswith((REFUSED, _NO_ADDRESS)):
             moments.append((sample.start, True))
-    series = [
-        list(group)
-        for is_refused, group in groupby(sorted(moments), lambda moment: moment[1])
-        if is_refused
-    ]
-    return tuple((group[0][0], group[-1][0]) for group in series)
+    windows = []
+    for is_refused, series in groupby(sorted(moments), lambda moment: moment[1]):
+        if is_refused:
+            times = [time for time, _ in series]
+            windows.append((times[0], times[-1]))
+    return tuple(windows)
 
 
 def together(one: Sequence[Window], other: Sequence[Window]) -> float:
     """Return the longest overlap of a window of one probe with one of the other; 0 without any."""
-    overlaps = (
-        min(first[1], second[1]) - max(first[0], second[0]) for first in one for second in other
-    )
-    return max([0.0, *overlaps])
+    longest = 0.0
+    for (start, end), (other_start, other_end) in product(one, other):
+        overlap = min(end, other_end) - max(start, other_start)
+        longest = max(longest, overlap)
+    return longest
 
 
 def downtime(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
@@ -162,23 +172,29 @@ def downtime(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
     find_response = _index_responses(ordered)
     windows: list[Window] = []
     for sample in select_failed(ordered):
-        start, end = sample.start, find_response(sample.start)
-        end = max(start, run_end) if end == math.inf else end
-        if windows and start <= windows[-1][1]:
-            start, end = windows[-1][0], max(windows.pop()[1], end)
+        start = sample.start
+        end = find_response(start)
+        if end == math.inf:
+            end = max(start, run_end)
+        if windows and start <= windows[-1][1]:  # join it with the previous outage
+            start, previous_end = windows.pop()
+            end = max(previous_end, end)
         windows.append((start, end))
     return tuple(windows)
 
 
 def _index_responses(ordered: Sequence[Sample]) -> Callable[[float], float]:
-    """Return a function of a moment: when the first good response to a later request came,
-    if ever.
+    """Return a function that finds the first good response to any request sent after a moment.
+
+    That function returns infinity if no such response came.
     """
     good = [sample for sample in ordered if sample.outcome == "ok"]
     starts = [sample.start for sample in good]
     # Element n is the first response to the n-th of these requests or a later one.
-    first = [math.inf, *accumulate((sample.end for sample in reversed(good)), min)][::-1]
-    return lambda moment: first[bisect_right(starts, moment)]
+    first_responses = list(accumulate((sample.end for sample in reversed(good)), min))
+    first_responses.reverse()
+    first_responses.append(math.inf)
+    return lambda moment: first_responses[bisect_right(starts, moment)]
 
 
 def gaps(
@@ -191,44 +207,76 @@ def gaps(
     ordered = in_order(samples)
     if not ordered:
         return ()
-    find_response, failed = _index_responses(ordered), select_failed(ordered)
-    sent = [sample.start for sample in ordered]
-    pauses = [later - earlier for earlier, later in pairwise(sent)]
-    # Seconds up to each request. No pause between two requests counts for more than the interval.
-    watched = [0.0, *accumulate(min(pause, interval) for pause in pauses)]
-    after_skip = [number for number, pause in enumerate(pauses, 1) if pause > _SKIPPED * interval]
-    began = min(began, sent[0])
+    finder = _GapFinder(ordered, interval, run_end, began)
+    outages = [finder.bound_outage(start, end) for start, end in downtime(ordered, run_end)]
+    unseen = finder.list_unseen(outages)
+    return tuple(sorted([*outages, *unseen], key=lambda gap: gap.since))
 
-    def measure_silence(since: float, until: float) -> float:
-        first, last = bisect_left(sent, since), max(bisect_left(sent, until) - 1, 0)
-        seen = watched[last] - watched[first] + min(until - sent[last], interval)
-        return max(0.0, until - since - seen)
 
-    found = []
-    for start, end in downtime(ordered, run_end):
-        lost = [sample for sample in failed if start <= sample.start <= end]
+class _GapFinder:
+    """Finds the bounds of gaps in the requests of one probe, which must be in order."""
+
+    def __init__(
+        self, ordered: Sequence[Sample], interval: float, run_end: float, began: float
+    ) -> None:
+        self._interval = interval
+        self._run_end = run_end
+        self._failed = select_failed(ordered)
+        self._find_response = _index_responses(ordered)
+        self._send_times = [sample.start for sample in ordered]
+        self._good_send_times = [sample.start for sample in ordered if sample.outcome == "ok"]
+        self._began = min(began, self._send_times[0])
+        pauses = [later - earlier for earlier, later in pairwise(self._send_times)]
+        # The watched seconds up to each request. No pause counts for more than the interval.
+        self._watched = [0.0, *accumulate(min(pause, interval) for pause in pauses)]
+        # The indexes of the requests that follow a skipped one.
+        self._after_skip = [
+            index for index, pause in enumerate(pauses, 1) if pause > _SKIP_FACTOR * interval
+        ]
+
+    def bound_outage(self, start: float, end: float) -> Gap:
+        """Return an outage with its bounds."""
+        lost = [sample for sample in self._failed if start <= sample.start <= end]
+        has_ended = self._find_response(lost[-1].start) != math.inf
+        first = bisect_left(self._send_times, start)
         # The request that got the first response, or a later one, did not wait for the outage's
         # end.
-        last = bisect_left(sent, end) - (1 if find_response(lost[-1].start) == math.inf else 2)
-        first, last = bisect_left(sent, start), max(last, bisect_left(sent, lost[-1].start))
-        cuts = [first, *(number for number in after_skip if first < number <= last), last + 1]
-        shortest = max(watched[after - 1] - watched[number] for number, after in pairwise(cuts))
-        since = sent[first - 1] if first else began
-        found.append(
-            Gap(since, start, lost[0].end, end, shortest, measure_silence(since, end), len(lost))
-        )
-    before_skip = {
-        began if sent[0] - began > interval else -math.inf,
-        *(sent[number - 1] for number in after_skip),
-    }
-    good = [sample.start for sample in ordered if sample.outcome == "ok"]
-    unseen = []
-    for since in [began, *good] if began < sent[0] else good:
-        end = min(find_response(since), max(run_end, since))
-        is_kept = end - since >= SHORTEST_LIMIT or since in before_skip
-        if is_kept and not any(gap.since <= since and end <= gap.end for gap in found):
-            unseen.append(Gap(since, end, end, end, 0.0, measure_silence(since, end)))
-    return tuple(sorted([*found, *unseen], key=lambda gap: gap.since))
+        last_waiting = bisect_left(self._send_times, end) - (2 if has_ended else 1)
+        last = max(last_waiting, bisect_left(self._send_times, lost[-1].start))
+        shortest = self._measure_longest_unskipped(first, last)
+        since = self._send_times[first - 1] if first else self._began
+        silent = self._measure_silence(since, end)
+        return Gap(since, start, lost[0].end, end, shortest, silent, len(lost))
+
+    def list_unseen(self, outages: Sequence[Gap]) -> list[Gap]:
+        """Return the times outside these outages in which a further one may have gone unseen."""
+        before_skip = {self._send_times[index - 1] for index in self._after_skip}
+        if self._send_times[0] - self._began > self._interval:
+            before_skip.add(self._began)
+        starts = list(self._good_send_times)
+        if self._began < self._send_times[0]:
+            starts.insert(0, self._began)
+        unseen = []
+        for since in starts:
+            end = min(self._find_response(since), max(self._run_end, since))
+            is_gap = end - since >= SHORTEST_LIMIT or since in before_skip
+            if is_gap and not any(gap.since <= since and end <= gap.end for gap in outages):
+                unseen.append(Gap(since, end, end, end, 0.0, self._measure_silence(since, end)))
+        return unseen
+
+    def _measure_longest_unskipped(self, first: int, last: int) -> float:
+        """Return the longest time without a skipped request, between two indexes of requests."""
+        skips = [index for index in self._after_skip if first < index <= last]
+        pieces = pairwise([first, *skips, last + 1])
+        return max(self._watched[end - 1] - self._watched[start] for start, end in pieces)
+
+    def _measure_silence(self, since: float, until: float) -> float:
+        """Return the seconds of a time in which requests were due, and none was sent."""
+        first = bisect_left(self._send_times, since)
+        last = max(bisect_left(self._send_times, until) - 1, 0)
+        after_last = min(until - self._send_times[last], self._interval)
+        watched = self._watched[last] - self._watched[first] + after_last
+        return max(0.0, until - since - watched)
 
 
 def counted(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
@@ -237,29 +285,34 @@ def counted(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
     return in_part(figures.gaps or windows, between)
 
 
-def in_part(found: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
+def in_part(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
     """Return the gaps that count for a part of the run; None is all of it.
 
     An outage counts as a whole if its first failed request was open in this part. Of any other gap,
     only the time within the part counts, as one in which an outage could have gone unseen.
     """
     if between is None:
-        return tuple(found)
-    ours, (start, end) = [], between
-    for gap in found:
-        first, last = max(gap.since, start), min(gap.end, end)
+        return tuple(all_gaps)
+    start, end = between
+    counting = []
+    for gap in all_gaps:
+        overlap_start = max(gap.since, start)
+        overlap_end = min(gap.end, end)
         if gap.bad and gap.start < end and gap.begun >= start:
-            ours.append(gap)
-        elif last - first >= SHORTEST_LIMIT or (first < last and gap.silent > 0 and not gap.bad):
-            ours.append(Gap(first, last, last, last, 0.0, min(gap.silent, last - first)))
-    return tuple(ours)
+            counting.append(gap)
+            continue
+        overlap = overlap_end - overlap_start
+        has_only_skips = gap.silent > 0 and not gap.bad
+        if overlap >= SHORTEST_LIMIT or (overlap > 0 and has_only_skips):
+            silent = min(gap.silent, overlap)
+            counting.append(Gap(overlap_start, overlap_end, overlap_end, overlap_end, 0.0, silent))
+    return tuple(counting)
 
 
-def measure_longest(found: Iterable[Gap], fault: int = 0) -> Measurement:
+def measure_longest(all_gaps: Iterable[Gap], fault: int = 0) -> Measurement:
     """Return the longest outage among some gaps, with its bounds."""
-    return find_largest(
-        (Measurement(gap.measured, gap.shortest, gap.longest) for gap in found), fault
-    )
+    lengths = [Measurement(gap.measured, gap.shortest, gap.longest) for gap in all_gaps]
+    return find_largest(lengths, fault)
 
 
 def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> list[Window]:
@@ -276,8 +329,8 @@ def list_skipped(
     The last before `until` may have been open.
     """
     skipped: list[float] = []
-    for earlier, later in list_pauses(samples, window, _SKIPPED * interval):
+    for earlier, later in list_pauses(samples, window, _SKIP_FACTOR * interval):
         if later < math.inf and (later < until or later - earlier > UNSEEN):
-            count = math.floor((later - earlier) / interval + 2 - _SKIPPED) - 1
+            count = math.floor((later - earlier) / interval + 2 - _SKIP_FACTOR) - 1
             skipped += [earlier + number * interval for number in range(1, count + 1)]
     return skipped

@@ -89,27 +89,29 @@ def explain_api_outages(
         start, end = stop.down
         together = [other for other in stops if other.down[0] <= start < other.down[1]]
         stopped = sorted({other.member for other in together})
-        hit = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
+        overlapping = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
         if 2 * len(stopped) >= members:
-            reason = f"etcd had no quorum while {_name(stopped)} down"
-            explanations.append(
-                Explanation(start, min(other.down[1] for other in together), reason)
-            )
+            reason = f"etcd had no quorum while {_join_with_verb(stopped)} down"
+            first_back = min(other.down[1] for other in together)
+            explanations.append(Explanation(start, first_back, reason))
         elif 2 * len({*stopped, *stop.not_back}) < members:
             continue
-        elif not hit:
+        elif not overlapping:
             absent = sorted({*stopped, *stop.not_back})
-            reason = f"etcd had no quorum while {_name(absent)} down"
+            reason = f"etcd had no quorum while {_join_with_verb(absent)} down"
             explanations.append(Explanation(start, start, reason))
         else:
             # etcd is back a little sooner than the API servers, which are all that probes see.
-            lasted = f"for up to {hit[-1][1] - max(start, hit[0][0]):.0f} s"
-            haste = f"{stop.member} was shut down before {_name(stop.not_back)} back"
-            explanations.append(
-                Explanation(start, hit[-1][1], f"etcd had no quorum {lasted}: {haste}")
-            )
+            outage_start = max(start, overlapping[0][0])
+            outage_end = overlapping[-1][1]
+            lasted = f"for up to {outage_end - outage_start:.0f} s"
+            cause = f"{stop.member} was shut down before {_join_with_verb(stop.not_back)} back"
+            reason = f"etcd had no quorum {lasted}: {cause}"
+            explanations.append(Explanation(start, outage_end, reason))
     return explanations
 
 
-def _name(members: Sequence[str]) -> str:
-    return f"{' and '.join(members)} {'were' if members[1:] else 'was'}"
+def _join_with_verb(members: Sequence[str]) -> str:
+    """Return 'a was', or 'a and b were'."""
+    verb = "were" if len(members) > 1 else "was"
+    return f"{' and '.join(members)} {verb}"

@@ -101,26 +101,35 @@ def rank(variants: Sequence[str], attempts: Sequence[Attempt]) -> Ranking:
     for attempt in attempts:
         for quantity, figure in attempt.figures.items():
             measured.setdefault(quantity, {}).setdefault(attempt.variant, []).append(figure)
-    figures, leads, cuts = {}, [], {}
-    for quantity, row in measured.items():
-        figures[quantity] = {variant: _summarize(row[variant]) for variant in row}
-        for better, worse in permutations(row, 2):
+    figures = {}
+    leads = []
+    chance_by_cut = {}
+    for quantity, by_variant in measured.items():
+        figures[quantity] = {variant: _summarize(by_variant[variant]) for variant in by_variant}
+        for better, worse in permutations(by_variant, 2):
             below, above = _cut(attempts, quantity, better, worse)
             if below:
-                cuts[better, worse, below, above] = 1 / math.comb(len(below | above), len(below))
+                arrangements = math.comb(len(below | above), len(below))
+                chance_by_cut[better, worse, below, above] = 1 / arrangements
                 if all(attempts[number].variant == better for number in below):
                     leads.append(Lead(quantity, better, worse))
-    needed = 1
-    while max(2, len(cuts)) / math.comb(2 * needed, needed) > _FALSE_WINNERS:
-        needed += 1
-    chance = min(1.0, sum(cuts.values()))
-    return Ranking(tuple(variants), tuple(attempts), figures, tuple(leads), chance, needed)
+    runs_needed = 1
+    while max(2, len(chance_by_cut)) / math.comb(2 * runs_needed, runs_needed) > _FALSE_WINNERS:
+        runs_needed += 1
+    chance = min(1.0, sum(chance_by_cut.values()))
+    return Ranking(tuple(variants), tuple(attempts), figures, tuple(leads), chance, runs_needed)
 
 
 def _summarize(figures: Sequence[Measurement]) -> Spread:
     values = [figure.value for figure in figures]
-    bounds = min(figure.at_least for figure in figures), max(figure.at_most for figure in figures)
-    return Spread(len(values), statistics.median(values), min(values), max(values), *bounds)
+    return Spread(
+        runs=len(values),
+        median=statistics.median(values),
+        low=min(values),
+        high=max(values),
+        at_least=min(figure.at_least for figure in figures),
+        at_most=max(figure.at_most for figure in figures),
+    )
 
 
 def _cut(
@@ -130,14 +139,15 @@ def _cut(
 
     A variant cannot lead if one of its runs lacks the figure: that run may have been the worst.
     """
-    own = [attempt for attempt in attempts if attempt.variant == better]
-    if all(quantity in attempt.figures for attempt in own):
+    runs_of_better = [attempt for attempt in attempts if attempt.variant == better]
+    if all(quantity in attempt.figures for attempt in runs_of_better):
         figures = {}
         for number, attempt in enumerate(attempts):
             if attempt.variant in (better, worse) and quantity in attempt.figures:
                 figures[number] = attempt.figures[quantity]
         ordered = sorted(figures, key=lambda number: figures[number].at_most)
-        below, above = ordered[: len(own)], ordered[len(own) :]
+        below = ordered[: len(runs_of_better)]
+        above = ordered[len(runs_of_better) :]
         at_least = min(figures[number].at_least for number in above)
         if at_least - figures[below[-1]].at_most >= STEP:
             return frozenset(below), frozenset(above)

@@ -40,7 +40,7 @@ from kubedrill.results.run import (
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 CALM = 20
 # Without a fault, failures that are more seconds apart have different causes.
-_APART = 10.0
+_EPISODES_APART = 10.0
 
 
 @dataclass(frozen=True)
@@ -65,18 +65,23 @@ def list_periods(
     spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]
 ) -> list[Period]:
     """Return the periods of a run in order. Faults that are undone together have one period."""
-    blocks: dict[float | None, list[tuple[int, FaultSpan]]] = {}
+    faults_by_undo: dict[float | None, list[tuple[int, FaultSpan]]] = {}
     for number, span in enumerate(sorted(spans, key=lambda span: span.injected), 1):
-        blocks.setdefault(span.healed, []).append((number, span))
+        faults_by_undo.setdefault(span.healed, []).append((number, span))
     injections = [step.time for step in steps if step.kind == "fault"]
     undos = [phase.start for phase in phases if phase.name == "heal"]
     periods = []
-    for healed, block in blocks.items():
-        (number, first), last = block[0], block[-1][1].injected
-        in_place = min((time for time in injections if time >= last), default=last)
+    for healed, faults in faults_by_undo.items():
+        number, first_fault = faults[0]
+        last_injection = faults[-1][1].injected
+        in_place = min(
+            (time for time in injections if time >= last_injection), default=last_injection
+        )
         healed = from_stored(healed)
-        undo = max((time for time in undos if last <= time <= healed < math.inf), default=healed)
-        periods.append(Period(first.injected, undo, in_place, "fault", number))
+        undo = max(
+            (time for time in undos if last_injection <= time <= healed < math.inf), default=healed
+        )
+        periods.append(Period(first_fault.injected, undo, in_place, "fault", number))
     changes = [time for period in periods for time in (period.start, period.end)]
     for fault in [period for period in periods if period.end < math.inf]:
         end = min((time for time in changes if time > fault.end), default=math.inf)
@@ -97,7 +102,7 @@ def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     firsts = failed[:1]
     for earlier, later in pairwise(failed):
-        if later - earlier > CALM and sent[later].start - sent[earlier].start > _APART:
+        if later - earlier > CALM and sent[later].start - sent[earlier].start > _EPISODES_APART:
             firsts.append(later)
     starts = [sent[index].start for index in firsts]
     return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
@@ -106,53 +111,57 @@ def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
 def _list_histories(
     samples: Sequence[Sample], skipped: Sequence[float]
 ) -> Iterator[Sequence[Sample]]:
-    """Yield the requests.
-
-    If some were skipped, also yield them with those as good, and as failed.
-    """
+    """Yield the requests. If some were skipped, also yield their best and their worst case."""
     yield samples
     if skipped:
-        yield [*samples, *(Sample(moment, moment, "ok") for moment in skipped)]
-        yield [
-            *samples,
-            *(Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped),
+        as_good = [Sample(moment, moment, "ok") for moment in skipped]
+        as_failed = [
+            Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped
         ]
+        yield [*samples, *as_good]
+        yield [*samples, *as_failed]
 
 
 def measure(
     probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()
 ) -> Recovery:
-    """Return the recovery of a probe in a finite period,
-    given the moments of its skipped requests.
+    """Return the recovery of a probe in a finite period.
+
+    Args:
+        skipped: the moments at which a request was due, and none was sent.
     """
-    seen, *bounds = (
-        _measure_history(probe, history, period) for history in _list_histories(samples, skipped)
-    )
-    return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
+    histories = _list_histories(samples, skipped)
+    seen, *bounds = (_measure_history(probe, history, period) for history in histories)
+    if not bounds:
+        return seen
+    best, worst = bounds
+    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
 
 
 def list_recoveries(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> list[Recovery]:
     """Return the recovery from a period's fault; if it has none, that of each episode in it."""
-    parts = (
-        _list_episodes(samples, (period.start, period.end))
-        if period.after == "failure"
-        else [period]
-    )
-    return [
-        _measure_history(probe, samples, replace(part, is_settled=period.is_settled))
-        for part in parts
-    ]
+    if period.after != "failure":
+        return [_measure_history(probe, samples, period)]
+    recoveries = []
+    for episode in _list_episodes(samples, (period.start, period.end)):
+        episode = replace(episode, is_settled=period.is_settled)
+        recoveries.append(_measure_history(probe, samples, episode))
+    return recoveries
 
 
 def measure_longest(
     probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float]
 ) -> Measurement:
     """Return the longest of `list_recoveries`. Skipped requests may hide or join episodes."""
-    histories = [
-        list_recoveries(probe, history, period) for history in _list_histories(samples, skipped)
-    ]
-    seen, *bounds = (find_largest(map(as_measurement, found), period.fault) for found in histories)
-    return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
+    longest_by_history = []
+    for history in _list_histories(samples, skipped):
+        figures = map(as_measurement, list_recoveries(probe, history, period))
+        longest_by_history.append(find_largest(figures, period.fault))
+    seen, *bounds = longest_by_history
+    if not bounds:
+        return seen
+    best, worst = bounds
+    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
 
 
 def ends_clearly(samples: Sequence[Sample]) -> bool:
@@ -183,12 +192,12 @@ def add_to_figures(
     if not samples:
         return figures
     until = figures.until or max(sample.end for sample in samples)
-    due = min(min(sample.start for sample in samples), *(period.start for period in periods), until)
-    skipped = outages.list_skipped(samples, (due, until), probe.interval, until)
+    first_sent = min(sample.start for sample in samples)
+    first_due = min(first_sent, until, *(period.start for period in periods))
+    skipped = outages.list_skipped(samples, (first_due, until), probe.interval, until)
     periods = list_sampled(periods, until) or _list_episodes(samples, (0, until))
-    return replace(
-        figures, recoveries=tuple(measure(probe, samples, period, skipped) for period in periods)
-    )
+    recoveries = tuple(measure(probe, samples, period, skipped) for period in periods)
+    return replace(figures, recoveries=recoveries)
 
 
 def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
@@ -206,36 +215,49 @@ def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
 def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> Recovery:
     """Return the recovery in a history that lacks no request. Its bounds are an interval apart."""
     sent = outages.select(samples, (period.start, period.end))
+    # Indexes in `sent`.
     failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     counted = failed[:-1] if _ends_with_lone_timeout(probe, sent, failed, period) else failed
-    counts = (len(sent), len(failed), len(failed) - len(counted))
     recovery = Recovery(
-        period.after, period.fault, period.start, period.end, *counts, 0.0, 0.0, 0.0, None
-    )
-    recovery = replace(
-        recovery, at_most=0.0 if sent else None, good_in_a_row=_count_good_in_a_row(sent)
+        after=period.after,
+        fault=period.fault,
+        start=period.start,
+        end=period.end,
+        samples=len(sent),
+        failed=len(failed),
+        stray=len(failed) - len(counted),
+        first=0.0,
+        seconds=0.0,
+        at_least=0.0,
+        at_most=0.0 if sent else None,
+        good_in_a_row=_count_good_in_a_row(sent),
     )
     if not counted:
         return recovery
-    first, last = sent[counted[0]], sent[counted[-1]]
+
+    first_failure = sent[counted[0]]
+    last_failure = sent[counted[-1]]
     last_unharmed = sent[counted[0] - 1].start if counted[0] else period.start
-    earliest, began, latest = (
-        min(period.in_place, time) for time in (last_unharmed, first.start, first.end)
-    )
+    # When the fault began, with the bounds of that moment.
+    began = min(period.in_place, first_failure.start)
+    began_earliest = min(period.in_place, last_unharmed)
+    began_latest = min(period.in_place, first_failure.end)
+
     later = sent[counted[-1] + 1 :]
     response = min((sample.end for sample in later if sample.outcome == "ok"), default=math.inf)
     needed = 1 if period.is_settled else CALM
+    is_proven = len(later) >= needed
     # Fewer good requests prove nothing, but the figure stands if they are unlike those before.
     earlier_good = _count_good_in_a_row(sent[counted[0] : counted[-1]])
-    plausible = min(needed, 2 * earlier_good + 1)
+    is_plausible = is_proven or len(later) > 2 * earlier_good
     fails_as_before = not later or len(later) <= earlier_good < CALM
     return replace(
         recovery,
-        first=first.start - began,
-        seconds=to_stored(response - began if len(later) >= plausible else math.inf),
-        at_least=max(0.0, last.start - latest),
-        at_most=to_stored(response - earliest if len(later) >= needed else math.inf),
-        is_cut_short=len(later) < plausible and not fails_as_before,
+        first=first_failure.start - began,
+        seconds=to_stored(response - began if is_plausible else math.inf),
+        at_least=max(0.0, last_failure.start - began_latest),
+        at_most=to_stored(response - began_earliest if is_proven else math.inf),
+        is_cut_short=not is_plausible and not fails_as_before,
     )
 
 
@@ -244,7 +266,8 @@ def _ends_with_lone_timeout(
 ) -> bool:
     if not failed or failed[-1] == len(sent) - 1:
         return False
-    last, previous = failed[-1], failed[-2] if failed[1:] else -1
+    last = failed[-1]
+    previous = failed[-2] if len(failed) > 1 else -1
     halfway = (period.start + sent[last].start) / 2
     recurs = previous >= 0 and sent[previous].start >= halfway
     return last - previous > CALM and not recurs and failures.is_timeout(probe, sent[last])

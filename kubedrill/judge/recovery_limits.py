@@ -32,7 +32,8 @@ def list_recovery_limits(
     sampled = recoveries.list_sampled(periods, min(end, until))
     faults = [period for period in sampled if period.after == "fault" and period.start >= start]
     if not faults:
-        return [(RequestLimit(RECOVERY_TIME, at_most, between, between and start), "")]
+        fault_in_place = start if between else None
+        return [(RequestLimit(RECOVERY_TIME, at_most, between, fault_in_place), "")]
     limits = []
     for period in faults:
         limit = RequestLimit(RECOVERY_TIME, at_most, (period.start, period.end), period.in_place)

@@ -1,6 +1,4 @@
-"""Make the requirements of a run from its samples,
-for a running drill and for a saved one alike.
-"""
+"""Make the requirements of a run from its samples, for a running drill or a saved one."""
 
 from __future__ import annotations
 
@@ -41,7 +39,8 @@ from kubedrill.terminal.console import several
 ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and
 # the run cannot pass.
-AWAKE, ANSWERED = "awake", "answered"
+AWAKE = "awake"
+ANSWERED = "answered"
 # The kind of the requirement that a runbook leaves its cluster whole.
 WHOLE = "whole"
 # Seconds between two requests of a probe. The interval is longer only if the host cannot bear as
@@ -53,7 +52,8 @@ NOT_HIT = "the drill hit none of its pods"
 
 def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any) -> Sampling:
     """Return the conditions of a drill's probe. `conditions` are further fields of `Sampling`."""
-    until, conditions = from_stored(figures.until), {"in_a_row": 0, **conditions}
+    until = from_stored(figures.until)
+    conditions.setdefault("in_a_row", 0)
     return Sampling(
         probe,
         until,
@@ -79,44 +79,54 @@ def of_result(
 ) -> Requirement:
     """Return the result of a limit as a requirement, with all that `read_limit` needs."""
     limit = result.limit
-    more: dict[str, Any] = {"unseen": sampling.unseen}
-    more |= {key: value for key in ("in_a_row", "linger") if (value := getattr(sampling, key))}
+    conditions = _store_conditions(limit, sampling)
+    requirement = limit_words.as_requirement(result, sampling.probe, when, conditions)
+    measured = requirement.measured
+    if limit.kind == DOWNTIME:
+        measured += _describe_failures(figures, limit.window)
+    if result.explanation:
+        measured += f"; {result.explanation}"
+    return replace(requirement, measured=measured)
+
+
+def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]:
+    """Return the keys of a rule with which a saved run can be judged again."""
+    conditions: dict[str, Any] = {"unseen": sampling.unseen}
+    if sampling.in_a_row:
+        conditions["in_a_row"] = sampling.in_a_row
+    if sampling.linger:
+        conditions["linger"] = sampling.linger
     if sampling.explained:
-        more["explained"] = [
+        conditions["explained"] = [
             [item.start, min(item.end, sampling.until), item.reason] for item in sampling.explained
         ]
     if limit.kind == LATENCY:
-        more["ignores_refusals"] = limit.ignores_refusals
+        conditions["ignores_refusals"] = limit.ignores_refusals
     if limit.kind == RECOVERY_TIME:
-        more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.probe.kind}
-    requirement = limit_words.as_requirement(result, sampling.probe, when, more)
-    beside = _describe_failures(figures, limit.window) if limit.kind == DOWNTIME else ""
-    explanation = f"; {result.explanation}" if result.explanation else ""
-    return replace(requirement, measured=f"{requirement.measured}{beside}{explanation}")
+        conditions["fault_in_place"] = limit.fault_in_place
+        conditions["probe"] = sampling.probe.kind
+    return conditions
 
 
 def read_limit(requirement: Requirement) -> RequestLimit:
     """Return the limit of a saved requirement on requests."""
-    rule, kind = (
-        requirement.rule,
-        DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind,
-    )
+    rule = requirement.rule
+    kind = DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind
     window = tuple(rule["between"]) if rule.get("between") else None
     limit = RequestLimit(kind, rule.get("at_most", 0), window, rule.get("fault_in_place"))
     return replace(limit, ignores_refusals=rule.get("ignores_refusals", True))
 
 
 def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
-    """Return what the length of a gap does not tell: failed requests,
-    and a longer gap in another part of the run.
-    """
-    failed, gaps = figures.bad, outages.counted(figures, between)
+    """Return clauses on the failed requests, and on a longer gap in another part of the run."""
+    failed = figures.bad
+    gaps = outages.counted(figures, between)
     # Reports of older versions do not say in which gap a request failed.
-    then = sum(gap.bad for gap in gaps) if figures.gaps else failed
+    failed_in_part = sum(gap.bad for gap in gaps) if figures.gaps else failed
     text = f"; {failed} of {figures.samples} requests failed" if failed else ""
-    if then != failed:
+    if failed_in_part != failed:
         text = (
-            f"; {several(then, 'request')} failed then, "
+            f"; {several(failed_in_part, 'request')} failed then, "
             f"{failed} of {figures.samples} in the whole run"
         )
     if between and figures.longest > outages.measure_longest(gaps).value + 0.005:
@@ -126,14 +136,14 @@ def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
 
 def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -> Requirement:
     """Return the requirement that a probe was never down, worded as a number of failed requests."""
-    measured = f"{figures.bad} of {figures.samples} ({figures.bad / max(figures.samples, 1):.2%})"
-    measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
-    kept = {
-        key: value
-        for key, value in requirement.rule.items()
-        if key in ("lane", "unseen", "explained", "linger")
-    }
-    rule = {"kind": "no-failure", **kept}
+    share = figures.bad / max(figures.samples, 1)
+    measured = f"{figures.bad} of {figures.samples} ({share:.2%})"
+    if figures.first_bad:
+        measured += f", the first at {figures.first_bad}"
+    rule = {"kind": "no-failure"}
+    for key, value in requirement.rule.items():
+        if key in ("lane", "unseen", "explained", "linger"):
+            rule[key] = value
     return replace(requirement, text=f"{title}: no failed request", measured=measured, rule=rule)
 
 
@@ -149,10 +159,9 @@ def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
     """
     if excuse is None or requirement.ok or requirement.proven:
         return requirement
-    found = (
-        {**requirement.found, "overload": excuse.overload} if excuse.overload else requirement.found
-    )
-    return excused(replace(requirement, found=found), excuse.reason, excuse.cause)
+    if excuse.overload:
+        requirement = replace(requirement, found={**requirement.found, "overload": excuse.overload})
+    return excused(requirement, excuse.reason, excuse.cause)
 
 
 def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requirement:
@@ -160,17 +169,18 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
 
     It was read `every` so many seconds.
     """
-    found = {"what": text, "measured": took, "limit": at_most}
     state = Measurement(took, took - every, took).judge(at_most)
-    wanted = f"{text} within {at_most:g} s"
     requirement = Requirement(
-        wanted, f"{took:.1f} s", state == "met", {"kind": "within"}, found=found
+        text=f"{text} within {at_most:g} s",
+        measured=f"{took:.1f} s",
+        ok=state == "met",
+        rule={"kind": "within"},
+        found={"what": text, "measured": took, "limit": at_most},
     )
     if state != "undecided":
         return requirement
-    return excused(
-        replace(requirement, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s"
-    )
+    requirement = replace(requirement, measured=f"{took:.2f} s")
+    return excused(requirement, f"the state was read only every {every:g} s")
 
 
 @old_parameters(lanes="probes")
@@ -179,61 +189,70 @@ def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
 
     `what` names their targets.
     """
-    length, pair = 0.0, ("", "")
+    seconds = 0.0
+    pair = ("", "")
     for probe, other in combinations(probes, 2):
         if overlap := outages.together(probe.refused, other.refused):
-            length, pair = max((length, pair), (overlap, (probe.lane, other.lane)))
-    silent = [probe.lane for probe in probes if not probe.samples]
-    measured = f"{pair[0]} and {pair[1]} for {length:.2f} s" if length else "never two"
-    measured += f"; no requests on {', '.join(silent)}" if silent else ""
-    rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in probes]}
-    ok, found = not length and not silent, {"lanes": list(pair), "measured": length}
+            seconds, pair = max((seconds, pair), (overlap, (probe.lane, other.lane)))
+    unsampled = [probe.lane for probe in probes if not probe.samples]
+    measured = f"{pair[0]} and {pair[1]} for {seconds:.2f} s" if seconds else "never two"
+    if unsampled:
+        measured += f"; no requests on {', '.join(unsampled)}"
     requirement = Requirement(
-        f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found
+        text=f"{what}: never two down at a time",
+        measured=measured,
+        ok=not seconds and not unsampled,
+        rule={"kind": "together", "what": what, "lanes": [probe.lane for probe in probes]},
+        proven=seconds > 0,
+        found={"lanes": list(pair), "measured": seconds},
     )
-    return (
-        requirement
-        if probes[1:]
-        else excused(replace(requirement, measured=f"only {len(probes)} to compare"), "")
-    )
+    if len(probes) < 2:
+        return excused(replace(requirement, measured=f"only {len(probes)} to compare"), "")
+    return requirement
 
 
 def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
-    """Return the requirement that every acknowledged write is stored, in order,
-    unless a restore took it back.
+    """Return the requirement that every acknowledged write is stored, in order.
+
+    Writes that a restore took back do not count.
     """
     measured = (
         f"{check.acknowledged} acknowledged, {len(check.lost)} lost, "
         f"{len(check.reordered)} out of order, "
         f"{check.unknown} of unknown outcome ({check.unknown_found} of them found)"
-        + (f", {len(check.undead)} unexpected in the store" if check.undead else "")
-        + (
-            f", {len(check.rolled_back)} lost because they are newer than the snapshot"
-            if restored
-            else ""
-        )
     )
-    ok = check.intact and check.acknowledged > 0
-    which = " up to the snapshot, and since the restore," if restored else ""
-    text = f"every acknowledged write{which} is stored, in order"
-    found = {"acknowledged": check.acknowledged, "lost": len(check.lost)}
+    if check.undead:
+        measured += f", {len(check.undead)} unexpected in the store"
+    if restored:
+        measured += f", {len(check.rolled_back)} lost because they are newer than the snapshot"
+    scope = " up to the snapshot, and since the restore," if restored else ""
     return Requirement(
-        text, measured, ok, _rule("writes", restored), proven=not check.intact, found=found
+        text=f"every acknowledged write{scope} is stored, in order",
+        measured=measured,
+        ok=check.intact and check.acknowledged > 0,
+        rule=_make_rule("writes", restored),
+        proven=not check.intact,
+        found={"acknowledged": check.acknowledged, "lost": len(check.lost)},
     )
 
 
 def linearizable(judged: Judgement, restored: Restored | None = None) -> Requirement:
     """Return the requirement that one order explains all reads and writes."""
-    which = ", including the restore of the snapshot" if restored else ""
-    text = f"one order explains all reads and writes of each object{which}"
-    ok = judged.result == "linearizable" and judged.reads > 0 and judged.writes > 0
-    rule, is_proven = _rule("linearizable", restored), judged.result == "not linearizable"
-    requirement = Requirement(text, judged.measured, ok, rule, proven=is_proven)
+    scope = ", including the restore of the snapshot" if restored else ""
+    requirement = Requirement(
+        text=f"one order explains all reads and writes of each object{scope}",
+        measured=judged.measured,
+        ok=judged.result == "linearizable" and judged.reads > 0 and judged.writes > 0,
+        rule=_make_rule("linearizable", restored),
+        proven=judged.result == "not linearizable",
+    )
     return excused(requirement, "") if judged.result == "unknown" else requirement
 
 
-def _rule(kind: str, restored: Restored | None) -> dict[str, Any]:
-    return {"kind": kind, **({"restored": asdict(restored)} if restored else {})}
+def _make_rule(kind: str, restored: Restored | None) -> dict[str, Any]:
+    if restored:
+        return {"kind": kind, "restored": asdict(restored)}
+    return {"kind": kind}
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
@@ -243,10 +262,16 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
     """
     if not sleeps:
         return None
-    each = [f"slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps]
-    told = "; ".join(f"it {sleep}" for sleep in each)
+    clauses = [
+        f"slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps
+    ]
     return Requirement(
-        "the host stays awake", told, False, {"kind": AWAKE}, "other", found={"sleeps": each}
+        text="the host stays awake",
+        measured="; ".join(f"it {clause}" for clause in clauses),
+        ok=False,
+        rule={"kind": AWAKE},
+        undecided="other",
+        found={"sleeps": clauses},
     )
 
 
@@ -257,24 +282,28 @@ def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
     The keys are titles of probes.
     """
     dead = [title for title, probe in probes.items() if FEWEST <= probe.samples == probe.bad]
-    told, rule = f"never, from beginning to end: {', '.join(dead)}", {"kind": ANSWERED}
-    requirement = Requirement(
-        "every probe gets a response", told, False, rule, "other", found={"titles": dead}
+    if not dead:
+        return None
+    return Requirement(
+        text="every probe gets a response",
+        measured=f"never, from beginning to end: {', '.join(dead)}",
+        ok=False,
+        rule={"kind": ANSWERED},
+        undecided="other",
+        found={"titles": dead},
     )
-    return requirement if dead else None
 
 
 def undecided(requirements: Iterable[Requirement]) -> list[str]:
     """Describe the undecided requirements. They are the reason why a run has no verdict."""
-    items = [requirement for requirement in requirements if requirement.state == "undecided"]
-    return [
-        f"{item.text}: {item.measured}{f' ({item.excuse})' if item.excuse else ''}"
-        for item in items
-    ]
+    descriptions = []
+    for requirement in requirements:
+        if requirement.state == "undecided":
+            excuse = f" ({requirement.excuse})" if requirement.excuse else ""
+            descriptions.append(f"{requirement.text}: {requirement.measured}{excuse}")
+    return descriptions
 
 
 def proven(one: Requirement) -> bool:
-    """Return whether a requirement is certainly not met:
-    neither a busy host nor late samples can explain it.
-    """
+    """Return whether a requirement is missed, and no busy host or late sample can explain that."""
     return not one.ok and one.proven

@@ -14,7 +14,16 @@ from kubedrill.judge.load import HostLoad
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import OWN, ProbeFigures, ProbeInfo, Requirement, Restored, Run, Sample
+from kubedrill.results.run import (
+    OWN,
+    Cause,
+    ProbeFigures,
+    ProbeInfo,
+    Requirement,
+    Restored,
+    Run,
+    Sample,
+)
 
 # Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen
 # the bounds of gaps.
@@ -43,7 +52,8 @@ class SavedEvidence:
         name = old.rule.get("lane", "")
         if old.kind not in rules.ON_REQUESTS or name not in self.figures:
             return judge_history_again(old, self.figures, self.check_writes, self.check_order)
-        probe, figures = self.probes[name], self.figures[name]
+        probe = self.probes[name]
+        figures = self.figures[name]
         sampling = rules.describe_sampling(
             probe,
             figures,
@@ -55,9 +65,9 @@ class SavedEvidence:
             explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],
             api_stalls=limits.list_api_stalls(self.samples, self.load),
         )
-        new = rules.of_requests(
-            rules.read_limit(old), figures, self.samples[name], sampling, old.rule.get("when", "")
-        )
+        limit = rules.read_limit(old)
+        when = old.rule.get("when", "")
+        new = rules.of_requests(limit, figures, self.samples[name], sampling, when)
         if old.kind == "no-failure":
             new = rules.as_no_failure(new, probe.title, figures)
         return keep_excuse(old, new, figures)
@@ -78,35 +88,35 @@ def judge_history_again(
         return rules.never_together(old.rule["what"], [figures[name] for name in old.rule["lanes"]])
     if old.kind == "writes":
         return rules.writes(check_writes(restored), restored)
-    return (
-        rules.linearizable(check_order(restored), restored) if old.kind == "linearizable" else old
-    )
+    if old.kind == "linearizable":
+        return rules.linearizable(check_order(restored), restored)
+    return old
 
 
 def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Requirement:
-    """Return a new requirement with the old one's excuse,
-    if that does not follow from the samples.
-    """
+    """Give a new requirement the old one's excuse, unless that excuse came from the samples."""
     doubt = old.found.get("doubt", "")
     # Older versions let busy cores excuse a Service that refused connections.
-    if (
-        not doubt
-        and old.undecided == "busy"
-        and new.state == "not met"
-        and figures.lane.startswith(OWN)
-    ):
-        limit = rules.read_limit(old)
-        for gap in outages.counted(figures, limit.window):
-            is_refused = any(
-                gap.start <= last and first <= gap.end for first, last in figures.refused
-            )
-            if is_refused and gap.bad and gap.measured > limit.at_most:
-                return new
-    is_of_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
-    if old.excuse == rules.NOT_HIT or (old.excuse and not new.ok and not is_of_samples):
-        found = {**new.found, "doubt": doubt} if doubt else new.found
-        return rules.excused(replace(new, found=found), old.excuse, old.undecided)
+    has_old_excuse = not doubt and old.undecided == "busy"
+    is_missed_by_service = new.state == "not met" and figures.lane.startswith(OWN)
+    if has_old_excuse and is_missed_by_service and _was_refused_too_long(old, figures):
+        return new
+    came_from_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
+    if old.excuse == rules.NOT_HIT or (old.excuse and not new.ok and not came_from_samples):
+        if doubt:
+            new = replace(new, found={**new.found, "doubt": doubt})
+        return rules.excused(new, old.excuse, old.undecided)
     return new
+
+
+def _was_refused_too_long(requirement: Requirement, figures: ProbeFigures) -> bool:
+    """Return whether connections were refused in an outage that exceeds the limit."""
+    limit = rules.read_limit(requirement)
+    for gap in outages.counted(figures, limit.window):
+        is_refused = any(gap.start <= end and start <= gap.end for start, end in figures.refused)
+        if is_refused and gap.bad and gap.measured > limit.at_most:
+            return True
+    return False
 
 
 def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
@@ -120,13 +130,14 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
         return saved.requirements, False
     if saved.cause or saved.reason == saved.ended:
         return saved.requirements, saved.cause != "busy" or saved.reason == saved.ended
-    requirements, others = list(saved.requirements), saved.reason.split("; ")
+    requirements = list(saved.requirements)
+    other_reasons = saved.reason.split("; ")
     for number, requirement in enumerate(requirements):
         opening = f"{requirement.text}: {requirement.measured} ("
-        for part in [part for part in others if part.startswith(opening)]:
-            others.remove(part)
+        for part in [part for part in other_reasons if part.startswith(opening)]:
+            other_reasons.remove(part)
             excuse = part.removeprefix(opening).removesuffix(")")
-            requirements[number] = rules.excused(
-                requirement, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other"
-            )
-    return requirements, not all(map(_LATE.fullmatch, others))
+            cause: Cause = "busy" if excuse.endswith(TOO_BUSY) else "other"
+            requirements[number] = rules.excused(requirement, excuse, cause)
+    is_final = not all(_LATE.fullmatch(reason) for reason in other_reasons)
+    return requirements, is_final

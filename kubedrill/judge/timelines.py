@@ -1,4 +1,4 @@
-"""Turn single looks at a node or a process into stretches. What no look covers is unknown."""
+"""Turn single checks of a node or a process into spans of time. An unchecked time is unknown."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from kubedrill.results.run import Window
 
 @dataclass(frozen=True)
 class Look:
-    """What was so at some moment between a question and its answer.
+    """One check: a state that held at some moment between a request and its response.
 
     Args:
-        identity: of the process that was seen; '' if there is none to tell.
+        identity: of the process that was seen; '' if the check cannot tell processes apart.
     """
 
     asked: float
@@ -37,7 +37,9 @@ def from_looks(looks: Sequence[Look], until: float, longest_pause: float) -> tup
         else:
             series.append([look])
     certain: dict[bool, list[Window]] = {True: [], False: []}
-    for first, last in ((alike[0], alike[-1]) for alike in series):
+    for agreeing_looks in series:
+        first = agreeing_looks[0]
+        last = agreeing_looks[-1]
         certain[first.is_up].append((first.answered, last.asked))
     return from_windows(up=certain[True], down=certain[False], until=until)
 
@@ -58,8 +60,8 @@ def from_windows(
         "unknown": windows.subtract(run, [*down_times, *up_times]),
     }
     stretches: list[StateSpan] = []
-    for state, its_times in times.items():
-        stretches += [StateSpan(start, end, state) for start, end in its_times]
+    for state, state_times in times.items():
+        stretches += [StateSpan(start, end, state) for start, end in state_times]
     return tuple(sorted(stretches, key=lambda stretch: stretch.start))
 
 

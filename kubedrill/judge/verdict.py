@@ -17,8 +17,9 @@ class Unmet(Exception):
 
 
 class Inconclusive(Exception):
-    """The run says nothing about the cluster: a precondition, the set-up,
-    a probe or an undo failed.
+    """The run says nothing about the cluster.
+
+    A precondition, the set-up, a probe or an undo has failed.
     """
 
     def __init__(self, reason: str, excuse: Excuse | None = None) -> None:
@@ -112,36 +113,28 @@ def judge(
     A proven loss fails the run whatever else is unknown. Any other missed requirement does so
     unless it rests on something in doubt. A doubt that is only a text concerns everything.
     """
-    # What the run itself lacks comes first in each reason, but for that of a proven loss.
-    lacks = undecided(
-        [requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)]
-    )
+    # What the run itself lacks comes first in each reason, except in that of a proven loss.
+    run_flaws = undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
     all_doubts = _list_doubts(doubts)
 
     def join(*reasons: str) -> str:
-        return "; ".join([*lacks, *reasons])
+        return "; ".join([*run_flaws, *reasons])
 
     def fail(missed: Sequence[Requirement]) -> Judged:
-        misses = "not met: " + "; ".join(
-            f"{requirement.text}: {requirement.measured}" for requirement in missed
-        )
-        reason = "; ".join([misses, *lacks]) if proven(missed[0]) else join(misses)
+        misses = "not met: " + "; ".join(f"{item.text}: {item.measured}" for item in missed)
+        reason = "; ".join([misses, *run_flaws]) if proven(missed[0]) else join(misses)
         return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
 
     missed = [item for item in set_aside(ending, requirements, doubts) if item.state == "not met"]
-    in_doubt = [requirement for requirement in requirements if requirement.state == "undecided"]
-    has_slept = any(requirement.kind == AWAKE for requirement in requirements)
-    if certain := list(filter(proven, missed)):
-        return fail(certain)
+    in_doubt = [item for item in requirements if item.state == "undecided"]
+    has_slept = any(item.kind == AWAKE for item in requirements)
+    if certainly_missed := [item for item in missed if proven(item)]:
+        return fail(certainly_missed)
     if (all_doubts or ending.untrustworthy) and missed and not has_slept:
         return fail(missed)
     if ending.untrustworthy:
-        return Judged(
-            "inconclusive",
-            join(ending.error),
-            "other" if lacks else ending.cause,
-            overload=ending.overload,
-        )
+        cause = "other" if run_flaws else ending.cause
+        return Judged("inconclusive", join(ending.error), cause, overload=ending.overload)
     if all_doubts:
         return Judged("inconclusive", join(*(doubt.reason for doubt in all_doubts)), "other")
     if has_slept:
@@ -151,12 +144,15 @@ def judge(
     if missed:
         return fail(missed)
     if in_doubt:
-        cause: Cause = (
-            "busy" if all(requirement.undecided == "busy" for requirement in in_doubt) else "other"
-        )
-        reason = join(*(text for text in undecided(in_doubt) if text not in lacks))
+        was_only_busy = all(item.undecided == "busy" for item in in_doubt)
+        reasons = [reason for reason in undecided(in_doubt) if reason not in run_flaws]
         return Judged(
-            "inconclusive", reason, cause, _list_probes(in_doubt), True, find_overload(in_doubt)
+            "inconclusive",
+            join(*reasons),
+            cause="busy" if was_only_busy else "other",
+            probes=_list_probes(in_doubt),
+            by_requirements=True,
+            overload=find_overload(in_doubt),
         )
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
@@ -186,9 +182,11 @@ def _list_doubts(doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
 
 def find_overload(requirements: Sequence[Requirement]) -> Overload:
     """Return who took the cores, as the first undecided requirement that knows it says."""
-    return next(
-        filter(None, (item.found.get("overload") for item in requirements if item.undecided)), ""
-    )
+    for requirement in requirements:
+        overload: Overload = requirement.found.get("overload", "")
+        if requirement.undecided and overload:
+            return overload
+    return ""
 
 
 def _list_probes(requirements: Sequence[Requirement]) -> tuple[str, ...]:

@@ -10,8 +10,9 @@ from kubedrill.results.run import Outcome, Restored
 
 @dataclass(frozen=True)
 class Write:
-    """A compare-and-set write that appends its unique number to one object. 'failed' is
-    certainly not done.
+    """A compare-and-set write that appends its unique number to one object.
+
+    The outcome 'failed' means that it certainly was not done.
     """
 
     number: int
@@ -47,9 +48,7 @@ class WritesCheck:
 
     @property
     def intact(self) -> bool:
-        """Whether no acknowledged write is lost or out of order,
-        and the store has no write that cannot be there.
-        """
+        """Whether no acknowledged write is lost or out of order, and no other write is undead."""
         return not (self.lost or self.reordered or self.undead)
 
 
@@ -90,9 +89,9 @@ def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterat
     That goes for unknown outcomes, too: after a later write, an earlier one cannot meet its
     condition.
     """
-    yield from (
-        (number, number) for position, number in enumerate(numbers) if number in numbers[:position]
-    )
+    for position, number in enumerate(numbers):
+        if number in numbers[:position]:
+            yield number, number
     latest: Write | None = None
     for write in filter(None, map(ledger.get, numbers)):
         if latest and write is not latest and write.end <= latest.start:
@@ -102,13 +101,13 @@ def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterat
 
 
 def _list_stale_revisions(revisions: Mapping[Write, int]) -> Iterator[tuple[int, int]]:
-    """Yield pairs of writes whose second began after the first one's end,
-    and got no later revision.
-    """
+    """Yield pairs of writes whose second began after the first ended, but got no later revision."""
     unfinished = sorted(revisions, key=lambda write: -write.end)
     newest: Write | None = None
     for write in sorted(revisions, key=lambda write: write.start):
         while unfinished and unfinished[-1].end < write.start:
-            newest = max(newest or unfinished[-1], unfinished.pop(), key=revisions.__getitem__)
+            finished = unfinished.pop()
+            if newest is None or revisions[finished] > revisions[newest]:
+                newest = finished
         if newest and revisions[write] <= revisions[newest]:
             yield newest.number, write.number

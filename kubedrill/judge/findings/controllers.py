@@ -90,35 +90,36 @@ class ControllerRow:
 
     def describe(self) -> str:
         """Return what was so, with the remedy for a failure."""
-        if self.after is not None:
-            did = "listed" if self.polls else "watched"
-            text = f"{self.name} {did} again after {self.after:.0f} s {_describe_limit(self)}"
-            agent = self.slow_agent
-            fix = (
-                "shorten its pauses between tries"
-                if agent is None
-                else find_remedy(Symptom.SILENT, agent)
-            )
-            return text if self.is_ok else f"{text}; fix: {fix}"
-        first = self.deaf[0]
-        others = f", like {len(self.deaf) - 1} more of {self.name}" if self.deaf[1:] else ""
-        if first.is_stale:
-            return (
-                f"{first.name} kept its cache of {_list(first.kinds)} from before the "
-                f"restore{others}; fix: {RELIST}"
-            )
-        does = "lists" if first.symptom is Symptom.NO_POLL else "watches"
-        kinds = " with ".join(filter(None, [_list(first.kinds), first.selectors]))
-        what = f"no longer {does} {kinds}{others} (waited: {max(self.limit, self.known):g} s)"
-        return f"{first.name} {what}; fix: {find_remedy(first.symptom, first.agent)}"
+        if self.after is None:
+            return self._describe_deafness()
+        verb = "listed" if self.polls else "watched"
+        text = f"{self.name} {verb} again after {self.after:.0f} s {_describe_limit(self)}"
+        if self.is_ok:
+            return text
+        if self.slow_agent is None:
+            return f"{text}; fix: shorten its pauses between tries"
+        return f"{text}; fix: {find_remedy(Symptom.SILENT, self.slow_agent)}"
+
+    def _describe_deafness(self) -> str:
+        pod, *other_pods = self.deaf
+        others = f", like {len(other_pods)} more of {self.name}" if other_pods else ""
+        kinds = _join_names(pod.kinds)
+        if pod.is_stale:
+            problem = f"kept its cache of {kinds} from before the restore{others}"
+            return f"{pod.name} {problem}; fix: {RELIST}"
+        verb = "lists" if pod.symptom is Symptom.NO_POLL else "watches"
+        objects = " with ".join(filter(None, [kinds, pod.selectors]))
+        waited = max(self.limit, self.known)
+        problem = f"no longer {verb} {objects}{others} (waited: {waited:g} s)"
+        return f"{pod.name} {problem}; fix: {find_remedy(pod.symptom, pod.agent)}"
 
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
-        deaf = [kind for pod in self.deaf for kind in pod.kinds]
-        first, *more = dict.fromkeys([*deaf, *self.kinds])
-        kinds = (f"{first} and {len(more)} more" if more else first) + (
-            " (polls)" if self.polls else ""
-        )
+        deaf_kinds = [kind for pod in self.deaf for kind in pod.kinds]
+        first_kind, *other_kinds = dict.fromkeys([*deaf_kinds, *self.kinds])
+        kinds = f"{first_kind} and {len(other_kinds)} more" if other_kinds else first_kind
+        if self.polls:
+            kinds += " (polls)"
         return self.name, kinds, _describe_time(self.after), str(self.restarts or "")
 
 
@@ -142,11 +143,9 @@ class Unmeasured:
         if self.reason is NoEvidence.LOST:
             advice = "restart it, and test it with `invoke rehearse --event api-outage`"
             return f"{text} of the API server, and may still be deaf; {advice}"
-        return (
-            f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml"
-            if self.is_doubt
-            else text
-        )
+        if self.is_doubt:
+            return f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml"
+        return text
 
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
@@ -211,7 +210,8 @@ class ReactionTime:
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
         before = "" if self.before is None else f"{self.before:.0f} s"
-        return self.name, before, _describe_time(self.after) if self.is_measured else _UNMEASURED
+        after = _describe_time(self.after) if self.is_measured else _UNMEASURED
+        return self.name, before, after
 
 
 Observation = ControllerRow | Unmeasured | RestartCount | ReactionTime
@@ -227,21 +227,16 @@ _WANTED = {
 
 def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
-    rule = {
-        "kind": observation.KIND,
-        **TypeAdapter(type(observation)).dump_python(observation, mode="json"),
-    }
-    requirement = Requirement(
-        _WANTED[observation.KIND].format(**rule), observation.describe(), observation.is_ok, rule
-    )
+    fields = TypeAdapter(type(observation)).dump_python(observation, mode="json")
+    rule = {"kind": observation.KIND, **fields}
+    text = _WANTED[observation.KIND].format(**rule)
+    requirement = Requirement(text, observation.describe(), observation.is_ok, rule)
     if isinstance(observation, Unmeasured) and observation.is_ok:
-        return replace(requirement, text=f"{requirement.text}, or another workload is")
+        return replace(requirement, text=f"{text}, or another workload is")
     lacks_evidence = isinstance(observation, Unmeasured) or not rule.get("is_measured", True)
-    return (
-        replace(requirement, undecided="other")
-        if lacks_evidence and not requirement.ok
-        else requirement
-    )
+    if lacks_evidence and not requirement.ok:
+        return replace(requirement, undecided="other")
+    return requirement
 
 
 def read(requirements: Iterable[Requirement]) -> list[Observation]:
@@ -271,14 +266,13 @@ def list_verdicts(requirements: Iterable[Requirement]) -> list[tuple[Observation
 
 def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
     """Return the requirements on controllers of a run, and of the later drills of its rehearsal."""
-    own = tuple(requirement for requirement in run.requirements if requirement.kind in _TYPES)
-    return {**({run.drill: own} if own else {}), **run.later_controllers}
+    on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES)
+    by_drill = {run.drill: on_controllers} if on_controllers else {}
+    return {**by_drill, **run.later_controllers}
 
 
 def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
-    """Return the columns and rows of each drill's table of controllers,
-    and of that of reactions.
-    """
+    """Return the columns and rows of each drill's tables of controllers and of reactions."""
     tables: dict[Sequence[str], list[Sequence[str]]] = {}
     for drill, requirements in group_by_drill(run).items():
         verdicts = list_verdicts(requirements)
@@ -286,15 +280,16 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
         for item, state in verdicts:
             if isinstance(item, RestartCount):
                 continue
-            first, *others = (
-                REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
-            )
+            columns = REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
+            title, *other_columns = columns
+            if run.later_controllers:
+                title += f" in {drill}"
             cells = list(item.list_cells())
+            # The cells of the time and of the restarts each get their verdict.
             cells[2] += _MARKS.get(state, "")
             if isinstance(item, ControllerRow):
                 cells[3] += _MARKS.get(restarts.get(item.name, "ok"), "")
-            first += f" in {drill}" if run.later_controllers else ""
-            tables.setdefault((first, *others), []).append(cells)
+            tables.setdefault((title, *other_columns), []).append(cells)
     return list(tables.items())
 
 
@@ -310,7 +305,7 @@ def describe_pass(requirements: Iterable[Requirement]) -> str:
         count = "both" if len(names) == 2 else f"all {len(names)}"
         text = f"{count} controllers watch again; as the last, {text}"
     unseen = sorted({item.name for item in observations if isinstance(item, Unmeasured)} - names)
-    return f"{text}; {_UNMEASURED}: {_list(unseen)}" if unseen else text
+    return f"{text}; {_UNMEASURED}: {_join_names(unseen)}" if unseen else text
 
 
 def sum_up(requirements: Sequence[Requirement]) -> str:
@@ -318,7 +313,7 @@ def sum_up(requirements: Sequence[Requirement]) -> str:
     verdicts = list_verdicts(requirements)
     for worst in ("failed", "undecided"):
         if bad := [item for item, state in verdicts if state == worst]:
-            others = f"; also: {_list([item.name for item in bad[1:]])}" if bad[1:] else ""
+            others = f"; also: {_join_names([item.name for item in bad[1:]])}" if bad[1:] else ""
             return f"controllers{_MARKS[worst]}: {bad[0].describe()}{others}"
     return f"controllers: PASS: {describe_pass(requirements) or 'each reaction came in time'}"
 
@@ -328,7 +323,7 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
     if not rows or not all(row.is_ok for row in rows):
         return ""
     if not reactions:
-        untested = f"no reaction of {_list([row.name for row in rows])} was tested"
+        untested = f"no reaction of {_join_names([row.name for row in rows])} was tested"
         return (
             f"{untested}, and a controller can watch and still hang; "
             "add one to `reactions` in rehearse.yaml"
@@ -341,10 +336,11 @@ def _describe_limit(timed: ControllerRow | ReactionTime) -> str:
     return f"(allowed: {timed.limit:g} s{known})"
 
 
-def _list(kinds: Sequence[str]) -> str:
-    if len(kinds) > 3:
-        return f"{', '.join(kinds[:3])} and {len(kinds) - 3} more"
-    return " and ".join(filter(None, [", ".join(kinds[:-1]), kinds[-1]]))
+def _join_names(names: Sequence[str]) -> str:
+    """Return 'a, b and c', or 'a, b, c and 2 more'."""
+    if len(names) > 3:
+        return f"{', '.join(names[:3])} and {len(names) - 3} more"
+    return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
 
 
 def _describe_time(seconds: float | None) -> str:

@@ -20,11 +20,13 @@ _HANDOVER = 1.5
 def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
     """Return the columns and rows of the failovers; nothing if the drill has played none."""
     rows: list[tuple[str, ...]] = []
-    for failover, later in zip_longest(run.failovers, run.failovers[1:]):
-        is_back = later and later.is_return and None not in later.recoveries
+    for failover, next_failover in zip_longest(run.failovers, run.failovers[1:]):
+        is_back = next_failover and next_failover.is_return and None not in next_failover.recoveries
         open_end = "after undo" if is_back else "never"
         name = f"  {failover.title}" if failover.is_return else failover.title
-        figures = [open_end if took is None else f"{took:.1f} s" for took in failover.recoveries]
+        figures = [
+            open_end if seconds is None else f"{seconds:.1f} s" for seconds in failover.recoveries
+        ]
         states = [limit.state for limit in list_limits(run.requirements, failover.when)]
         rows.append((name, *figures, describe_states(states)))
     return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
@@ -34,9 +36,8 @@ def measure_return(probe: ProbeInfo, samples: Sequence[Sample], window: Window) 
     """Return the longest recovery in the time after an undo. Each counts from a failed request."""
     start, end = window
     skipped = outages.list_skipped(samples, window, probe.interval, end)
-    return recoveries.measure_longest(
-        probe, samples, recoveries.Period(start, end, start, "failure"), skipped
-    )
+    period = recoveries.Period(start, end, in_place=start, after="failure")
+    return recoveries.measure_longest(probe, samples, period, skipped)
 
 
 def with_recoveries(failover: Failover, figures: Sequence[Measurement]) -> Failover:
@@ -72,10 +73,10 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
     """Return a sentence for each time that two nodes held the address, outside these windows."""
     conflicts = []
     for first, second in combinations(holders, 2):
-        start, end = max(first.start, second.start), min(first.end, second.end)
-        seconds = (
-            end - start - sum(outages.together([(start, end)], [window]) for window in excused)
-        )
+        start = max(first.start, second.start)
+        end = min(first.end, second.end)
+        excused_seconds = sum(outages.together([(start, end)], [window]) for window in excused)
+        seconds = end - start - excused_seconds
         if seconds > _HANDOVER:
             conflicts.append(f"{first.node} and {second.node} both held it for {seconds:.0f} s")
     return conflicts

@@ -39,24 +39,23 @@ def require_none(
 
 def find_missed(run: Run) -> Requirement | None:
     """Return the requirement if agents have lost the API in a run."""
-    return next(
-        (item for item in run.requirements if item.kind == AGENTS and item.state == "not met"), None
-    )
+    missed = [item for item in run.requirements if item.kind == AGENTS and item.state == "not met"]
+    return missed[0] if missed else None
 
 
-def describe(found: Mapping[str, Any]) -> str:
+def describe(facts: Mapping[str, Any]) -> str:
     """Return the sentence on agents that have lost the API."""
-    agents = f"{found['plugin']}'s agents"
-    if len(found["lost"]) < found["watched"]:
-        agents = f"{len(found['lost'])} of {found['watched']} agents of {found['plugin']}"
-    cause = f", the only address in {found['setting']}" if found["setting"] else ""
-    return f"{agents} lost the API with {found['node']}{cause}"
+    agents = f"{facts['plugin']}'s agents"
+    if len(facts["lost"]) < facts["watched"]:
+        agents = f"{len(facts['lost'])} of {facts['watched']} agents of {facts['plugin']}"
+    cause = f", the only address in {facts['setting']}" if facts["setting"] else ""
+    return f"{agents} lost the API with {facts['node']}{cause}"
 
 
-def advise(found: Mapping[str, Any]) -> str:
+def advise(facts: Mapping[str, Any]) -> str:
     """Return the cure; '' if no setting is known to be the cause."""
-    if not found["setting"]:
+    if not facts["setting"]:
         return ""
     return (
-        f"set {found['setting']} to the API's load balancer; in a drill, that is ${{API_ENDPOINT}}"
+        f"set {facts['setting']} to the API's load balancer; in a drill, that is ${{API_ENDPOINT}}"
     )

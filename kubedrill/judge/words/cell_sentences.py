@@ -17,7 +17,8 @@ CHECK = "check"
 # The workload works again as a controller. The first note of its cell has the verdict.
 CONTROLLER = "controller"
 # The rows that are checks.
-VERIFY, COMPLETES = "--verify", "the event ends"
+VERIFY = "--verify"
+COMPLETES = "the event ends"
 # What the kinds of rows saw that send no real request.
 SHALLOW = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
 _LIMITS = LIMITS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
@@ -32,35 +33,34 @@ _BRIEF = {
 def verdict(run: Run) -> str:
     """Return the worst that clients saw, and what was allowed."""
     if run.verdict == "failed":
-        return _failed(run.cells)
+        return _describe_failure(run.cells)
     if run.verdict == "inconclusive":
-        return _undecided(run.cells)
+        return _describe_doubt(run.cells)
     left_out = f"left out: {', '.join(run.left_out)}" if run.left_out else ""
-    rows = dict.fromkeys(
-        f"{cell.service} (only {SHALLOW[cell.kind]})" for cell in run.cells if cell.kind in SHALLOW
-    )
+    shallow_cells = [cell for cell in run.cells if cell.kind in SHALLOW]
+    rows = dict.fromkeys(f"{cell.service} (only {SHALLOW[cell.kind]})" for cell in shallow_cells)
     shallow = f"not tested with real requests: {', '.join(rows)}" if rows else ""
-    return "; ".join(filter(None, [_passed(run.cells), shallow, left_out]))
+    return "; ".join(filter(None, [_describe_pass(run.cells), shallow, left_out]))
 
 
-def _passed(cells: Sequence[Cell]) -> str:
-    known = [cell for cell in cells if cell.state == "known" and not _has_lost_requests(cell)]
+def _describe_pass(cells: Sequence[Cell]) -> str:
+    in_baseline = [cell for cell in cells if cell.state == "known" and not _has_lost_requests(cell)]
     measured = [cell for cell in cells if cell.requests]
     harmed = [cell for cell in measured if _has_lost_requests(cell)]
-    if not harmed and known:
-        return f"{_harm(known[0])}, as in the baseline"
+    if not harmed and in_baseline:
+        return f"{_describe_harm(in_baseline[0])}, as in the baseline"
     events = ", ".join(dict.fromkeys(cell.event for cell in measured or cells))
-    what = "container" if {cell.kind for cell in measured} == {"pods"} else "request"
-    if not harmed and what == "container" and any(cell.warnings for cell in measured):
+    subject = "container" if {cell.kind for cell in measured} == {"pods"} else "request"
+    if not harmed and subject == "container" and any(cell.warnings for cell in measured):
         return f"containers failed during {events}, but only as --accept allows"
     if not harmed:
-        return f"no {what} failed during {events}"
+        return f"no {subject} failed during {events}"
     limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.limits]
     worst = max(limited or harmed, key=lambda cell: (outage(cell), cell.failed))
     lasting = _describe_lasting(worst, harmed)
     if worst.state == "known":
-        return f"{_harm(worst)}, which is not much worse than in the baseline{lasting}"
-    return f"at worst, {_harm(worst)}{_limit(worst)}{lasting}"
+        return f"{_describe_harm(worst)}, which is not much worse than in the baseline{lasting}"
+    return f"at worst, {_describe_harm(worst)}{_describe_allowed(worst)}{lasting}"
 
 
 def _describe_lasting(named: Cell, cells: Sequence[Cell]) -> str:
@@ -82,15 +82,17 @@ def _has_lost_requests(cell: Cell) -> bool:
     return bool(cell.failed) or LATENCY in cell.missed
 
 
-def _failed(cells: Sequence[Cell]) -> str:
+def _describe_failure(cells: Sequence[Cell]) -> str:
     failed = [cell for cell in cells if cell.state == "failed"]
     # A broken release causes the failures that follow it.
-    first = [cell for cell in failed if cell.event == "release"] or failed
-    of_rows = [cell for cell in first if cell.kind != CHECK]
-    if not of_rows:
-        return _failed_check(first[0], cells)
-    worst = _worst(of_rows)
-    parts = [f"{_harm(worst)}{_limit(worst)}{_describe_lasting(worst, [worst])}"]
+    primary = [cell for cell in failed if cell.event == "release"] or failed
+    of_services = [cell for cell in primary if cell.kind != CHECK]
+    if not of_services:
+        return _describe_failed_check(primary[0], cells)
+    worst = _find_worst(of_services)
+    parts = [
+        f"{_describe_harm(worst)}{_describe_allowed(worst)}{_describe_lasting(worst, [worst])}"
+    ]
     if worst.failures and worst.missed not in ((CONTAINERS,), (LATENCY,)):
         parts.append(failures.describe(worst.failures))
     if len(failed) > 1:
@@ -98,25 +100,26 @@ def _failed(cells: Sequence[Cell]) -> str:
     return "; ".join(parts)
 
 
-def _failed_check(check: Cell, cells: Sequence[Cell]) -> str:
+def _describe_failed_check(check: Cell, cells: Sequence[Cell]) -> str:
     meanwhile = [cell for cell in cells if cell.event == check.event and cell.kind != "pods"]
-    lost, sent = sum(cell.failed for cell in meanwhile), sum(cell.requests for cell in meanwhile)
+    lost = sum(cell.failed for cell in meanwhile)
+    sent = sum(cell.requests for cell in meanwhile)
     clients = f"{lost} of {sent} requests failed" if lost else "no request failed"
-    return f"{_harm(check)}; {clients} meanwhile" if sent else _harm(check)
+    return f"{_describe_harm(check)}; {clients} meanwhile" if sent else _describe_harm(check)
 
 
-def _undecided(cells: Sequence[Cell]) -> str:
+def _describe_doubt(cells: Sequence[Cell]) -> str:
     undecided = [cell for cell in cells if cell.state == "undecided"]
     if not undecided:
         unplayed = [cell.event for cell in cells if cell.state == "not played"]
         return f"not all events were played: {', '.join(dict.fromkeys(unplayed))}"
-    cell = _worst(undecided)
+    cell = _find_worst(undecided)
     if cell.kind == CHECK or cell.failed:
-        return f"{_harm(cell)}{_limit(cell)}, but {cell.doubt}"
+        return f"{_describe_harm(cell)}{_describe_allowed(cell)}, but {cell.doubt}"
     return f"{cell.service} has no verdict for {cell.event}: {cell.doubt}"
 
 
-def _worst(cells: Sequence[Cell]) -> Cell:
+def _find_worst(cells: Sequence[Cell]) -> Cell:
     """Return the longest outage of the first row, which is nearest to the users."""
     of_first_row = [cell for cell in cells if cell.service == cells[0].service]
     return max(of_first_row, key=lambda cell: cell.downtime)
@@ -129,25 +132,15 @@ def outage(cell: Cell) -> float:
     return cell.downtime if is_outage else 0.0
 
 
-def _harm(cell: Cell) -> str:
+def _describe_harm(cell: Cell) -> str:
     during = f"during {cell.event}"
     if cell.missed == (CONTROLLER,):
         return f"{during}, {cell.notes[0]}"
     if cell.kind == CHECK:
-        what = (
-            f"after {cell.event},"
-            if cell.service == VERIFY
-            else f"the {cell.event} did not complete:"
-        )
-        if cell.problem == "harmed":
-            what = f"after the {cell.event},"
-        return f"{what} {cell.notes[0].splitlines()[0] if cell.notes else cell.service}"
+        return _describe_check(cell)
     if cell.missed == (CONTAINERS,):
-        how = (
-            "was killed at the end of its grace period"
-            if failures.KILLED in cell.failures
-            else "crashed"
-        )
+        was_killed = failures.KILLED in cell.failures
+        how = "was killed at the end of its grace period" if was_killed else "crashed"
         return f"a container of {cell.service} {how} {during}"
     if cell.missed == (LATENCY,):
         p99 = "unknown" if cell.p99 is None else f"{cell.p99 * 1000:.0f} ms"
@@ -159,16 +152,24 @@ def _harm(cell: Cell) -> str:
     if unrecovered and cell.state == "no limit":
         unrecovered += " before the undo"
     if main_limit(cell) == RECOVERY_TIME:
-        return (
-            f"{cell.service} kept failing for {seconds(cell.recovery or 0)} {during}{unrecovered}"
-        )
+        recovery = seconds(cell.recovery or 0)
+        return f"{cell.service} kept failing for {recovery} {during}{unrecovered}"
     if outage(cell):
         return f"{cell.service} was down for {seconds(cell.downtime)} {during}{unrecovered}"
     return f"{cell.service} lost {cell.failed} of {cell.requests} requests {during}"
 
 
-def _limit(cell: Cell) -> str:
-    """Return what a cell was allowed, in brackets after a space, in the unit of its `_harm`."""
+def _describe_check(cell: Cell) -> str:
+    problem = cell.notes[0].splitlines()[0] if cell.notes else cell.service
+    if cell.problem == "harmed":
+        return f"after the {cell.event}, {problem}"
+    if cell.service == VERIFY:
+        return f"after {cell.event}, {problem}"
+    return f"the {cell.event} did not complete: {problem}"
+
+
+def _describe_allowed(cell: Cell) -> str:
+    """Return ' (allowed: ...)' for a cell, in the unit that `_describe_harm` uses."""
     kind = main_limit(cell)
     if cell.kind == CHECK or cell.missed in ((CONTAINERS,), (CONTROLLER,)):
         return ""
@@ -192,22 +193,24 @@ def describe_briefly(kind: str, limit: float) -> str:
     """Return a limit on requests in few words: '5 s'."""
     if kind == RECOVERY:
         return f"until {limit:g} s after the node is NotReady"
-    return (
-        "0 s"
-        if kind == FAILURES and not limit
-        else _BRIEF[kind].format(1000 * limit if kind == LATENCY else limit)
-    )
+    if kind == FAILURES and not limit:
+        return "0 s"
+    return _BRIEF[kind].format(_in_shown_unit(kind, limit))
 
 
 def describe_limits(limits: Mapping[str, float]) -> str:
     """Return limits in words."""
-    words = []
+    clauses = []
     for kind, limit in limits.items():
-        text = "no container is killed or crashes" if kind == CONTAINERS else _LIMITS[kind]
-        is_strict = kind in (DOWNTIME, FAILURES) and not limit
-        words.append(
-            "no failed request"
-            if is_strict
-            else text.format(1000 * limit if kind == LATENCY else limit)
-        )
-    return ", and ".join(words)
+        if kind == CONTAINERS:
+            clauses.append("no container is killed or crashes")
+        elif kind in (DOWNTIME, FAILURES) and not limit:
+            clauses.append("no failed request")
+        else:
+            clauses.append(_LIMITS[kind].format(_in_shown_unit(kind, limit)))
+    return ", and ".join(clauses)
+
+
+def _in_shown_unit(kind: str, limit: float) -> float:
+    """Return a limit on latency in milliseconds, and any other limit unchanged."""
+    return 1000 * limit if kind == LATENCY else limit

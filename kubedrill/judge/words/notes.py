@@ -25,19 +25,18 @@ def bare(run: Run) -> str:
     return run.bare_reason if run.notes else run.reason
 
 
-def add_notes(run: Run, more: Sequence[str]) -> Run:
+def add_notes(run: Run, new_notes: Sequence[str]) -> Run:
     """Return a run with further notes."""
-    return _compose(run, bare(run), [*run.notes, *more])
+    return _compose(run, bare(run), [*run.notes, *new_notes])
 
 
 def noted(run: Run) -> Run:
-    """Return a run, whose reason must be bare,
-    with its notes and with a new one on failed requests.
-    """
+    """Return a run with a new note on failed requests. Its reason must not have notes yet."""
     note = _describe_failed_requests(run)
-    return _compose(
-        replace(run, failed_requests=note), run.reason, [*_other_notes(run), *filter(None, [note])]
-    )
+    notes = _other_notes(run)
+    if note:
+        notes.append(note)
+    return _compose(replace(run, failed_requests=note), run.reason, notes)
 
 
 def drop_failed_requests(run: Run) -> Run:
@@ -59,9 +58,7 @@ def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
 
 
 def _describe_failed_requests(run: Run) -> str:
-    """Name the user's services and the probes with a limit,
-    if they failed and the reason omits them.
-    """
+    """Name the user's Services and the limited probes that failed, if the reason omits them."""
     titles = {probe.name: probe.title for probe in run.lanes if probe.name.startswith(OWN)}
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []

@@ -7,9 +7,9 @@ from kubedrill.results.run import Run
 
 def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
     """Return the columns and rows of the readings; nothing if the drill has none."""
-    cells = {
-        (figure.fault, figure.name): describe(figure.value, figure.unit) for figure in run.readings
-    }
+    cells = {}
+    for figure in run.readings:
+        cells[figure.fault, figure.name] = describe(figure.value, figure.unit)
     names = list(dict.fromkeys(name for _, name in cells))
     rows: list[tuple[str, ...]] = []
     for fault in dict.fromkeys(fault for fault, _ in cells):

@@ -18,7 +18,7 @@ from kubedrill.results.old_requirements import read_doubt, read_found
 from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run
 from kubedrill.terminal.console import several
 
-_PLURAL = (
+_PLURAL_PROBES = (
     "api-read",
     "api-read-kept",
     "api-write",
@@ -36,7 +36,8 @@ _ALLOWED = {
     RECOVERY_TIME: "recovery {:g} s",
 }
 # Failures went on for much longer than the longest outage beyond this factor, plus these seconds.
-_FACTOR, _MARGIN = 2, 3
+_LASTING_FACTOR = 2
+_LASTING_MARGIN = 3
 # A few failed requests are no lasting failure, however far apart they are.
 _MANY = 5
 # The table marks a figure whose upper bound is so many seconds above it.
@@ -46,15 +47,19 @@ _AFTER_UNDO = "after undo"
 
 def subject(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
-    titles = {known.name: known.title for known in run.lanes}
+    titles = {info.name: info.title for info in run.lanes}
     if not probe.startswith(OWN):
         title = titles.get(probe, probe)
         return probe_names.NAMES.get(probe) or shorten_nodes(run, stored_words.current(title))
-    own = [name for name in titles if name.startswith(OWN)]
-    names = {name: re.sub(r" from (pods|your machine|this \w+)$", "", titles[name]) for name in own}
-    full = names.get(probe, probe)
-    is_only_one = [_without_port(name) for name in names.values()].count(_without_port(full)) == 1
-    return _without_port(full) if is_only_one else full
+    targets = {}
+    for name, title in titles.items():
+        if name.startswith(OWN):
+            targets[name] = re.sub(r" from (pods|your machine|this \w+)$", "", title)
+    target = targets.get(probe, probe)
+    service = _without_port(target)
+    all_services = [_without_port(other) for other in targets.values()]
+    # Port and path are shown only if they tell two probes of one Service apart.
+    return service if all_services.count(service) == 1 else target
 
 
 def shorten_nodes(run: Run, text: str) -> str:
@@ -83,18 +88,20 @@ def _without_port(name: str) -> str:
 def seconds(value: float, limit: float | None = None) -> str:
     """Format a time with one decimal, or with two if it would look like 0 or like its limit."""
     rounded = round(value, 1)
-    return f"{value:.2f} s" if rounded in (0, limit) and value != rounded else f"{value:.1f} s"
+    is_misleading = rounded in (0, limit) and value != rounded
+    return f"{value:.2f} s" if is_misleading else f"{value:.1f} s"
 
 
 def requirement(run: Run, item: Requirement) -> str:
     """Return what was measured and what was allowed. If that is undecided, also say why."""
     figures = find_figures(run, item)
     if figures and item.kind in ("gap", "no-failure"):
-        measured, count = _downtime(run, item, figures)
+        measured, count = _describe_downtime(run, item, figures)
     elif item.kind == RECOVERY_TIME:
-        measured, count = _recovery(run, item)
+        measured, count = _describe_recovery_limit(run, item)
     else:
-        measured, count = _of_kind(run, item), ""
+        measured = _describe_other_kind(run, item)
+        count = ""
     doubt = plain_reasons.reworded(read_doubt(item)) if item.state == "undecided" else ""
     if explanation := item.found.get("explanation"):
         return f"{measured}{count}; {explanation}"
@@ -114,11 +121,9 @@ def find_figures(run: Run, item: Requirement) -> ProbeFigures | None:
 def list_outages(run: Run, item: Requirement) -> list[Gap]:
     """Return the outages in the part of a run for which a requirement holds."""
     figures = find_figures(run, item)
-    return (
-        [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad]
-        if figures
-        else []
-    )
+    if not figures:
+        return []
+    return [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad]
 
 
 def outage(run: Run, item: Requirement) -> float:
@@ -129,7 +134,9 @@ def outage(run: Run, item: Requirement) -> float:
 def when(item: Requirement) -> str:
     """Return the part of the run for which a requirement holds, after a space; '' for all of it."""
     part = str(item.rule.get("when") or "")
-    return f" {in_past(part)}" if part.startswith(_ADVERBIAL) else part and f' during "{part}"'
+    if part.startswith(_ADVERBIAL):
+        return f" {in_past(part)}"
+    return f' during "{part}"' if part else ""
 
 
 def in_past(text: str) -> str:
@@ -140,56 +147,62 @@ def in_past(text: str) -> str:
 def allowed(item: Requirement) -> str:
     """Return the limit of a requirement on a probe: '3 s'."""
     limit = item.rule.get("at_most", 0)
-    return _ALLOWED.get(item.kind, "{:g} s").format(
-        1000 * limit if item.kind == "latency" else limit
-    )
+    if item.kind == "latency":
+        limit *= 1000
+    return _ALLOWED.get(item.kind, "{:g} s").format(limit)
 
 
-def _downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
+def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
     """Return a sentence on the longest outage, and the failed requests that can follow it."""
-    found, between = list_outages(run, item), item.rule.get("between")
-    if not found:
-        return (
-            f"{_who_was(run, figures.lane)} never down{when(item)}",
-            "" if between else f"; {_failed(figures)}",
-        )
-    longest = max(found, key=lambda gap: gap.measured)
-    length = _length(figures, longest.start, longest.end, item.rule.get("at_most"))
-    down = f"{_who_was(run, figures.lane)} {length}{when(item)} (allowed: {allowed(item)})"
+    gaps = list_outages(run, item)
+    between = item.rule.get("between")
+    subject_was = _subject_with_verb(run, figures.lane)
+    if not gaps:
+        count = "" if between else f"; {_describe_failed(figures)}"
+        return f"{subject_was} never down{when(item)}", count
+    longest = max(gaps, key=lambda gap: gap.measured)
+    length = _describe_length(figures, longest.start, longest.end, item.rule.get("at_most"))
+    sentence = f"{subject_was} {length}{when(item)} (allowed: {allowed(item)})"
     lasting = describe_lasting(recoveries_in(figures, between), longest.measured)
     if between and figures.gaps:
-        return down, f"{lasting}; {several(sum(gap.bad for gap in found), 'request')} failed then"
-    return down, f"{lasting}; {_failed(figures)}"
+        failed = sum(gap.bad for gap in gaps)
+        return sentence, f"{lasting}; {several(failed, 'request')} failed then"
+    return sentence, f"{lasting}; {_describe_failed(figures)}"
 
 
-def _length(figures: ProbeFigures, start: float, end: float, limit: float | None = None) -> str:
+def _describe_length(
+    figures: ProbeFigures, start: float, end: float, limit: float | None = None
+) -> str:
     how = "still down at the end, after" if figures.is_unfinished(end) else "down for"
     return f"{how} {seconds(end - start, limit)}"
 
 
-def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
+def _describe_recovery_limit(run: Run, item: Requirement) -> tuple[str, str]:
     """Return a sentence on a recovery, and the failed requests that can follow it."""
-    who, found = subject(run, item.rule["lane"]), item.found
+    target = subject(run, item.rule["lane"])
+    values = item.found
     limit = f"(allowed: {item.rule['at_most']:g} s)"
-    count = f"; {found['failed']} of {found['sent']} requests failed then"
-    if found["measured"] is None and not found["at_least"]:
-        return f"{who} showed no recovery{when(item)} {limit}", count
-    if found["measured"] is None:
-        failing = f"{seconds(found['at_least'])}{when(item)}"
-        return f"{who} kept failing for {failing}, {_describe_open_end(run, item)} {limit}", count
-    if not found["measured"]:
-        lone = ", apart from one lone timeout" if found["failed"] else ""
-        return f"{who} needed no recovery{when(item)}{lone}", count
-    failing = seconds(found["measured"], item.rule["at_most"])
-    return (
-        f"{who} {'recovered in' if item.ok else 'kept failing for'} {failing}{when(item)} {limit}",
-        count,
-    )
+    count = f"; {values['failed']} of {values['sent']} requests failed then"
+    if values["measured"] is None and not values["at_least"]:
+        return f"{target} showed no recovery{when(item)} {limit}", count
+    if values["measured"] is None:
+        failing = f"{seconds(values['at_least'])}{when(item)}"
+        return (
+            f"{target} kept failing for {failing}, {_describe_open_end(run, item)} {limit}",
+            count,
+        )
+    if not values["measured"]:
+        lone = ", apart from one lone timeout" if values["failed"] else ""
+        return f"{target} needed no recovery{when(item)}{lone}", count
+    failing = seconds(values["measured"], item.rule["at_most"])
+    verb = "recovered in" if item.ok else "kept failing for"
+    return f"{target} {verb} {failing}{when(item)} {limit}", count
 
 
 def _describe_open_end(run: Run, item: Requirement) -> str:
     """Say what became of requests that still failed at the end of a limit's period."""
-    figures, between = find_figures(run, item), item.rule.get("between")
+    figures = find_figures(run, item)
+    between = item.rule.get("between")
     if figures and between and describe_recovery(figures, between) == _AFTER_UNDO:
         return "until the fault was undone"
     return "and did not recover"
@@ -207,38 +220,33 @@ def recoveries_in(figures: ProbeFigures, between: Sequence[float] | None) -> lis
 
 def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = None) -> str:
     """Return the longest recovery of a probe in few words; '' if an older version measured none."""
-    found = recoveries_in(figures, between)
-    worst = recoveries.find_longest(found)
+    from_faults = recoveries_in(figures, between)
+    worst = recoveries.find_longest(from_faults)
     if worst is None:
         return "" if figures.bad else "0 s"
     if worst.seconds is None:
-        later = [
-            recovery
-            for recovery in figures.recoveries
-            if recovery.start >= worst.end and recovery.samples
-        ]
-        # A few failures just before the end do not take a recovery back.
-        is_back = later and (
-            later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM
-        )
-        if is_back:
-            return _AFTER_UNDO
-        return _describe_missing(later[0] if later else worst)
+        return _describe_unrecovered(figures, worst)
     words = seconds(worst.seconds) if worst.seconds else "0 s"
-    undo = recoveries.find_longest(
-        recovery for recovery in figures.recoveries if recovery.after == "undo"
-    )
-    if not (worst.seconds or between) and undo and undo.seconds != 0:
-        words = (
-            f"undo: {_describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)}"
-        )
-    if any(
-        recoveries.as_measurement(recovery).at_most > worst.seconds + _IMPRECISE
-        for recovery in found
-    ):
+    undo = recoveries.find_longest(item for item in figures.recoveries if item.after == "undo")
+    if not worst.seconds and not between and undo and undo.seconds != 0:
+        length = _describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)
+        words = f"undo: {length}"
+    upper_bound = max(recoveries.as_measurement(item).at_most for item in from_faults)
+    if upper_bound > worst.seconds + _IMPRECISE:
         words += " or more"
-    lone = sum(recovery.stray for recovery in found)
-    return f"{words} + {several(lone, 'lone timeout')}" if lone else words
+    lone_timeouts = sum(item.stray for item in from_faults)
+    return f"{words} + {several(lone_timeouts, 'lone timeout')}" if lone_timeouts else words
+
+
+def _describe_unrecovered(figures: ProbeFigures, unfinished: Recovery) -> str:
+    """Say what became of requests that still failed at the end of a fault."""
+    later = [item for item in figures.recoveries if item.start >= unfinished.end and item.samples]
+    if not later:
+        return _describe_missing(unfinished)
+    following = later[0]
+    # A few failures just before the end do not take a recovery back.
+    is_back = following.seconds is not None or following.good_in_a_row >= recoveries.CALM
+    return _AFTER_UNDO if is_back else _describe_missing(following)
 
 
 def _describe_missing(recovery: Recovery) -> str:
@@ -251,14 +259,14 @@ def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:
 
     Times are seconds.
     """
-    return failed >= _MANY and failing > _FACTOR * longest_outage + _MARGIN
+    return failed >= _MANY and failing > _LASTING_FACTOR * longest_outage + _LASTING_MARGIN
 
 
-def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
+def describe_lasting(candidates: Sequence[Recovery], longest_outage: float) -> str:
     """Return a clause on failures that went on for much longer than the longest outage, or ''."""
     lasting = [
         item
-        for item in found
+        for item in candidates
         if is_lasting(item.failed - item.stray, item.lasted - item.first, longest_outage)
     ]
     worst = recoveries.find_longest(lasting)
@@ -272,75 +280,71 @@ def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
 def without_limit(run: Run, figures: ProbeFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
     if not figures.bad:
-        return f"{_who_was(run, figures.lane)} never down; {_failed(figures)}"
-    return f"{describe_longest(run, figures, ' (no limit was set)')}; {_failed(figures)}"
+        return f"{_subject_with_verb(run, figures.lane)} never down; {_describe_failed(figures)}"
+    return f"{describe_longest(run, figures, ' (no limit was set)')}; {_describe_failed(figures)}"
 
 
 def describe_longest(run: Run, figures: ProbeFigures, remark: str = "") -> str:
-    """Return the longest outage of a probe, a remark on it,
-    and whether its failures went on for longer.
-    """
+    """Describe the longest outage of a probe, and failures that outlasted it."""
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     lasting = describe_lasting(recoveries_in(figures, None), figures.longest)
-    return f"{_who_was(run, figures.lane)} {_length(figures, start, end)}{remark}{lasting}"
+    length = _describe_length(figures, start, end)
+    return f"{_subject_with_verb(run, figures.lane)} {length}{remark}{lasting}"
 
 
-def _who_was(run: Run, probe: str) -> str:
-    return f"{subject(run, probe)} {'were' if probe in _PLURAL else 'was'}"
+def _subject_with_verb(run: Run, probe: str) -> str:
+    verb = "were" if probe in _PLURAL_PROBES else "was"
+    return f"{subject(run, probe)} {verb}"
 
 
-def _failed(figures: ProbeFigures) -> str:
+def _describe_failed(figures: ProbeFigures) -> str:
     return f"{figures.bad} of {several(figures.samples, 'request')} failed"
 
 
-def _of_kind(run: Run, item: Requirement) -> str:
+def _describe_other_kind(run: Run, item: Requirement) -> str:
     """Word a requirement that is not about downtime. One of an unknown kind gets two labels."""
     for observation in controllers.read([item]):
         return observation.describe()
-    found = read_found(item)
-    sentence = _of_values(run, item, found) if found else ""
+    values = read_found(item)
+    sentence = _describe_values(run, item, values) if values else ""
     if sentence or item.ok:
         return sentence or item.text
     measured = stored_words.current(item.measured) if item.kind else item.measured
     return f"expected: {item.text}; saw: {' '.join(measured.split())}"
 
 
-def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
-    who = subject(run, item.rule.get("lane", ""))
+def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
+    target = subject(run, item.rule.get("lane", ""))
     if item.kind == "failures":
-        lost = f"{who} lost {found['failed']:.0f} of {found['sent']:.0f} requests{when(item)}"
-        return f"{lost}, which is {found['measured']:.1f} % (allowed: {item.rule['at_most']:g} %)"
+        lost = f"{target} lost {values['failed']:.0f} of {values['sent']:.0f} requests{when(item)}"
+        return f"{lost}, which is {values['measured']:.1f} % (allowed: {item.rule['at_most']:g} %)"
     if item.kind == "latency":
         limit = f"{when(item)} (allowed: {allowed(item)})"
-        if found["measured"] is None:
-            return f"{found['failed']:.0f} of the requests to {who} got no good response{limit}"
-        return f"the p99 latency of {who} was {milliseconds(found['measured'])}{limit}"
+        if values["measured"] is None:
+            return f"{values['failed']:.0f} of the requests to {target} got no good response{limit}"
+        return f"the p99 latency of {target} was {milliseconds(values['measured'])}{limit}"
     if item.kind == "within":
-        occasion, colon, what = found["what"].rpartition(": ")
-        took = f"it took {seconds(found['measured'], found['limit'])} until {in_past(what)}"
-        return f"{occasion}{colon}{took} (allowed: {found['limit']:g} s)"
-    if item.kind == "writes" and found["lost"]:
+        occasion, colon, state = values["what"].rpartition(": ")
+        took = f"it took {seconds(values['measured'], values['limit'])} until {in_past(state)}"
+        return f"{occasion}{colon}{took} (allowed: {values['limit']:g} s)"
+    if item.kind == "writes" and values["lost"]:
         return (
-            f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes "
+            f"etcd lost {values['lost']:.0f} of {values['acknowledged']:.0f} acknowledged writes "
             "(allowed: 0)"
         )
-    if item.kind == SETTINGS and found["lost"]:
-        return (
-            f"the upgrade lost {several(len(found['lost']), 'setting')}: {'; '.join(found['lost'])}"
-        )
+    if item.kind == SETTINGS and values["lost"]:
+        settings = values["lost"]
+        return f"the upgrade lost {several(len(settings), 'setting')}: {'; '.join(settings)}"
     if item.kind == flaws.FLAWS:
-        return "; ".join(found["problems"])
-    if item.kind == lost_agents.AGENTS and found["lost"]:
-        return lost_agents.describe(found)
+        return "; ".join(values["problems"])
+    if item.kind == lost_agents.AGENTS and values["lost"]:
+        return lost_agents.describe(values)
     if item.kind == "together" and item.proven:
-        together = (
-            f"{' and '.join(found['lanes'])} were down together for {found['measured']:.2f} s"
-        )
+        probes = " and ".join(values["lanes"])
+        together = f"{probes} were down together for {values['measured']:.2f} s"
         return f"{together} (allowed: one at a time)"
     if item.kind == "awake":
-        return f"your machine {'; it '.join(found['sleeps'])}"
-    return (
-        f"no request ever succeeded for: {', '.join(found['titles'])}"
-        if item.kind == "answered"
-        else ""
-    )
+        return f"your machine {'; it '.join(values['sleeps'])}"
+    if item.kind == "answered":
+        return f"no request ever succeeded for: {', '.join(values['titles'])}"
+    return ""

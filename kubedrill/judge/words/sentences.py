@@ -26,13 +26,11 @@ def headline(run: Run) -> str:
 
 def verdict(run: Run) -> str:
     """Return why a drill or a rehearsal has its verdict, in one line without the verdict's name."""
-    return _lines(run)[0] + _name_substitute(run)
+    return _list_lines(run)[0] + _name_substitute(run)
 
 
 def _name_substitute(run: Run) -> str:
-    """Return the end of the verdict if the cluster had another version or plugin than the
-    user's file or twin.
-    """
+    """Return a remark if the cluster had another version or plugin than the user's file or twin."""
     imported = run.cluster.get("imported") or {}
     substitutes = []
     wanted = imported.get("kubernetes")
@@ -45,10 +43,8 @@ def _name_substitute(run: Run) -> str:
 
 
 def details(run: Run) -> list[str]:
-    """Return what the verdict's sentence leaves out: other missed requirements, evidence,
-    advice.
-    """
-    return _lines(run)[1:]
+    """Return the lines below the verdict: other missed requirements, evidence and advice."""
+    return _list_lines(run)[1:]
 
 
 def list_unmet(run: Run) -> list[Requirement]:
@@ -56,7 +52,7 @@ def list_unmet(run: Run) -> list[Requirement]:
     return sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
 
 
-def _lines(run: Run) -> list[str]:
+def _list_lines(run: Run) -> list[str]:
     """Return the verdict's lines.
 
     If no limit on requests decides a failure, begin with what clients saw.
@@ -64,25 +60,27 @@ def _lines(run: Run) -> list[str]:
     first, *others = _list_reasons(run)
     if run.verdict != "failed" or run.cells or any(item.proven for item in list_unmet(run)):
         return [first, *others]
-    agents = lost_agents.find_missed(run)
-    if agents and first != (cause := requirement(run, agents)):
+    missed_by_agents = lost_agents.find_missed(run)
+    if missed_by_agents and first != (cause := requirement(run, missed_by_agents)):
         further = [line for line in others if line != f"also: {cause}"]
         first, others = cause, [f"also: {first}", *further]
     has_given_up = bool(run.ended) and any(step.kind == "fail" for step in run.steps)
-    if agents or (has_given_up and not run.by_requirements):
+    if missed_by_agents or (has_given_up and not run.by_requirements):
         first = "; ".join(filter(None, [worst_outage.describe(run), first]))
     return [first, *others]
 
 
 def _list_reasons(run: Run) -> list[str]:
-    of_drills = chain.from_iterable(controllers.group_by_drill(run).values())
-    of_controllers = controllers.describe_pass(of_drills) if run.verdict == "passed" else ""
-    if of_controllers and all(cell.kind == "pods" for cell in run.cells):
-        return [of_controllers]
-    if of_controllers or run.by_cells:
-        return ["; ".join(filter(None, [cell_sentences.verdict(run), of_controllers]))]
+    controller_requirements = chain.from_iterable(controllers.group_by_drill(run).values())
+    controller_sentence = (
+        controllers.describe_pass(controller_requirements) if run.verdict == "passed" else ""
+    )
+    if controller_sentence and all(cell.kind == "pods" for cell in run.cells):
+        return [controller_sentence]
+    if controller_sentence or run.by_cells:
+        return ["; ".join(filter(None, [cell_sentences.verdict(run), controller_sentence]))]
     if run.verdict == "passed":
-        return [_passed(run)]
+        return [_describe_pass(run)]
     if not (run.by_requirements or run.ended) and (lines := _describe_later_controllers(run)):
         return lines
     missed = list_unmet(run)
@@ -113,14 +111,15 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
     A failover gets one for all its probes, and its causes.
     """
     lines: list[str] = []
-    told = []
+    described_failovers = []
     for item in missed:
         failover = failovers.find(run, item)
-        if failover in told:
+        if failover in described_failovers:
             continue
-        lines.append(f"{'also: ' if lines else ''}{requirement(run, item)}")
+        prefix = "also: " if lines else ""
+        lines.append(f"{prefix}{requirement(run, item)}")
         if failover:
-            told.append(failover)
+            described_failovers.append(failover)
             lines += [f"cause: {cause}" for cause in failover.causes]
     return lines
 
@@ -133,59 +132,58 @@ def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
     return item.state != "undecided", item.kind not in (AWAKE, ANSWERED), is_others
 
 
-def _passed(run: Run) -> str:
+def _describe_pass(run: Run) -> str:
     """Name the user's Service, and give the drill's own answer.
 
     Else name the longest limited outage.
     """
     limits = [item for item in run.requirements if "lane" in item.rule]
-    own = _describe_own(run, limits)
-    if run.summary or own:
-        return "; ".join(filter(None, [*own, run.summary]))
+    user_sentences = _describe_user_services(run, limits)
+    if run.summary or user_sentences:
+        return "; ".join(filter(None, [*user_sentences, run.summary]))
     if not limits:
-        return _all_met(run)
-    worst = _worst(run, limits)
+        return _describe_all_met(run)
+    worst = _find_worst(run, limits)
     if not words.outage(run, worst) and len(run.requirements) > 1:
-        unharmed = (
-            f", and {subject(run, worst.rule['lane'])} lost no request"
-            if worst.kind == "no-failure"
-            else ""
-        )
-        return f"{_all_met(run)}{unharmed}"
+        sentence = _describe_all_met(run)
+        if worst.kind == "no-failure":
+            sentence += f", and {subject(run, worst.rule['lane'])} lost no request"
+        return sentence
     sentence = requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
         return f"{sentence.partition('; ')[0]}, and no acknowledged write was lost"
     return sentence
 
 
-def _describe_own(run: Run, limits: list[Requirement]) -> list[str]:
+def _describe_user_services(run: Run, limits: list[Requirement]) -> list[str]:
     """Return a sentence on the user's worst Service, and one on another whose failures lasted."""
     watched = [figures for figures in run.figures if words.is_users(run, figures.lane)]
     if not watched and run.drill == notes.MEASURE:
         watched = list(run.figures)
     if not watched:
         return []
-    own_limits = [item for item in limits if words.is_users(run, item.rule["lane"])]
-    if own_limits:
-        worst = _worst(run, own_limits)
+    user_limits = [item for item in limits if words.is_users(run, item.rule["lane"])]
+    if user_limits:
+        worst = _find_worst(run, user_limits)
         sentences = [requirement(run, worst)]
         # A limit on a share or on latency does not tell how long requests failed.
-        told = worst.rule["lane"] if worst.kind in ("gap", RECOVERY_TIME) else ""
+        described_probe = worst.rule["lane"] if worst.kind in ("gap", RECOVERY_TIME) else ""
     else:
         longest = max(watched, key=lambda figures: figures.longest)
-        sentences, told = [words.without_limit(run, longest)], longest.lane
+        sentences = [words.without_limit(run, longest)]
+        described_probe = longest.lane
     for figures in watched:
         is_lasting = words.describe_lasting(words.recoveries_in(figures, None), figures.longest)
-        if is_lasting and figures.lane != told:
+        if is_lasting and figures.lane != described_probe:
             return [*sentences, words.without_limit(run, figures)]
     return sentences
 
 
-def _worst(run: Run, limits: list[Requirement]) -> Requirement:
+def _find_worst(run: Run, limits: list[Requirement]) -> Requirement:
     return max(limits, key=lambda item: (words.outage(run, item), item.found.get("failed", 0)))
 
 
-def _all_met(run: Run) -> str:
+def _describe_all_met(run: Run) -> str:
     if not run.requirements:
         return notes.bare(run)
     if len(run.requirements) == 1:

@@ -9,17 +9,15 @@ from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import ProbeFigures, Run
 
 # The probes that stand for clients. Others call one server, or one node's port, even if it is dead.
-_OF_CLIENTS = ("pod-service", "address", "pod-dns", "api-write", "api-read", "pod-api")
+_CLIENT_PROBES = ("pod-service", "address", "pod-dns", "api-write", "api-read", "pod-api")
 
 
 def describe(run: Run) -> str:
-    """Return a clause on the longest failures, those of the user's Services first;
-    '' if there were none.
-    """
+    """Return a clause on the longest failures, or ''. The user's Services come first."""
     harmed = [figures for figures in run.figures if figures.windows]
-    of_users = [figures for figures in harmed if words.is_users(run, figures.lane)]
-    of_drill = [figures for figures in harmed if figures.lane in _OF_CLIENTS]
-    worst = max(of_users or of_drill, key=_count_failing_seconds, default=None)
+    user_probes = [figures for figures in harmed if words.is_users(run, figures.lane)]
+    drill_probes = [figures for figures in harmed if figures.lane in _CLIENT_PROBES]
+    worst = max(user_probes or drill_probes, key=_count_failing_seconds, default=None)
     return words.describe_longest(run, worst) if worst else ""
 
 
