@@ -18,9 +18,10 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses, flannel_manifest, to_yaml
 from kubedrill.providers.base import File
 
-KUBEADM, FLANNEL = "/root/kubeadm.yaml", "/root/kube-flannel.yaml"
-# The configuration with which `up` would have run kubeadm. Once the cluster works, it is for its
-# other tasks.
+KUBEADM = "/root/kubeadm.yaml"
+FLANNEL = "/root/kube-flannel.yaml"
+# The configuration with which `up` would have run kubeadm. Once the cluster works, kubedrill's
+# other commands use it.
 USUAL = "/var/lib/kubedrill/kubeadm-init.yaml"
 # The kubelet reads all files *.conf of this directory after config.yaml, which kubeadm writes. It
 # is not below /etc/kubernetes, which guides delete after `kubeadm reset`.
@@ -60,9 +61,7 @@ _PLAIN = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "servic
 
 
 def require_plain(spec: ClusterSpec) -> None:
-    """Raise if a cluster has settings that `up --bare` cannot give to the
-    learner's kubeadm.yaml.
-    """
+    """Raise if a cluster has settings that the learner's kubeadm.yaml cannot get."""
     if spec.provider != ClusterSpec().provider:
         raise InvalidSpec(
             f"--bare does not go with the provider {spec.provider}: "
@@ -156,8 +155,7 @@ conntrack:
 
 
 def name_images(version: str) -> list[str]:
-    """Return the command that gives the images of a node the names by which kubeadm looks for
-    them by itself.
+    """Return the command that tags a node's images with the names that kubeadm expects.
 
     The image store may have other versions of etcd and CoreDNS than kubeadm would pull. etcd keeps
     its name if it has another minor version: it would not know all the flags that kubeadm chooses.
@@ -178,8 +176,7 @@ done""",
 
 
 def register_packages(version: str) -> list[str]:
-    """Return the command that tells apt which binaries the node has already,
-    as empty packages that are pinned.
+    """Return the command that registers a node's binaries with apt, as empty pinned packages.
 
     `apt-get install kubeadm` and `apt-mark hold kubeadm` then succeed without a repository. With a
     repository, they keep the version whose images the node has, unless the user names another one.

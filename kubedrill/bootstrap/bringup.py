@@ -177,9 +177,8 @@ class BringUp:
             self.provider.kept_open(),
             ThreadPoolExecutor(max_workers=16, thread_name_prefix="up") as pool,
         ):
-            for key, boot in self._begin_boots(
-                pool, [*balancer_keys, *self.spec.node_keys()]
-            ).items():
+            boots = self._begin_boots(pool, [*balancer_keys, *self.spec.node_keys()])
+            for key, boot in boots.items():
                 node = boot.result()
                 if key != BALANCER:
                     self._prepare_bare_node(node, key)
@@ -212,9 +211,7 @@ class BringUp:
         ]
 
     def _boot_first_control_plane(self, state: _State) -> None:
-        """Begin to boot the first control plane, and with it the load balancer, an external etcd,
-        and all VMs.
-        """
+        """Begin to boot the first control plane, the load balancer, external etcd, and all VMs."""
         keys = [BALANCER, state.first_key] if state.further_keys else [state.first_key]
         if self.spec.kind.virtual:  # a VM boots slowly, and uses no more than one processor
             keys += [*state.further_keys, *state.worker_keys]
@@ -225,21 +222,18 @@ class BringUp:
             boot.result()
 
     def _queue_other_nodes(self, state: _State) -> None:
-        """Let the other nodes boot once the first kubelet runs: from then on,
-        the first control plane mostly waits.
+        """Let the other nodes boot once the first kubelet runs.
 
-        Slow nodes boot before `kubeadm init`, which needs all processors. If further control planes
-        join, workers boot later: they have time.
+        From then on, the first control plane mostly waits. Slow nodes boot before `kubeadm init`,
+        which needs all processors. If further control planes join, workers boot later: they have
+        time.
         """
         are_slow = self._context.has_slow_nodes()
-        keys = (
-            state.further_keys
-            if state.further_keys and not are_slow
-            else [*state.further_keys, *state.worker_keys]
-        )
-        state.nodes |= self._begin_boots(
-            state.pool, [key for key in keys if key not in state.nodes], state.init_begun
-        )
+        keys = list(state.further_keys)
+        if are_slow or not state.further_keys:
+            keys += state.worker_keys
+        new_keys = [key for key in keys if key not in state.nodes]
+        state.nodes |= self._begin_boots(state.pool, new_keys, after=state.init_begun)
         if are_slow or self._context.has_joined(state.leader):
             state.init_begun.set()
 
@@ -256,7 +250,8 @@ class BringUp:
 
         Return once the API serves.
         """
-        context, leader = self._context, state.leader
+        context = self._context
+        leader = state.leader
         if self.spec.kind.elsewhere:
             context.base_facts = node_specs.with_facts_of_host(context.base_facts, leader)
         etcd_nodes = {key: state.nodes[key].result() for key in self.spec.etcd_keys()}
@@ -273,18 +268,14 @@ class BringUp:
         # Such a configuration may refuse the anonymous request with which a join begins.
         needs_login = "authentication-config" in self.spec.extra_args.get("apiserver", {})
         token = self._secrets.token if needs_login else ""
-        state.discovery_file = kubeadm_config.discovery_file(
-            ca, self.addresses.endpoint(self.spec), token
-        )
+        endpoint = self.addresses.endpoint(self.spec)
+        state.discovery_file = kubeadm_config.discovery_file(ca, endpoint, token)
 
     def _start_new_cluster(self, state: _State) -> StartingCluster:
-        """Run `kubeadm init` until the API serves,
-        and begin the work in the background that needs only the API.
-        """
+        """Run `kubeadm init` until the API serves, then begin the work that needs only the API."""
         balancer = state.nodes[BALANCER].result() if state.further_keys else None
-        state.new_cluster = cluster = self._first_control_plane.begin(
-            state.leader, state.init_begun, balancer
-        )
+        cluster = self._first_control_plane.begin(state.leader, state.init_begun, balancer)
+        state.new_cluster = cluster
         state.pool.submit(self.once_serving, state.leader)
         if not init_phases.is_dns_delayed(self.spec):
             state.pool.submit(
@@ -293,11 +284,11 @@ class BringUp:
         return cluster
 
     def _await_join_tokens(self, state: _State) -> None:
-        """Wait until kubeadm has created what joining nodes need: configuration, tokens and RBAC,
-        then cluster-info.
+        """Wait until kubeadm has created what joining nodes need.
 
-        On real hardware this is one second before `kubeadm init` ends. Joining nodes do not need
-        the rest of it, which waits for the controllers and installs add-ons.
+        That is its configuration, tokens and RBAC, and last cluster-info. On real hardware this is
+        one second before `kubeadm init` ends. Joining nodes do not need the rest of it, which waits
+        for the controllers and installs add-ons.
         """
         cluster = state.new_cluster
         if cluster is None:
@@ -333,11 +324,8 @@ class BringUp:
         if not state.further_keys or self._context.has_slow_nodes():
             return
         (joins,) = state.control_plane_joins
-        with (
-            prefer_init_error(state.new_cluster.init)
-            if state.new_cluster
-            else contextlib.nullcontext()
-        ):
+        cluster = state.new_cluster
+        with prefer_init_error(cluster.init) if cluster else contextlib.nullcontext():
             self._context.wait(
                 lambda: state.second_member_joined.is_set() or joins.done(),
                 lambda is_done: (is_done, "still joining"),
@@ -353,10 +341,10 @@ class BringUp:
 
         Their kubelets start once they can get their certificates.
         """
-        cluster, api_ready = state.new_cluster, threading.Event()
-        state.nodes |= self._begin_boots(
-            state.pool, [key for key in state.worker_keys if key not in state.nodes]
-        )
+        cluster = state.new_cluster
+        api_ready = threading.Event()
+        new_keys = [key for key in state.worker_keys if key not in state.nodes]
+        state.nodes |= self._begin_boots(state.pool, new_keys)
         if cluster is None:
             api_ready.set()
         elif state.further_keys or self._context.has_slow_nodes():
@@ -367,12 +355,9 @@ class BringUp:
                 self._first_control_plane.await_controllers(state.leader, cluster.api)
             api_ready.set()
 
-        state.worker_joins = [
-            state.pool.submit(
-                self._joins.join_worker, state.nodes[key], key, state.discovery_file, api_ready
-            )
-            for key in state.worker_keys
-        ]
+        for key in state.worker_keys:
+            arguments = (state.nodes[key], key, state.discovery_file, api_ready)
+            state.worker_joins.append(state.pool.submit(self._joins.join_worker, *arguments))
         if cluster and not api_ready.is_set():
             # A kubelet that requests its certificate before the API is ready tries again only 2 s
             # later.
@@ -403,9 +388,8 @@ class BringUp:
         """Install the user's network plugin once all nodes have joined, and wait for its agents."""
         if self.install_plugin:
             self._await_joins(state)
-            self.install_plugin(
-                [state.nodes[key].result() for key in self.spec.node_keys()], state.kubeconfig
-            )
+            nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
+            self.install_plugin(nodes, state.kubeconfig)
             plugin_readiness.await_agents(self._context, state.api)
 
     def _queue_late_dns(self, state: _State) -> None:
@@ -416,7 +400,8 @@ class BringUp:
 
     def _install_dns(self, state: _State, host_name: HostName) -> None:
         """Install CoreDNS once the workers are Ready, unless an earlier `up` has come so far."""
-        context, leader = self._context, state.leader
+        context = self._context
+        leader = state.leader
         for join in state.worker_joins:
             join.result()
         # kubeadm cannot repeat the phase: it would try to migrate the Corefile from a version that
@@ -439,9 +424,7 @@ class BringUp:
             work.result()
 
     def _check_cluster(self, state: _State) -> None:
-        """Wait until all nodes are Ready, let nodes and pods resolve the host's name,
-        and mark the cluster as ready.
-        """
+        """Wait until all nodes are Ready, add the host's name, and mark the cluster as ready."""
         host_name = state.host_name.result()
         nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
         hosts_files = state.pool.submit(host_name.add_to_nodes, nodes)
@@ -452,9 +435,8 @@ class BringUp:
         hosts_files.result()
         host_name.add_to_running_coredns(state.api)
         # Every control plane gets the mark, because any of them may be lost.
-        control_planes = [
-            state.nodes[key].result() for key in (state.first_key, *state.further_keys)
-        ]
+        keys = (state.first_key, *state.further_keys)
+        control_planes = [state.nodes[key].result() for key in keys]
         losses.mark_cluster({node.name: node for node in control_planes})
 
     def _list_control_planes_joined_first(self) -> list[str]:
@@ -485,11 +467,8 @@ class BringUp:
                     what="its turn",
                 )
             node = self._boot_node(key)
-            if (
-                self.plane_files
-                and node.role == "control-plane"
-                and not self._context.has_joined(node)
-            ):
+            is_new = not self._context.has_joined(node)
+            if self.plane_files and node.role == "control-plane" and is_new:
                 node.write(self.plane_files)
             return node
 
@@ -506,18 +485,15 @@ class BringUp:
         return node_boot.create_node(self._context, key, self.images, published_port)
 
     def _prepare_bare_node(self, node: Node, key: str) -> None:
-        """Give a node the files, image names and packages with which a guide's
-        commands work there.
-        """
-        spec, facts = self.spec, self._context.read_node_facts()
-        node.write(
-            bare_nodes.list_files(
-                spec, self.addresses, facts, self._secrets, self.images.flannel_image, key
-            )
-        )
+        """Give a node the files, image names and packages that a guide's commands expect."""
+        spec = self.spec
+        facts = self._context.read_node_facts()
+        flannel = self.images.flannel_image
+        node.write(bare_nodes.list_files(spec, self.addresses, facts, self._secrets, flannel, key))
         node.run(bare_nodes.name_images(spec.version()))
         node.run(bare_nodes.register_packages(spec.version()), show=False)
-        HostName(self._context, node, is_docker_remote=bool(self.proxy)).add_to_nodes([node])
+        host_name = HostName(self._context, node, is_docker_remote=bool(self.proxy))
+        host_name.add_to_nodes([node])
 
     # Names of earlier releases.
     balancer = OldName("start_balancer")

@@ -1,6 +1,4 @@
-"""Flags of Kubernetes components in the form of kubeadm's configuration,
-which allows a flag several times.
-"""
+"""Flags of Kubernetes components as kubeadm lists them. A flag may appear several times."""
 
 from __future__ import annotations
 
@@ -19,11 +17,10 @@ def flags(values: Mapping[str, str | Sequence[str]]) -> list[dict[str, str]]:
     Leading dashes are ignored. If a flag is given both with and without them, the last one counts.
     """
     values_by_name = {name.lstrip("-"): value for name, value in values.items()}
-    return [
-        {"name": name, "value": item}
-        for name, value in values_by_name.items()
-        for item in as_list(value)
-    ]
+    entries = []
+    for name, value in values_by_name.items():
+        entries += [{"name": name, "value": item} for item in as_list(value)]
+    return entries
 
 
 def as_list(value: str | Sequence[str]) -> list[str]:
@@ -44,10 +41,8 @@ def with_arguments(
     component = cluster.setdefault(part, None) or {}
     merged_flags: dict[str, str | Sequence[str]] = {}
     for argument in component.get("extraArgs") or []:
-        merged_flags[argument["name"]] = [
-            *merged_flags.get(argument["name"], []),
-            argument["value"],
-        ]
+        earlier_values = merged_flags.get(argument["name"], [])
+        merged_flags[argument["name"]] = [*earlier_values, argument["value"]]
     old_gates = merged_flags.get(_GATES, [])
     merged_flags.update(arguments)
     if old_gates and _GATES in arguments:

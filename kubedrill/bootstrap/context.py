@@ -30,8 +30,7 @@ API = 300
 @old_parameters(real="base_facts", keys="secrets")
 @dataclass
 class BringUpContext:
-    """Settings and secrets of one bring-up, shared by all its steps,
-    with the means to run kubeadm and to wait.
+    """The settings and secrets that all steps of a bring-up share. It runs kubeadm, and waits.
 
     Args:
         base_facts: facts about the nodes for kubeadm's configuration, without their slowness.
@@ -74,9 +73,7 @@ class BringUpContext:
         )
 
     def read_node_facts(self) -> kubeadm_config.NodeFacts:
-        """Return the facts about the nodes for kubeadm's configuration,
-        with their measured slowness.
-        """
+        """Return the facts about the nodes for kubeadm's configuration, with their slowness."""
         return replace(self.base_facts, slow=self.slowdown())
 
     def has_joined(self, node: Node) -> bool:

@@ -26,12 +26,15 @@ from kubedrill.kube.network import POOL, Addresses, to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import until_api_serves
-from kubedrill.system.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
 
 # For each part of a ClusterConfiguration: its component, and the flags that change. The values are
 # those that kubeadm sets if the configuration has none.
 _ELECTION_FLAGS = {
-    f"leader-elect{what}": "" for what in ("-lease-duration", "-renew-deadline", "-retry-period")
+    "leader-elect-lease-duration": "",
+    "leader-elect-renew-deadline": "",
+    "leader-elect-retry-period": "",
 }
 _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
     "etcd": ("etcd", {"heartbeat-interval": "", "election-timeout": ""}),
@@ -40,7 +43,8 @@ _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
 }
 # Limits in seconds, if nodes are not slow: until static pods run with their new flags, and until
 # the API server has found a restarted etcd.
-_RUN_SECONDS, _SERVE_SECONDS = 60, 120
+_RUN_SECONDS = 60
+_SERVE_SECONDS = 120
 _NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
 # Moves back the manifests that a killed run has left outside the kubelet's directory. If the run
 # was killed after it had moved them, only the empty directory is left.
@@ -51,8 +55,7 @@ _RESTORE_MANIFESTS = (
 
 @old_parameters(alone="is_single")
 def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
-    """Return a ClusterConfiguration with the flags for a single control plane,
-    or with those for several.
+    """Return a ClusterConfiguration with the flags for one control plane, or for several.
 
     Flags whose values differ from kubedrill's are the user's, and stay.
     """
@@ -90,40 +93,42 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
     needs as it is.
     """
     component, defaults = _FLAGS[part]
-    arguments = (_find_component(yaml.safe_load(configuration), part) or {}).get("extraArgs") or []
-    wanted_flags = [
-        (argument["name"], argument["value"])
-        for argument in arguments
-        if argument["name"] in defaults
-    ]
-    wanted_flags += [
-        (name, value)
-        for name, value in defaults.items()
-        if value and name not in dict(wanted_flags)
-    ]
+    section = _find_component(yaml.safe_load(configuration), part) or {}
+    wanted_flags = []
+    for argument in section.get("extraArgs") or []:
+        if argument["name"] in defaults:
+            wanted_flags.append((argument["name"], argument["value"]))
+    configured_names = {name for name, _ in wanted_flags}
+    for name, value in defaults.items():
+        if value and name not in configured_names:
+            wanted_flags.append((name, value))
+
     old_manifest = Manifest(component, manifest)
-    if sorted(wanted_flags) == sorted(flag for flag in old_manifest.flags if flag[0] in defaults):
+    old_flags = [flag for flag in old_manifest.flags if flag[0] in defaults]
+    if sorted(wanted_flags) == sorted(old_flags):
         return manifest
-    return old_manifest.with_flags(
-        [f"--{name}={value}" for name, value in wanted_flags], without=defaults
-    ).text
+    arguments = [f"--{name}={value}" for name, value in wanted_flags]
+    return old_manifest.with_flags(arguments, without=defaults).text
 
 
 def apply(node: Node, configuration: str, slow: float) -> None:
-    """Restart the only control plane's components with the flags of a ClusterConfiguration,
-    and wait until they run.
+    """Restart the only control plane's components with new flags, and wait until they run.
 
-    Components that have these flags already are not restarted. Neither are those that are no static
-    pods there, such as an external etcd.
+    The flags are those of a ClusterConfiguration. Components that have them already are not
+    restarted. Neither are those that are no static pods there, such as an external etcd.
 
     Args:
         node: the control plane. No other node may run a controller manager or a scheduler.
     """
     node.run(["sh", "-c", _RESTORE_MANIFESTS])
-    within, new_manifests = speed.limit(_RUN_SECONDS, slow), dict[str, str]()
+    within = speed.limit(_RUN_SECONDS, slow)
+    new_manifests = {}
     for part, (component, _) in _FLAGS.items():
         manifest = static_manifest.find(node, component)
-        if manifest and (text := with_flags(manifest.text, part, configuration)) != manifest.text:
+        if not manifest:
+            continue
+        text = with_flags(manifest.text, part, configuration)
+        if text != manifest.text:
             new_manifests[component] = text
     if etcd_manifest := new_manifests.pop("etcd", ""):
         _restart_etcd(node, etcd_manifest, within, speed.limit(_SERVE_SECONDS, slow))
@@ -144,8 +149,7 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
 
 
 def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float) -> None:
-    """Stop the controller manager or the scheduler,
-    and start them with other manifests once their leases are gone.
+    """Stop the controllers, delete their leases, and start them with other manifests.
 
     If a manifest were changed in place, the kubelet would look only 10 to 15 s later whether the
     old pod has ended (allowPodStart in pkg/kubelet/pod_workers.go). And a controller manager keeps
@@ -157,18 +161,17 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
     )
     kubectl = ["kubectl", "--namespace", "kube-system"]
     pods = [f"{component}-{node.name}" for component in manifests]
+    get_pods = [*kubectl, "get", "pods", "--ignore-not-found", "-o", "name", *pods]
+
+    def are_gone(result: Result) -> CheckResult:
+        return result.status == 0 and not result.stdout.strip(), result.output.strip()[-200:]
+
     try:
         node.run(["rm", "-f", *(f"{MANIFESTS}/{component}.yaml" for component in manifests)])
         with contextlib.suppress(TimedOut):  # after a timeout, the restart only takes longer
             until(
-                lambda: node.run(
-                    [*kubectl, "get", "pods", "--ignore-not-found", "-o", "name", *pods],
-                    check=False,
-                ),
-                lambda result: (
-                    result.status == 0 and not result.stdout.strip(),
-                    result.output.strip()[-200:],
-                ),
+                lambda: node.run(get_pods, check=False),
+                are_gone,
                 within=within,
                 every=0.3,
                 what=f"the end of {', '.join(pods)}",
@@ -181,13 +184,9 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
 
 
 def slowness_of(node: Node) -> float:
-    """Return how many times slower than real hardware a control plane is,
-    by the timeouts in its kubeadm files.
-    """
-    script = (
-        "sed -n 's/^  kubernetesAPICall: "
-        f"//p' {kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG} 2>/dev/null"
-    )
+    """Return how many times slower than real hardware a node is, by its kubeadm timeouts."""
+    files = f"{kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG}"
+    script = f"sed -n 's/^  kubernetesAPICall: //p' {files} 2>/dev/null"
     timeouts = node.run(["sh", "-c", script], check=False, show=False).stdout.split()
     return slow_nodes.of_timeout(timeouts[0]) if timeouts else 1.0
 
@@ -215,19 +214,11 @@ def _find_component(cluster: dict[str, Any], part: str) -> dict[str, Any] | None
 def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping[str, str]]:
     """Return the flags that kubedrill sets for each part if the user sets none."""
     spec = ClusterSpec().model_copy(update={"control_planes": 1 if is_single else 2})
-    machine = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
-    text = kubeadm_config.init_config(
-        spec, Addresses(POOL), machine, kubeadm_config.Secrets("", "")
-    )
-    [cluster] = [
-        document
-        for document in yaml.safe_load_all(text)
-        if document["kind"] == "ClusterConfiguration"
-    ]
-    return {
-        part: {
-            argument["name"]: argument["value"]
-            for argument in (_find_component(cluster, part) or {})["extraArgs"]
-        }
-        for part in _FLAGS
-    }
+    facts = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
+    text = kubeadm_config.init_config(spec, Addresses(POOL), facts, kubeadm_config.Secrets("", ""))
+    documents = {document["kind"]: document for document in yaml.safe_load_all(text)}
+    default_flags = {}
+    for part in _FLAGS:
+        section = _find_component(documents["ClusterConfiguration"], part) or {}
+        default_flags[part] = {flag["name"]: flag["value"] for flag in section["extraArgs"]}
+    return default_flags

@@ -88,10 +88,8 @@ class Members:
                 on etcd-1 alone.
             TimedOut: the other members have no majority, or the new one does not become healthy.
         """
-        node, other_nodes = (
-            self.nodes[key],
-            [other for other_key, other in self.nodes.items() if other_key != key],
-        )
+        node = self.nodes[key]
+        other_nodes = [other for other_key, other in self.nodes.items() if other_key != key]
         signer = next((other for other in other_nodes if has_file(other, CA_KEY)), None)
         if signer is None:
             raise KubedrillError(
@@ -117,7 +115,8 @@ class Members:
     def _write_config(self, key: str, *, replaces: bool = False) -> None:
         """Write a node's files for kubeadm and for a kubelet without an API.
 
-        `replaces`: its member was lost before.
+        Args:
+            replaces: whether the node replaces a lost member.
         """
         config = member_config(self.spec, key, self.addresses, self.machine, replaces=replaces)
         self.nodes[key].write(
@@ -208,8 +207,9 @@ def _has_succeeded(result: Result) -> CheckResult:
 
 def _are_healthy(member_count: int, result: Result) -> CheckResult:
     healthy_count = result.output.count(" is healthy")
+    are_all_healthy = result.status == 0 and healthy_count == member_count
     return (
-        result.status == 0 and healthy_count == member_count,
+        are_all_healthy,
         f"{healthy_count} of {member_count} members healthy; {result.output[-200:]}",
     )
 
@@ -222,20 +222,19 @@ def member_config(
     The first member begins alone, and each further one joins those before it. A replacement joins
     all others: etcd starts it only if its list of members is that of the cluster at this moment.
     """
-    member_keys = (
-        spec.etcd_keys() if replaces else spec.etcd_keys()[: spec.etcd_keys().index(key) + 1]
-    )
-    members = [
-        f"{node_name(spec, member_key)}={peer(addresses, member_key)}" for member_key in member_keys
-    ]
-    join_flags = (
-        {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"}
-        if len(members) > 1
-        else {}
-    )
-    certificate_names = {
+    member_keys = spec.etcd_keys()
+    if not replaces:
+        member_keys = member_keys[: member_keys.index(key) + 1]
+    members = [f"{node_name(spec, member)}={peer(addresses, member)}" for member in member_keys]
+    join_flags = {}
+    if len(members) > 1:
+        join_flags = {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"}
+    local_etcd = {
+        "dataDir": "/var/lib/etcd",
+        "imageTag": machine.etcd_tag,
         "serverCertSANs": [addresses.node(key)],
         "peerCertSANs": [addresses.node(key)],
+        "extraArgs": flags({**join_flags, **spec.extra_args.get("etcd", {})}),
     }
     init = {
         "apiVersion": API,
@@ -248,16 +247,7 @@ def member_config(
         "kind": "ClusterConfiguration",
         "kubernetesVersion": spec.version(),
         "encryptionAlgorithm": "ECDSA-P256",
-        "etcd": {
-            "local": without_none(
-                {
-                    "dataDir": "/var/lib/etcd",
-                    "imageTag": machine.etcd_tag,
-                    **certificate_names,
-                    "extraArgs": flags({**join_flags, **spec.extra_args.get("etcd", {})}),
-                }
-            )
-        },
+        "etcd": {"local": without_none(local_etcd)},
     }
     return to_yaml([init, cluster])
 

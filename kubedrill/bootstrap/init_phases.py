@@ -105,9 +105,8 @@ HOLD = [
 ]
 # The phase kubelet-finalize lets the first kubelet read its certificate from a file that the
 # kubelet renews, and restarts the kubelet for this. kubeadm does so near its end, while the node's
-# first pods wait. It can be done earlier:
-# the kubelet writes that file at its first start. And once STARTED prints an ID for each static
-# pod, the kubelet has nothing to do until the API serves.
+# first pods wait. It can be done earlier: the kubelet writes that file at its first start. And once
+# STARTED prints an ID for each static pod, the kubelet has nothing to do until the API serves.
 STARTED = ["crictl", "ps", "--quiet", "--state", "running", "--name", "^(etcd|kube-apiserver)$"]
 FINALIZE = only_phases("kubelet-finalize")
 # The API server begins to create its own objects a second after it serves, and takes another
@@ -128,9 +127,10 @@ PRIORITY_CLASSES = (
     {
         "metadata": {"name": "system-cluster-critical"},
         "value": 2000000000,
-        "description": "Used for system critical pods that must run in the cluster, "
-        "but can be moved to another node "
-        "if necessary.",
+        "description": (
+            "Used for system critical pods that must run in the cluster, "
+            "but can be moved to another node if necessary."
+        ),
     },
 )
 # Exit status of BOOTSTRAP on nodes from official packages: there is no list of the objects that
@@ -155,15 +155,14 @@ _OTHER_ROLES = {
 # and takes no time (wait.Poll in storage_rbac.go and storage_scheduling.go).
 MARKER_ROLE = "system:controller:attachdetach-controller"
 START_CONTROLLERS = ["sh", "-c", f"mv {HELD}/* {MANIFESTS} && rmdir {HELD}"]
-_DNS, _PROXY = "addon/coredns", "addon/kube-proxy"
+_DNS = "addon/coredns"
+_PROXY = "addon/kube-proxy"
 # This phase binds admin.conf to its role, because it is the first to use that kubeconfig.
 _MARK = "mark-control-plane"
 
 
 def must_spread_dns(spec: ClusterSpec) -> bool:
-    """Return whether the pods of CoreDNS belong on different nodes,
-    since the cluster should bear the loss of one.
-    """
+    """Return whether the cluster should survive the loss of a node, so CoreDNS needs two nodes."""
     return (spec.control_planes > 1 or spec.has_several_zones()) and spec.workers > 0
 
 
@@ -196,7 +195,9 @@ def last_phases(*, has_further_control_planes: bool) -> list[str]:
 
     They start once the controllers work, to leave them the processor.
     """
-    return only_phases("wait-control-plane", *([] if has_further_control_planes else [_MARK]))
+    if has_further_control_planes:  # `api_phases` has marked the control plane already
+        return only_phases("wait-control-plane")
+    return only_phases("wait-control-plane", _MARK)
 
 
 @old_parameters(other_planes="has_further_control_planes")
@@ -206,27 +207,25 @@ def api_phases(*, has_further_control_planes: bool, dns: bool, proxy: bool = Tru
     Args:
         has_further_control_planes: these need the certificates, and admin.conf with its role.
     """
+    uploads = [_single_phase("upload-config", "all")]
+    if has_further_control_planes:
+        uploads.append([*_single_phase("upload-certs"), "--upload-certs"])
     # The tokens come last, because they tell other nodes that they may join.
-    upload, tokens = _single_phase("upload-config", "all"), _single_phase("bootstrap-token")
-    certificates = (
-        [[*_single_phase("upload-certs"), "--upload-certs"]] if has_further_control_planes else []
-    )
-    add_ons = {(True, True): "all", (True, False): "coredns", (False, True): "kube-proxy"}.get(
-        (dns, proxy)
-    )
-    return in_parallel(
-        [
-            ["sh", "-c", " && ".join(map(shlex.join, [upload, *certificates, tokens]))],
-            *([_single_phase("addon", add_ons)] if add_ons else []),
-            *([only_phases(_MARK)] if has_further_control_planes else []),
-        ]
-    )
+    uploads.append(_single_phase("bootstrap-token"))
+    commands = [["sh", "-c", " && ".join(map(shlex.join, uploads))]]
+    if dns and proxy:
+        commands.append(_single_phase("addon", "all"))
+    elif dns:
+        commands.append(_single_phase("addon", "coredns"))
+    elif proxy:
+        commands.append(_single_phase("addon", "kube-proxy"))
+    if has_further_control_planes:
+        commands.append(only_phases(_MARK))
+    return in_parallel(commands)
 
 
 def mark() -> list[str]:
-    """Return the command that gives the first control plane its taints,
-    once its kubelet has registered.
-    """
+    """Return the command that taints the first control plane, once its kubelet has registered."""
     return only_phases(_MARK)
 
 

@@ -1,11 +1,9 @@
-"""Commands for the phases of `kubeadm join`,
-split so that a control plane starts etcd before its API server.
+"""Commands for the phases of `kubeadm join`. Pure.
 
-Pure.
-
-kubeadm itself starts the API server first, and the member of etcd may have to wait for its turn.
-Until that member serves, the API server retries less and less often, and so does the kubelet, which
-uses this API server.
+The phases are split so that a control plane starts etcd before its API server. kubeadm itself
+starts the API server first, and the member of etcd may have to wait for its turn. Until that member
+serves, the API server retries less and less often, and so does the kubelet, which uses this API
+server.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-join/#join-workflow
 """
 
@@ -32,7 +30,8 @@ WHOLE = ["kubeadm", "join", "--config", JOIN_CONFIG]
 # If the first file exists, a worker's kubelet gets its certificate before it starts. If the second
 # one exists, the kubelet waits for RELEASE_KUBELET before it asks for the certificate. The
 # kubelet's unit runs kubedrill-certificate, which reads both.
-CERTIFICATE_FIRST, HELD = "/var/lib/kubedrill/certificate-first", "/var/lib/kubedrill/held"
+CERTIFICATE_FIRST = "/var/lib/kubedrill/certificate-first"
+HELD = "/var/lib/kubedrill/held"
 # A pipe that is opened for reading and writing does not block. When it is closed, its reader in the
 # node sees the end.
 RELEASE_KUBELET = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HELD}"]
@@ -40,7 +39,8 @@ RELEASE_KUBELET = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedril
 
 def only_phases(*phases: str) -> list[str]:
     """Return the command that runs only these phases of `kubeadm join`."""
-    return [*WHOLE, f"--skip-phases={','.join(phase for phase in PHASES if phase not in phases)}"]
+    skipped_phases = [phase for phase in PHASES if phase not in phases]
+    return [*WHOLE, f"--skip-phases={','.join(skipped_phases)}"]
 
 
 # All control planes may run these phases at the same time.

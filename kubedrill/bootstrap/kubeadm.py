@@ -28,8 +28,7 @@ def run_kubeadm(
     files_on_success: Sequence[File] = (),
     unwritten_logs: list[File] | None = None,
 ) -> Result:
-    """Run kubeadm in a node, and keep its output, without secrets,
-    in the node's /var/log/kubedrill.
+    """Run kubeadm in a node, and keep its output without secrets in /var/log/kubedrill there.
 
     Args:
         name: the log file is NAME + PART + .log. By default, NAME is the first two words of the
@@ -40,15 +39,15 @@ def run_kubeadm(
     """
     result = node.run(argv, check=False, timeout=timeout)
     output = console.redacted(result.output)
-    log = File(
-        f"/var/log/kubedrill/{name or '-'.join(argv[:2])}{part}.log", output, is_needed=False
-    )
+    log_name = name or "-".join(argv[:2])
+    log = File(f"/var/log/kubedrill/{log_name}{part}.log", output, is_needed=False)
     if result.status != 0:
         node.write([log])
-        todo = [f"all of its output is in {log.path} of the node", *([then] if then else [])]
-        raise CommandFailed(
-            pasteable(node.shell_argv(argv)), result.status, output, node.name, todo=todo
-        )
+        todo = [f"all of its output is in {log.path} of the node"]
+        if then:
+            todo.append(then)
+        command = pasteable(node.shell_argv(argv))
+        raise CommandFailed(command, result.status, output, node.name, todo=todo)
     if unwritten_logs is None:
         node.write([log, *files_on_success])
     else:

@@ -157,14 +157,10 @@ def init_config(
         "patches": {"directory": PATCHES},
         **_choose_timeouts(machine),
     }
-    return to_yaml(
-        [
-            init,
-            _cluster_config(spec, addresses, machine),
-            kubelet_config(spec, machine),
-            *([_kube_proxy_config(spec, machine)] if spec.has_kube_proxy else []),
-        ]
-    )
+    documents = [init, _cluster_config(spec, addresses, machine), kubelet_config(spec, machine)]
+    if spec.has_kube_proxy:
+        documents.append(_kube_proxy_config(spec, machine))
+    return to_yaml(documents)
 
 
 def join_config(
@@ -218,8 +214,7 @@ def discovery_file(ca: str, endpoint: str, token: str = "") -> str:
 
 
 def phase_config(configuration: str, node: str, address: str) -> str:
-    """Return the configuration file for `kubeadm init phase` on a control plane of an
-    existing cluster.
+    """Return the file for `kubeadm init phase` on a control plane of an existing cluster.
 
     Without an InitConfiguration, kubeadm would use the address that has the default route.
     """
@@ -246,12 +241,11 @@ def upgrade_config(
         has_patches: whether a worker has patches. Control planes always have some.
     """
     checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if has_own_dns else ())]
-    common = {
-        "ignorePreflightErrors": checks,
-        "imagePullPolicy": "Never",
-        **({"patches": {"directory": PATCHES}} if is_control_plane or has_patches else {}),
-        **({"skipPhases": ["addon/coredns"]} if has_own_dns else {}),
-    }
+    common: dict[str, Any] = {"ignorePreflightErrors": checks, "imagePullPolicy": "Never"}
+    if is_control_plane or has_patches:
+        common["patches"] = {"directory": PATCHES}
+    if has_own_dns:
+        common["skipPhases"] = ["addon/coredns"]
     upgrade = {
         "apiVersion": API,
         "kind": "UpgradeConfiguration",
@@ -278,11 +272,8 @@ def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
     if zones:
         pod["topologySpreadConstraints"] = [_DNS_OVER_ZONES]
     coredns = {"spec": {"template": {"spec": pod}}}
-    static = {
-        f"{name}+strategic.yaml": to_yaml([patch])
-        for name, patch in slow_nodes.patches(slow).items()
-    }
-    return {"corednsdeployment+strategic.yaml": to_yaml([coredns]), **static}
+    all_patches = {"corednsdeployment": coredns, **slow_nodes.patches(slow)}
+    return {f"{target}+strategic.yaml": to_yaml([patch]) for target, patch in all_patches.items()}
 
 
 def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str]:
@@ -328,7 +319,13 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
             "pathType": "DirectoryOrCreate",
         }
     ]
-    return {
+    api_server: dict[str, Any] = {
+        "certSANs": _list_certificate_names(spec, addresses),
+        "extraArgs": flags(server_flags),
+    }
+    if volumes := _list_users_volumes(spec, "apiserver"):
+        api_server["extraVolumes"] = volumes
+    cluster = {
         "apiVersion": API,
         "kind": "ClusterConfiguration",
         "clusterName": spec.name,
@@ -342,11 +339,7 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
             "serviceSubnet": ",".join(spec.service_subnets()),
             "dnsDomain": spec.domain,
         },
-        "apiServer": {
-            "certSANs": _list_certificate_names(spec, addresses),
-            "extraArgs": flags(server_flags),
-            **without_none({"extraVolumes": _list_users_volumes(spec, "apiserver") or None}),
-        },
+        "apiServer": api_server,
         "controllerManager": {
             "extraArgs": flags(manager_flags),
             "extraVolumes": serving + _list_users_volumes(spec, "controllerManager"),
@@ -357,9 +350,11 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
         },
         "etcd": _etcd_config(spec, addresses, machine),
         "dns": without_none({"imageTag": machine.dns_tag}),
-        # kubeadm stores this with the cluster, so that no upgrade brings kube-proxy back.
-        **({} if spec.has_kube_proxy else {"proxy": {"disabled": True}}),
     }
+    if not spec.has_kube_proxy:
+        # kubeadm stores this with the cluster, so that no upgrade brings kube-proxy back.
+        cluster["proxy"] = {"disabled": True}
+    return cluster
 
 
 def _list_certificate_names(spec: ClusterSpec, addresses: Addresses) -> list[str]:
@@ -373,9 +368,7 @@ def _list_certificate_names(spec: ClusterSpec, addresses: Addresses) -> list[str
 
 
 def _etcd_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
-    """Return the section `etcd` of the ClusterConfiguration: how to reach an external etcd,
-    or how to run one.
-    """
+    """Return the section `etcd`: how to reach an external etcd, or how to run a local one."""
     if spec.etcd == "external":
         endpoints = [etcd_client(addresses.node(key)) for key in spec.etcd_keys()]
         certificate, key = ETCD_CLIENT
@@ -387,14 +380,10 @@ def _etcd_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) ->
                 "keyFile": key,
             }
         }
-    etcd_flags = flags(
-        {**slow_nodes.etcd(machine.slow, spec.control_planes), **spec.extra_args.get("etcd", {})}
-    )
-    return {
-        "local": without_none(
-            {"dataDir": "/var/lib/etcd", "imageTag": machine.etcd_tag, "extraArgs": etcd_flags}
-        )
-    }
+    slow_node_flags = slow_nodes.etcd(machine.slow, spec.control_planes)
+    etcd_flags = flags({**slow_node_flags, **spec.extra_args.get("etcd", {})})
+    local = {"dataDir": "/var/lib/etcd", "imageTag": machine.etcd_tag, "extraArgs": etcd_flags}
+    return {"local": without_none(local)}
 
 
 def _list_users_volumes(spec: ClusterSpec, component: str) -> list[dict[str, Any]]:
@@ -433,13 +422,11 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
 
 
 def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
-    """Return the extra arguments of a component that are fields of its configuration file,
-    not flags.
-    """
-    arguments = spec.extra_args.get(component, {}).items()
-    return {
-        key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in arguments
-    }
+    """Return the extra arguments of a component that takes them as fields of its file."""
+    fields = {}
+    for name, value in spec.extra_args.get(component, {}).items():
+        fields[name] = yaml.safe_load(value) if isinstance(value, str) else value
+    return fields
 
 
 def _choose_oom_score(machine: NodeFacts) -> dict[str, Any]:
@@ -468,36 +455,13 @@ def _kube_proxy_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
 def _node_registration(
     spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts
 ) -> dict[str, Any]:
-    """Return kubeadm's `nodeRegistration` for a node: its name, its taints,
-    and the flags of its kubelet.
-    """
-    settings = spec.settings(key)
-    slow_node_flags = slow_nodes.kubelet_flags(machine.slow)
-    node_addresses = ",".join(
-        spec.in_families(addresses.node(key), ipv6.address(addresses.node(key)))
-    )
-    evictions = _EVICTIONS if settings.memory else {}
-    kubelet_flags = {
-        "node-ip": node_addresses,
-        **evictions,
-        **slow_node_flags,
-        **spec.extra_args.get("kubelet", {}),
-    }
-    for flag, threshold in evictions.items():
-        # A user's threshold for the disk must not end the one for memory.
-        if "memory.available" not in str(kubelet_flags[flag]) and kubelet_flags[flag]:
-            kubelet_flags[flag] = ",".join([*as_list(kubelet_flags[flag]), threshold])
-    if settings.labels:
-        labels = [f"{name}={value}" for name, value in settings.labels.items()]
-        kubelet_flags["node-labels"] = ",".join(
-            [*filter(None, as_list(kubelet_flags.get("node-labels", ""))), *labels]
-        )
+    """Return kubeadm's `nodeRegistration` for a node: its name, taints and kubelet flags."""
     registration: dict[str, Any] = {
         "name": node_name(spec, key),
         "criSocket": CRI_SOCKET,
         "imagePullPolicy": "IfNotPresent" if machine.pull else "Never",
         "ignorePreflightErrors": list(IGNORED_CHECKS),
-        "kubeletExtraArgs": flags(kubelet_flags),
+        "kubeletExtraArgs": flags(_choose_kubelet_flags(spec, key, addresses, machine)),
     }
     taints = [_parse_taint(text) for text in list_taints(spec, key)]
     # Without the key `taints`, kubeadm adds its own taint to a control plane. An empty list means
@@ -507,11 +471,33 @@ def _node_registration(
     return registration
 
 
+def _choose_kubelet_flags(
+    spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts
+) -> dict[str, str | list[str]]:
+    settings = spec.settings(key)
+    address = addresses.node(key)
+    evictions = _EVICTIONS if settings.memory else {}
+    kubelet_flags = {
+        "node-ip": ",".join(spec.in_families(address, ipv6.address(address))),
+        **evictions,
+        **slow_nodes.kubelet_flags(machine.slow),
+        **spec.extra_args.get("kubelet", {}),
+    }
+    for flag, threshold in evictions.items():
+        # A user's threshold for the disk must not end the one for memory.
+        if "memory.available" not in str(kubelet_flags[flag]) and kubelet_flags[flag]:
+            kubelet_flags[flag] = ",".join([*as_list(kubelet_flags[flag]), threshold])
+    if settings.labels:
+        labels = [label for label in as_list(kubelet_flags.get("node-labels", "")) if label]
+        labels += [f"{name}={value}" for name, value in settings.labels.items()]
+        kubelet_flags["node-labels"] = ",".join(labels)
+    return kubelet_flags
+
+
 def list_taints(spec: ClusterSpec, key: str) -> list[str]:
     """Return the taints with which a node joins, as `kubectl taint` takes them."""
-    default_taints = (
-        [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
-    )
+    is_tainted = key.startswith("control-plane") and spec.workers > 0
+    default_taints = [CONTROL_PLANE_TAINT] if is_tainted else []
     taints = unique_taints([*default_taints, *spec.settings(key).taints])
     return [text for text in taints if not text.endswith("-")]
 
@@ -519,7 +505,9 @@ def list_taints(spec: ClusterSpec, key: str) -> list[str]:
 def _parse_taint(text: str) -> dict[str, str]:
     pair, _, effect = text.rpartition(":")
     key, equals, value = pair.partition("=")
-    return {"key": key, **({"value": value} if equals else {}), "effect": effect}
+    if equals:
+        return {"key": key, "value": value, "effect": effect}
+    return {"key": key, "effect": effect}
 
 
 def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
@@ -538,11 +526,8 @@ def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
 def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:
     if not spec.feature_gates:
         return {}
-    return {
-        "feature-gates": ",".join(
-            f"{gate}={str(is_on).lower()}" for gate, is_on in spec.feature_gates.items()
-        )
-    }
+    gates = [f"{gate}={str(is_on).lower()}" for gate, is_on in spec.feature_gates.items()]
+    return {"feature-gates": ",".join(gates)}
 
 
 def without_none(values: Mapping[str, Any]) -> dict[str, Any]:

@@ -121,38 +121,35 @@ def containerd_proxy(
         The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback
         address, or nodes are pods in another cluster, whose network is not this host's.
     """
-    settings = proxy.variables(
-        (str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), docker
-    )
+    own_subnets = (str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets())
+    settings = proxy.variables(own_subnets, docker)
     if not settings or proxy.is_local(docker) or spec.kind.elsewhere:
         return None
-    # systemd reads quoted strings as JSON writes them, and expands %.
-    lines = [
-        f"Environment={json.dumps(f'{name}={value}')}\n".replace("%", "%%")
-        for name, value in settings.items()
-    ]
+    lines = []
+    for name, value in settings.items():
+        # systemd reads quoted strings as JSON writes them, and expands %.
+        assignment = json.dumps(f"{name}={value}").replace("%", "%%")
+        lines.append(f"Environment={assignment}\n")
     # The URL of a proxy may contain a password.
     return File(PROXY_PATH, f"[Service]\n{''.join(lines)}", 0o600)
 
 
 def closed_services(spec: ClusterSpec) -> File:
-    """Return a systemd drop-in for the kubelet that makes the node refuse requests to unknown
-    Service addresses.
+    """Return a drop-in for the kubelet's unit that makes a node refuse unknown Service addresses.
 
     Until kube-proxy knows a Service, its address belongs to the network around the nodes, where a
     proxy or another machine may answer. The API server would keep such a connection, and never
     reach metrics-server or a webhook.
     """
-    # Packets that kube-proxy has sent on have another address here. IPVS takes them from lo.
     families = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
-    script = "; ".join(
-        " || ".join(
-            f"{command} -w {action} {chain} -d {subnet} ! -o lo -j REJECT"
-            for action in ("-C", "-I")
-        )
-        for command, subnet in families
-        for chain in _CHAINS
-    )
+    commands = []
+    for iptables, subnet in families:
+        for chain in _CHAINS:
+            # Packets that kube-proxy has sent on have another address here. IPVS takes them from
+            # lo.
+            rule = f"{chain} -d {subnet} ! -o lo -j REJECT"
+            commands.append(f"{iptables} -w -C {rule} || {iptables} -w -I {rule}")
+    script = "; ".join(commands)
     return File(SERVICES_PATH, f"[Service]\nExecStartPre=-/bin/sh -c '{script}'\n")
 
 
@@ -168,7 +165,8 @@ def require_ipv6(node: Node) -> None:
         ),
     }
     for problem, script in scripts_by_problem.items():
-        if (result := node.run(["sh", "-c", script], check=False, show=False)).status != 0:
+        result = node.run(["sh", "-c", script], check=False, show=False)
+        if result.status != 0:
             raise MissingPrerequisite(
                 f"{node.name} cannot have IPv6: {problem}",
                 evidence=result.output.splitlines(),
@@ -179,8 +177,7 @@ def require_ipv6(node: Node) -> None:
 def of_containers(
     built: Built, missing: Collection[str], host: DockerHost | None = None
 ) -> NodeImages:
-    """Return the images for nodes that are containers: the node image,
-    and the image store as a volume.
+    """Return the images for containers: the node image, and the image store as a volume.
 
     Args:
         missing: capabilities that Docker lacks, without the prefix CAP_.
@@ -207,8 +204,7 @@ def of_containers(
 
 @old_parameters(made="images")
 def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
-    """Return the images with the image store of this Kubernetes version,
-    if existing nodes have one.
+    """Return the images with the store of a Kubernetes version, if existing nodes have that store.
 
     Args:
         stores: those of existing nodes. After an upgrade, none of them has the cluster's version.
@@ -261,9 +257,7 @@ def of_pods(built: Built, image: str) -> NodeImages:
 
 
 def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm_config.NodeFacts:
-    """Return facts about nodes that are pods, with what depends on their host:
-    cgroups and Linux capabilities.
-    """
+    """Add to the facts about nodes that are pods the cgroups and capabilities of their host."""
     script = (
         "stat --file-system --format=%T /sys/fs/cgroup; "
         "awk '/^CapBnd/ { print $2 }' /proc/self/status"

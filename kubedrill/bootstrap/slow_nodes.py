@@ -13,17 +13,14 @@ from kubedrill.config import versions
 from kubedrill.providers import speed
 
 # Seconds without a heartbeat after which the controller manager marks a node NotReady (the default
-# of its
-# --node-monitor-grace-period).
+# of its --node-monitor-grace-period).
 NODE_GRACE = 50
 # kubeadm's default for `kubernetesAPICall`, in seconds.
 _API_CALL = 60
 
 
 def kubeadm_timeouts(slow: float) -> dict[str, str]:
-    """Return kubeadm's `timeouts` (v1beta4): its defaults times the factor,
-    but at most 25 minutes.
-    """
+    """Return kubeadm's `timeouts` (v1beta4): its defaults times `slow`, but at most 25 minutes."""
     defaults = {
         "controlPlaneComponentHealthCheck": 240,
         "kubeletHealthCheck": 240,
@@ -37,8 +34,9 @@ def kubeadm_timeouts(slow: float) -> dict[str, str]:
 
 
 def of_timeout(api_call: str) -> float:
-    """Return the factor that led to kubeadm's timeout `kubernetesAPICall`,
-    such as '1020s'. 25 means 25 or more.
+    """Return the `slow` that led to kubeadm's timeout `kubernetesAPICall`, such as '1020s'.
+
+    25 means 25 or more.
     """
     return round(float(api_call.removesuffix("s")) / _API_CALL, 1)
 
@@ -66,8 +64,7 @@ def etcd(slow: float, members: int) -> dict[str, str]:
 
 
 def apiserver(slow: float) -> dict[str, str]:
-    """Return the API server's flags: more time for etcd to answer health checks,
-    and no API priority and fairness.
+    """Return the API server's flags: longer health checks of etcd, and no priority and fairness.
 
     For priority and fairness, the API server would create and watch thirty objects before it is
     ready.
@@ -102,12 +99,11 @@ def elections(slow: float, control_planes: int) -> dict[str, str]:
 
 
 def grace(slow: float) -> dict[str, str]:
-    """Return the controller manager's flag for nodes with late heartbeats: 50 s times the factor,
-    but at most 180 s.
-    """
-    return (
-        {} if slow == 1 else {"node-monitor-grace-period": f"{min(180, round(NODE_GRACE * slow))}s"}
-    )
+    """Return the controller manager's flag for late heartbeats: 50 s times `slow`, up to 180 s."""
+    if slow == 1:
+        return {}
+    seconds = min(180, round(NODE_GRACE * slow))
+    return {"node-monitor-grace-period": f"{seconds}s"}
 
 
 def kubelet(slow: float) -> dict[str, Any]:
@@ -173,18 +169,13 @@ def patches(slow: float) -> dict[str, dict[str, Any]]:
     for name in names:
         # Go collects garbage a third as often, and uses more memory instead, because the processor
         # is the bottleneck.
-        # Except for the API server, components run Go code on one thread, so that no idle thread
-        # looks for work.
-        settings = (
-            {"GOGC": "300"} if name == "kube-apiserver" else {"GOGC": "300", "GOMAXPROCS": "1"}
-        )
-        env = [{"name": key, "value": value} for key, value in settings.items()]
-        container = {
-            "name": name,
-            "env": env,
-            **probes,
-            **(readiness if name == "kube-apiserver" else {}),
-        }
+        env = [{"name": "GOGC", "value": "300"}]
+        container = {"name": name, "env": env, **probes}
+        if name == "kube-apiserver":
+            container |= readiness
+        else:
+            # With one thread for Go code, no idle thread looks for work.
+            env.append({"name": "GOMAXPROCS", "value": "1"})
         pod_patches[name] = {"spec": {"containers": [container]}}
     return pod_patches
 

@@ -112,25 +112,25 @@ def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
             evidence=[f"the kubelet said: {reason}"],
             todo=["see the volumes, patches and hand edits of the configuration"],
         )
-    for crash in find_crashes(node)[:1]:
-        if crash.times >= times:
-            log_path = (
-                "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
-            )
-            raise KubedrillError(
-                f"{crash.part} on {node.name} ends again and again: "
-                f"it was started {crash.times + 1} times",
-                evidence=[f"it said: {line}" for line in crash.words],
-                todo=[
-                    *(
-                        [_UNSEEN_FILE]
-                        if any("no such file" in line for line in crash.words)
-                        else []
-                    ),
-                    "see extraArgs, featureGates and nodes of the configuration; "
-                    f"the logs that are kept have all of it: {node.name}/{log_path}",
-                ],
-            )
+    crashes = find_crashes(node)
+    if crashes and crashes[0].times >= times:
+        raise _explain_crash_loop(node, crashes[0])
+
+
+def _explain_crash_loop(node: Node, crash: Crash) -> KubedrillError:
+    log_path = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
+    todo = []
+    if any("no such file" in line for line in crash.words):
+        todo.append(_UNSEEN_FILE)
+    todo.append(
+        "see extraArgs, featureGates and nodes of the configuration; "
+        f"the logs that are kept have all of it: {node.name}/{log_path}"
+    )
+    return KubedrillError(
+        f"{crash.part} on {node.name} ends again and again: it was started {crash.times + 1} times",
+        evidence=[f"it said: {line}" for line in crash.words],
+        todo=todo,
+    )
 
 
 # Names of earlier releases.

@@ -43,9 +43,7 @@ def register_again(
     console: Steps,
     slow: float,
 ) -> None:
-    """Register the nodes again whose Node objects were deleted,
-    and give control planes their labels and taints.
-    """
+    """Register nodes whose Node objects were deleted, and mark control planes as such again."""
     within = speed.limit(_SECONDS, slow)
     node_objects = _await_nodes(api, [], within)
     known_names = {node.name for node in node_objects}

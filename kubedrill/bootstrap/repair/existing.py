@@ -58,10 +58,10 @@ def find_existing(
         KubedrillError: the cluster lost too much to be repaired, or another command must first
             continue its interrupted task. Nothing was changed.
     """
-    found = examine(provider, spec, guard)
-    remove_remains(provider, spec.name, found, console)
-    prepare_repair(provider, spec, found, console)
-    return found.is_new, found.joined
+    existing = examine(provider, spec, guard)
+    remove_remains(provider, spec.name, existing, console)
+    prepare_repair(provider, spec, existing, console)
+    return existing.is_new, existing.joined
 
 
 def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNodes:
@@ -71,7 +71,8 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
         if spec.name not in provider.clusters():
             return ExistingNodes()
         losses.require_nothing_lost(provider, spec.name)
-        guard(_split_off_vanished(provider.nodes(spec.name))[0])
+        nodes, _ = _split_off_vanished(provider.nodes(spec.name))
+        guard(nodes)
         return ExistingNodes(has_remains=True)
 
     stored = record.read(network.metadata, spec.name)
@@ -106,9 +107,11 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
     )
 
 
-def remove_remains(provider: Provider, name: str, found: ExistingNodes, console: Reporter) -> None:
+def remove_remains(
+    provider: Provider, name: str, existing: ExistingNodes, console: Reporter
+) -> None:
     """Remove the nodes of an interrupted run, if they never became a cluster."""
-    if found.has_remains:
+    if existing.has_remains:
         dry_run.stop_before_change(f"remove what an interrupted run left of {name}")
         console.say(f"removing what an interrupted run left of {name}")
         provider.remove_cluster(name)
@@ -117,16 +120,16 @@ def remove_remains(provider: Provider, name: str, found: ExistingNodes, console:
 def prepare_repair(
     provider: Provider,
     spec: ClusterSpec,
-    found: ExistingNodes,
+    existing: ExistingNodes,
     console: Reporter,
 ) -> None:
     """Clear the way for the nodes that an existing cluster lacks."""
-    if found.is_new:
+    if existing.is_new:
         return
-    if found.was_cluster:
-        losses.mark_cluster(found.joined)
-    _remove_unjoined(spec, found.unjoined, found.joined.values(), console)
-    for node in found.vanished:
+    if existing.was_cluster:
+        losses.mark_cluster(existing.joined)
+    _remove_unjoined(spec, existing.unjoined, existing.joined.values(), console)
+    for node in existing.vanished:
         node.remove()  # removes what its provider still has on record
     losses.keep_disks(provider, spec.name, console)
 
@@ -173,10 +176,9 @@ def _remove_unjoined(
 
 
 def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
-    """Split nodes into those that exist, and those that only the provider still knows:
-    somebody else removed the VM.
-    """
-    existing, vanished_nodes = list[Node](), list[Node]()
+    """Return the nodes that exist, and those whose VMs somebody else has removed."""
+    existing = []
+    vanished_nodes = []
     for node in nodes:
         try:
             node.state()
@@ -188,9 +190,7 @@ def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
 
 
 def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> list[str]:
-    """Return the commands that turn the existing cluster into the requested one,
-    if there are such commands.
-    """
+    """Return the commands, if any, that turn the existing cluster into the requested one."""
     commands = []
     for key, flag in (("workers", ""), ("control_planes", " --control-plane")):
         if getattr(requested_spec, key) > getattr(stored_spec, key):

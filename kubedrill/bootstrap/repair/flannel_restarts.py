@@ -25,9 +25,7 @@ _STUCK = 30
 
 @dataclass
 class FlannelRestarts:
-    """Restarts flannel's pod on each node that is Ready,
-    but lacks a working flannel for too long.
-    """
+    """Restarts flannel's pod on each Ready node that lacks a working flannel for too long."""
 
     leader: Node
     patience: float = 1
@@ -41,23 +39,21 @@ class FlannelRestarts:
         Called with each new state of the nodes and of flannel's pods.
         """
         now = time.monotonic()
+        allowed_seconds = _STUCK * self.patience
         nodes_with_unready_pod = {pod.node for pod in pods if not pod.ready}
         for node in nodes:
-            if not node.ready or (node.routed and node.name not in nodes_with_unready_pod):
+            has_flannel = node.routed and node.name not in nodes_with_unready_pod
+            if has_flannel or not node.ready:
                 self._stuck_since.pop(node.name, None)
-            elif now - self._stuck_since.setdefault(node.name, now) > _STUCK * self.patience:
+                continue
+            stuck_since = self._stuck_since.setdefault(node.name, now)
+            if now - stuck_since > allowed_seconds:
                 # The new pod may meet the same busy API server. It gets twice the time, and is then
                 # restarted, too.
-                self._stuck_since[node.name] = now + _STUCK * self.patience
-                delete = [
-                    "kubectl",
-                    "--namespace",
-                    FLANNEL_NAMESPACE,
-                    "delete",
-                    "pod",
-                    "--wait=false",
-                ]
-                self.leader.run([*delete, f"--field-selector=spec.nodeName={node.name}"])
+                self._stuck_since[node.name] = now + allowed_seconds
+                kubectl = ["kubectl", "--namespace", FLANNEL_NAMESPACE]
+                on_node = f"--field-selector=spec.nodeName={node.name}"
+                self.leader.run([*kubectl, "delete", "pod", "--wait=false", on_node])
 
     # Name of earlier releases.
     look = OldName("restart_where_stuck")

@@ -1,6 +1,4 @@
-"""Decide whether a cluster that lost nodes can be repaired from what is left,
-and clear the way for new nodes.
-"""
+"""Decide whether a cluster that lost nodes can be repaired, and clear the way for new nodes."""
 
 from __future__ import annotations
 
@@ -35,20 +33,14 @@ def was_cluster(
     # Nodes join the first control plane, which `up` creates before all others. So if it is missing,
     # it was lost.
     first_name = kubeadm_config.node_name(spec, "control-plane-1")
-    has_lost_first = first_name not in {node.name for node in nodes} and any(
-        node.role in KUBERNETES for node in joined.values()
-    )
-    return (
-        has_lost_first
-        or bool(lost_disks(provider, spec.name))
-        or bool(list_checkpoints(provider, spec.name))
-    )
+    has_first = any(node.name == first_name for node in nodes)
+    if not has_first and any(node.role in KUBERNETES for node in joined.values()):
+        return True
+    return bool(lost_disks(provider, spec.name) or list_checkpoints(provider, spec.name))
 
 
 def was_ready(nodes: Sequence[Node]) -> bool:
-    """Return whether a control plane among these nodes has the mark that its cluster
-    was ready once.
-    """
+    """Return whether one of these nodes has the mark that its cluster was ready once."""
     return any(has_file(node, READY) for node in nodes if node.role == "control-plane")
 
 
@@ -73,11 +65,9 @@ def lost_disks(provider: Provider, name: str) -> Mapping[str, str]:
 
 def list_checkpoints(provider: Provider, name: str) -> list[str]:
     """Return the names of a cluster's checkpoints, oldest first."""
-    return (
-        [checkpoint.name for checkpoint in provider.saved(name)]
-        if isinstance(provider, CheckpointStore)
-        else []
-    )
+    if not isinstance(provider, CheckpointStore):
+        return []
+    return [checkpoint.name for checkpoint in provider.saved(name)]
 
 
 def require_quorum(
@@ -112,21 +102,17 @@ def require_quorum(
     if reset_notes and not joined_control_planes:
         reset_notes += _describe_reset(spec)
     has_two_members = len(control_plane_keys) == 2 and member_keys == control_plane_keys
-    has_lost_only_second = has_two_members and missing_members == [
-        kubeadm_config.node_name(spec, member_keys[-1])
-    ]
-    remove_second = (
-        "continue with the remaining control plane: "
-        f"invoke remove-node {member_keys[-1]} --name {spec.name}"
-    )
+    evidence = [*reset_notes, *list_remains(provider, spec.name)]
+    todo = _suggest_restore(provider, spec.name)
+    last_key = member_keys[-1]
+    if has_two_members and missing_members == [kubeadm_config.node_name(spec, last_key)]:
+        remove_node = f"invoke remove-node {last_key} --name {spec.name}"
+        todo.append(f"continue with the remaining control plane: {remove_node}")
+    todo.append(f"give up the rest, and create the cluster again: invoke down --name {spec.name}")
     raise KubedrillError(
         f"{spec.name} has lost {', '.join(lost_nodes)}, and {reason}; nothing was changed",
-        evidence=[*reset_notes, *list_remains(provider, spec.name)],
-        todo=[
-            *_suggest_restore(provider, spec.name),
-            *([remove_second] if has_lost_only_second else []),
-            f"give up the rest, and create the cluster again: invoke down --name {spec.name}",
-        ],
+        evidence=evidence,
+        todo=todo,
     )
 
 
@@ -177,10 +163,8 @@ def keep_disks(provider: Provider, name: str, console: Reporter) -> None:
     """Set the disks of lost nodes aside, before new nodes get the names of the lost ones."""
     if isinstance(provider, DiskKeeper):
         for node in provider.lost_disks(name):
-            console.say(
-                f"{node} was lost; its disk is kept until `invoke down`: "
-                f"{provider.set_aside(name, node)}"
-            )
+            disk = provider.set_aside(name, node)
+            console.say(f"{node} was lost; its disk is kept until `invoke down`: {disk}")
 
 
 def forget_node(leader: Node, name: str) -> None:
@@ -201,23 +185,17 @@ def delete_pods(
     namespaces: Sequence[str] = ("kube-system", FLANNEL_NAMESPACE),
 ) -> None:
     """Delete the pods of a node in some namespaces, without waiting for its kubelet."""
-    delete = [
-        "kubectl",
-        "delete",
-        "pods",
-        f"--field-selector=spec.nodeName={name}",
-        "--force",
-        "--wait=false",
-    ]
+    on_node = f"--field-selector=spec.nodeName={name}"
+    delete = ["kubectl", "delete", "pods", on_node, "--force", "--wait=false", "--ignore-not-found"]
     for namespace in namespaces:
-        leader.run([*delete, "--ignore-not-found", "--namespace", namespace], timeout=60)
+        leader.run([*delete, "--namespace", namespace], timeout=60)
 
 
 def _suggest_restore(provider: Provider, name: str) -> list[str]:
-    return [
-        f"restore a checkpoint: invoke restore {checkpoint} --name {name}"
-        for checkpoint in list_checkpoints(provider, name)[-1:]
-    ]
+    checkpoints = list_checkpoints(provider, name)
+    if not checkpoints:
+        return []
+    return [f"restore a checkpoint: invoke restore {checkpoints[-1]} --name {name}"]
 
 
 def _have_quorum(members: Sequence[Node]) -> bool:
@@ -228,7 +206,10 @@ def _have_quorum(members: Sequence[Node]) -> bool:
     for node in members:
         if (state := node.state()) != "running":
             dry_run.stop_before_change(f"start {node.name}, and go on if etcd has its quorum then")
-            (node.resume if state == "paused" else node.start)()
+            if state == "paused":
+                node.resume()
+            else:
+                node.start()
     health = f"{ETCDCTL} endpoint health --command-timeout=3s"
     try:
         until(
@@ -248,9 +229,9 @@ def _split_by_joined(
 ) -> tuple[list[str], list[str]]:
     """Return the names of the nodes with these keys: those that have joined, and the others."""
     names = [kubeadm_config.node_name(spec, key) for key in keys]
-    return [name for name in names if name in joined], [
-        name for name in names if name not in joined
-    ]
+    joined_names = [name for name in names if name in joined]
+    missing_names = [name for name in names if name not in joined]
+    return joined_names, missing_names
 
 
 def _read_state(node: Node) -> str:

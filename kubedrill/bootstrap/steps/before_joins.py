@@ -1,6 +1,4 @@
-"""Steps before any node joins: start an external etcd,
-and prepare an existing cluster for new nodes.
-"""
+"""Steps before any node joins: start an external etcd, and prepare an existing cluster."""
 
 from __future__ import annotations
 
@@ -24,9 +22,8 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
     new_keys = [key for key, node in nodes.items() if not context.has_joined(node)]
     if not nodes or (context.has_joined(leader) and not new_keys):
         return
-    members = external_etcd.Members(
-        context.spec, context.addresses, context.read_node_facts(), nodes
-    )
+    facts = context.read_node_facts()
+    members = external_etcd.Members(context.spec, context.addresses, facts, nodes)
 
     def wait(read: Callable[[], Result], check: Callable[[Result], CheckResult]) -> None:
         context.wait(read, check, within=API, every=0.3, what="etcd")
@@ -39,9 +36,8 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
                 members.replace(key, wait)
         return
     if new_keys:
-        with context.step(
-            f"{', '.join(node.name for node in nodes.values())}: etcd cluster formed"
-        ):
+        names = ", ".join(node.name for node in nodes.values())
+        with context.step(f"{names}: etcd cluster formed"):
             members.start(wait)
     members.give_client_certificate(leader)
 
@@ -49,9 +45,7 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
 def prepare_for_new_nodes(
     context: BringUpContext, first_control_plane: FirstControlPlane, leader: Node
 ) -> None:
-    """Prepare an existing cluster for new nodes: remove missing nodes,
-    and renew token and certificate key.
-    """
+    """Make an existing cluster forget its missing nodes, and renew the secrets for joining."""
     names = {key: kubeadm_config.node_name(context.spec, key) for key in context.spec.node_keys()}
     new_nodes = {key: name for key, name in names.items() if name not in context.existing}
     if not new_nodes:
@@ -67,26 +61,18 @@ def prepare_for_new_nodes(
             else:
                 losses.forget_node(leader, name)
     with context.step("token and certificate key renewed"):
-        leader.run(
-            ["kubeadm", "token", "create", context.secrets.token, "--ttl", kubeadm_config.TOKEN_TTL]
-        )
+        token = context.secrets.token
+        leader.run(["kubeadm", "token", "create", token, "--ttl", kubeadm_config.TOKEN_TTL])
         if context.spec.control_planes > 1:
-            # Without a configuration, kubeadm would spend 10 s asking the internet for the newest
-            # version.
-            key = leader.name.removeprefix(f"{context.spec.name}-")
-            config = kubeadm_config.init_config(
-                context.spec, context.addresses, context.read_node_facts(), context.secrets, key
-            )
-            leader.run(
-                [
-                    "kubeadm",
-                    "init",
-                    "phase",
-                    "upload-certs",
-                    "--upload-certs",
-                    "--config",
-                    "/dev/stdin",
-                ],
-                stdin=config,
-                timeout=60,
-            )
+            _upload_certificates(context, leader)
+
+
+def _upload_certificates(context: BringUpContext, leader: Node) -> None:
+    # Without a configuration, kubeadm would spend 10 s asking the internet for the newest version.
+    key = leader.name.removeprefix(f"{context.spec.name}-")
+    facts = context.read_node_facts()
+    config = kubeadm_config.init_config(
+        context.spec, context.addresses, facts, context.secrets, key
+    )
+    phase = ["kubeadm", "init", "phase", "upload-certs", "--upload-certs"]
+    leader.run([*phase, "--config", "/dev/stdin"], stdin=config, timeout=60)

@@ -56,22 +56,16 @@ def prefer_init_error(init: Future[None]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _add_logs_to_timeout(node: Node, *components: str) -> Iterator[None]:
-    """If a wait times out, add to its error which pod logs to read,
-    and the last lines of crashed containers.
-    """
+    """If a wait times out, add the last lines of crashed containers, and which logs to read."""
     try:
         yield
     except TimedOut as error:
-        logs = " and ".join(
-            f"{node.name}/pods/kube-system_{component}-*" for component in components
-        )
+        logs = " and ".join(f"{node.name}/pods/kube-system_{name}-*" for name in components)
         last_words: list[str] = []
         with contextlib.suppress(KubedrillError):  # the node may be gone
             for crash in crash_loops.find_crashes(node):
-                last_words += [
-                    f"{crash.part}, started again {crash.times} times, said: {line}"
-                    for line in crash.words
-                ]
+                speaker = f"{crash.part}, started again {crash.times} times,"
+                last_words += [f"{speaker} said: {line}" for line in crash.words]
         raise TimedOut(
             error.what,
             evidence=[*error.evidence, *last_words],
@@ -164,9 +158,8 @@ class FirstControlPlane:
             what=f"kubeadm on {leader.name}",
         ).stdout
         name = self.context.spec.name
-        standalone = kubeconfig.standalone(
-            name, text, f"https://{self.api_host}:{self.api_port}", self.proxy
-        )
+        server = f"https://{self.api_host}:{self.api_port}"
+        standalone = kubeconfig.standalone(name, text, server, self.proxy)
         return Kube(standalone, timeout=self.context.limit(5)), kubeconfig.authority(name, text)
 
     def await_ready_api(
@@ -212,9 +205,7 @@ class FirstControlPlane:
             self._run_phases_at_once(node, api_and_ca, pool, kubelet_started, balancer)
 
     def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
-        """Run `kubeadm init` on a slow node: first etcd and the API server alone,
-        then all other phases.
-        """
+        """Run `kubeadm init` on a slow node: first etcd and the API server, then all the rest."""
         with self.context.step(f"{node.name}: kubeadm init: etcd and API server"):
             self.context.run_kubeadm(node, init_phases.BEGIN, part="-begin")
             api_and_ca.set_result(self.await_api(node, init_phases.SUPER_ADMIN_CONF))
@@ -326,16 +317,14 @@ class FirstControlPlane:
         On slow nodes, a pod may end a few times and still succeed (see init_phases). Crash loops
         are ignored in an existing cluster, whose pods have ended with each restart of the cluster.
         """
-        is_new_node, read_numbers = not self.context.has_joined(node), itertools.count(1)
-        restart_limit = (
-            crash_loops.TIMES if not self.context.has_slow_nodes() else crash_loops.SLOW_TIMES
-        )
+        is_new_node = not self.context.has_joined(node)
+        are_slow = self.context.has_slow_nodes()
+        restart_limit = crash_loops.SLOW_TIMES if are_slow else crash_loops.TIMES
+        read_numbers = itertools.count(1)
+        reads_per_check = max(1, round(_CRASH_CHECK_SECONDS / every))
 
         def read_unless_crashing() -> T:
-            if (
-                is_new_node
-                and next(read_numbers) % max(1, round(_CRASH_CHECK_SECONDS / every)) == 0
-            ):
+            if is_new_node and next(read_numbers) % reads_per_check == 0:
                 crash_loops.require_no_crash_loop(node, restart_limit)
             return read()
 
@@ -359,8 +348,7 @@ class FirstControlPlane:
             )
 
     def _await_system_namespace(self, node: Node, api: Kube) -> None:
-        """Wait until the API server has created the namespace kube-system,
-        which it does as soon as it serves.
+        """Wait for the namespace kube-system, which the API server creates as soon as it serves.
 
         Meanwhile, create the priority classes of the API server, unless the user has changed what
         it creates.
@@ -385,9 +373,7 @@ class FirstControlPlane:
             )
 
     def _start_controllers(self, node: Node, api: Kube) -> None:
-        """Start the controllers once their RBAC roles exist and the API server no longer
-        makes them wait.
-        """
+        """Start the controllers once their RBAC roles exist, and the API will not delay them."""
         if init_phases.makes_usual_roles(self.context.spec):
             result = node.run([*init_phases.BOOTSTRAP, "true"], check=False)
             if result.status == 0:
@@ -419,25 +405,16 @@ class FirstControlPlane:
         The provisioner of volumes is applied with it: another kubectl after `up` would delay the
         first application.
         """
-        manifest = network.flannel_manifest(
-            self.context.spec,
-            self.flannel_image,
-            self.context.addresses.endpoint(self.context.spec),
-        )
+        spec = self.context.spec
+        endpoint = self.context.addresses.endpoint(spec)
+        manifest = network.flannel_manifest(spec, self.flannel_image, endpoint)
         if find(self.parts, VOLUMES):
             manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
         # The manifest is our own, so kubectl need not validate it. For that, the API server would
         # have to describe all resources that it knows: a third of a second of a core, when cores
         # are scarcest.
-        command = [
-            "kubectl",
-            "--kubeconfig",
-            init_phases.SUPER_ADMIN_CONF,
-            "apply",
-            "--validate=false",
-            "-f",
-            "-",
-        ]
+        kubectl = ["kubectl", "--kubeconfig", init_phases.SUPER_ADMIN_CONF]
+        command = [*kubectl, "apply", "--validate=false", "-f", "-"]
         with self.context.step("flannel applied"):
             # On slow nodes, etcd may be too busy for some of the objects.
             retry.retry_until_answered(

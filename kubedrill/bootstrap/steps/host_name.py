@@ -1,6 +1,4 @@
-"""The name by which pods and nodes reach the host: an entry in CoreDNS,
-and one in /etc/hosts of each node.
-"""
+"""Let pods and nodes reach the host by name, with entries in CoreDNS and in /etc/hosts."""
 
 from __future__ import annotations
 
@@ -56,8 +54,8 @@ def with_name(corefile: str, host: str) -> str:
 
 def find_block(corefile: str) -> str:
     """Return the block that `with_name` has added to a Corefile; '' if it has none."""
-    found = re.search(rf"^{re.escape(NAME)}:53 .*?^}}\n", corefile, re.MULTILINE | re.DOTALL)
-    return found[0] if found else ""
+    block = re.search(rf"^{re.escape(NAME)}:53 .*?^}}\n", corefile, re.MULTILINE | re.DOTALL)
+    return block[0] if block else ""
 
 
 def add_to_coredns(api: Kube, host: str) -> bool:
@@ -81,11 +79,10 @@ def add_to_node(node: Node, host: str, *, virtual: bool) -> None:
     A container gets it again at each boot.
     """
     line = f"{host} {NAME}"
-    at_boot = "" if virtual else f" && printf '%s\\n' 'w+ /etc/hosts - - - - {line}\\n' >{_AT_BOOT}"
-    node.run(
-        ["sh", "-c", f"grep -qF {NAME} /etc/hosts || {{ echo '{line}' >>/etc/hosts{at_boot}; }}"],
-        show=False,
-    )
+    append = f"echo '{line}' >>/etc/hosts"
+    if not virtual:
+        append += f" && printf '%s\\n' 'w+ /etc/hosts - - - - {line}\\n' >{_AT_BOOT}"
+    node.run(["sh", "-c", f"grep -qF {NAME} /etc/hosts || {{ {append}; }}"], show=False)
 
 
 class HostName:
@@ -96,27 +93,22 @@ class HostName:
 
     def __init__(self, context: BringUpContext, node: Node, *, is_docker_remote: bool) -> None:
         self._context = context
-        self._address = (
-            ""
-            if context.spec.kind.elsewhere
-            else find_address(node, context.addresses.gateway, is_docker_remote=is_docker_remote)
-        )
+        gateway = context.addresses.gateway
+        self._address = ""
+        if not context.spec.kind.elsewhere:
+            self._address = find_address(node, gateway, is_docker_remote=is_docker_remote)
         # Pods that have IPv6 alone reach the host at the first address of the nodes' subnet.
-        self._address_for_pods = context.spec.in_families(
-            self._address, str(ipv6.subnet(context.addresses.gateway)[1])
-        )[0]
+        ipv6_gateway = str(ipv6.subnet(gateway)[1])
+        self._address_for_pods = context.spec.in_families(self._address, ipv6_gateway)[0]
 
     def add_to_new_coredns(self, api: Kube, has_kubeadm_ended: Callable[[], bool]) -> None:
-        """Add the name as soon as kubeadm has created the Corefile,
-        so that the first pods of CoreDNS start with it.
-        """
+        """Add the name as soon as the Corefile exists, so that CoreDNS starts with it."""
 
         def try_to_add() -> bool:
             is_last_try = has_kubeadm_ended()
             with contextlib.suppress(ApiUnavailable):
-                return (
-                    not self._address or add_to_coredns(api, self._address_for_pods) or is_last_try
-                )
+                if not self._address or add_to_coredns(api, self._address_for_pods):
+                    return True
             return is_last_try
 
         self._context.wait(
@@ -132,7 +124,9 @@ class HostName:
 
         A cluster works without the name, so a failure is only reported.
         """
-        for node in nodes if self._address else ():
+        if not self._address:
+            return
+        for node in nodes:
             try:
                 add_to_node(node, self._address, virtual=self._context.spec.kind.virtual)
             except CommandFailed as error:

@@ -119,17 +119,17 @@ class Joins:
             return
         has_own_log_level = "log-level" in self._context.spec.extra_args.get("etcd", {})
         logs_successes = not self._context.has_slow_nodes() and not has_own_log_level
-        source, command = (node, etcd.LOG) if logs_successes else (leader, etcd.LIST)
+        source = node if logs_successes else leader
+        command = etcd.LOG if logs_successes else etcd.LIST
 
         def check_vote(result: Result) -> CheckResult:
             if join.done():
                 join.result()
                 return True, f"{node.name} has joined"
-            is_voting = (
-                etcd.votes(result.stdout)
-                if logs_successes
-                else etcd.started(result.stdout, node.name)
-            )
+            if logs_successes:
+                is_voting = etcd.votes(result.stdout)
+            else:
+                is_voting = etcd.started(result.stdout, node.name)
             return is_voting, f"etcd says: {result.output[-300:] or 'nothing'}"
 
         # kubeadm's own time limit is shorter, and its error has the output.
@@ -147,8 +147,7 @@ class Joins:
             self._run_last_phases(node, join_phases.AT_LAST)
 
     def wake_kubelet(self, node: Node, join: Future[None]) -> None:
-        """Restart the kubelet of a joining control plane once the node's own API server accepts
-        the kubelet's token.
+        """Restart a joining control plane's kubelet once its own API server accepts its token.
 
         Since Kubernetes 1.35, the kubelet bootstraps against that API server, which cannot serve
         before the node's member of etcd does: 10 s after the kubelet's start. By then the kubelet's
@@ -188,9 +187,7 @@ class Joins:
                 node.run(["systemctl", "restart", "kubelet"])
 
     def _join_with_held_kubelet(self, node: Node, api_ready: threading.Event) -> None:
-        """Run `kubeadm join` at once, and let the kubelet request its certificate only when
-        the API is ready.
-        """
+        """Run `kubeadm join` at once, but hold the kubelet back until the API is ready."""
         pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
         join = pool.submit(self._run_last_phases, node, join_phases.WHOLE)
         pool.shutdown(wait=False)
@@ -217,15 +214,17 @@ class Joins:
 
         `markers` are paths of empty files.
         """
-        context, spec = self._context, self._context.spec
+        context = self._context
+        spec = context.spec
         config = kubeadm_config.join_config(
             spec, key, context.addresses, context.read_node_facts(), context.secrets
         )
         files = [
             File(kubeadm_config.JOIN_CONFIG, config, 0o600),
             File(kubeadm_config.DISCOVERY_FILE, discovery, 0o600),
+            node_specs.closed_services(spec),
         ]
-        files += [node_specs.closed_services(spec), *(File(marker, "") for marker in markers)]
+        files += [File(marker, "") for marker in markers]
         if key.startswith("control-plane"):
             files += context.list_patches(node)
         if node.name in context.reset and spec.has_flannel:

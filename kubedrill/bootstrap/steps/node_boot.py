@@ -17,7 +17,8 @@ def create_node(
     context: BringUpContext, key: str, images: NodeImages, published_port: int | None
 ) -> Node:
     """Create a node with the settings of its service, and with its own kubelet if it has one."""
-    spec, addresses = context.spec, context.addresses
+    spec = context.spec
+    addresses = context.addresses
     with context.step(f"{kubeadm_config.node_name(spec, key)}: started"):
         node_spec = node_specs.node_spec(spec, key, addresses, images, published_port)
         node = context.provider.create_node(spec.name, node_spec)
@@ -29,11 +30,8 @@ def create_node(
         elif proxy_settings := node_specs.containerd_proxy(spec, addresses, images.proxy):
             node.write([proxy_settings])
             # systemd may have read its units and started containerd before the file existed.
-            _await_service(
-                context,
-                node,
-                ["sh", "-c", "systemctl daemon-reload && systemctl restart containerd"],
-            )
+            restart = "systemctl daemon-reload && systemctl restart containerd"
+            _await_service(context, node, ["sh", "-c", restart])
         else:
             _await_service(context, node, ["systemctl", "start", "containerd"])
 

@@ -23,15 +23,15 @@ _DNS_SECONDS = 120
 def await_agents(context: BringUpContext, api: Kube) -> None:
     """Wait until the plugin's agents and all nodes are ready. Its other pods may need CoreDNS."""
     nodes = [node_name(context.spec, key) for key in context.spec.node_keys()]
-    told: set[str] = set()
+    reported_progress: set[str] = set()
 
     def check(cluster: ClusterSnapshot) -> CheckResult:
         if cluster.plugin and cluster.plugin.agents:
             are_ready, progress = checks.workloads_ready(cluster.plugin.agents)
             if not are_ready:
                 is_counted = all(agent.desired for agent in cluster.plugin.agents)
-                if is_counted and progress not in told:
-                    told.add(progress)
+                if is_counted and progress not in reported_progress:
+                    reported_progress.add(progress)
                     context.console.say(f"waiting for {progress}")
                 return False, progress
         return checks.nodes_ready(cluster.nodes, nodes)

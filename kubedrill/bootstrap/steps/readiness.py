@@ -51,10 +51,8 @@ def await_ready_cluster(
     spec = context.spec
     nodes = [node_name(spec, key) for key in spec.node_keys()]
     has_flannel = spec.has_flannel
-    check_nodes, check_all = (
-        checks.nodes_able(nodes),
-        checks.cluster_ready(nodes, flannel=has_flannel),
-    )
+    check_nodes = checks.nodes_able(nodes)
+    check_all = checks.cluster_ready(nodes, flannel=has_flannel)
     namespaces = ("kube-system", FLANNEL_NAMESPACE)
     missing_pods = MissingPods(
         api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY
@@ -79,9 +77,17 @@ def await_ready_cluster(
             flannel.restart_where_stuck(cluster.nodes, api.pods(FLANNEL_NAMESPACE))
         return is_ready, reason
 
-    explain_plugin = (
-        (lambda: None) if has_flannel else plugin_readiness.explain_failure(context, api)
-    )
+    explanations = [find_known_cause]
+    if not has_flannel:
+        explanations.append(plugin_readiness.explain_failure(context, api))
+    explanations.append(missing_pods.why)
+
+    def explain_failure() -> KubedrillError | None:
+        for explain in explanations:
+            if error := explain():
+                return error
+        return None
+
     with context.step(checks.goal(flannel=has_flannel)):
         context.wait(
             check_cluster,
@@ -90,5 +96,5 @@ def await_ready_cluster(
             every=0.1 if has_flannel else 1,
             what="a cluster that is ready",
             transient=(ApiUnavailable,),
-            because=lambda: find_known_cause() or explain_plugin() or missing_pods.why(),
+            because=explain_failure,
         )

@@ -18,7 +18,7 @@ _UNKNOWN_FIELD = re.compile(r'unknown field \\?"([^"\\]+)')
 _WARNING = re.compile(r"^W\d{4} .*?\] (.*)", re.MULTILINE)
 _REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 _SERVING = "spec.signerName=kubernetes.io/kubelet-serving"
-_KUBELETS = 60
+_KUBELET_SECONDS = 60
 
 
 def has_any(spec: ClusterSpec) -> bool:
@@ -37,13 +37,10 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     contents = dict(spec.imported.contents)
     control_planes = [node for node in existing.values() if node.role == "control-plane"]
     if control_planes and spec.imported.files:
-        current_files = text_files.read(
-            control_planes[0],
-            *(path for path in spec.imported.files if not path.startswith("/var/log/")),
-        )
-        contents = dict.fromkeys(spec.imported.files, "") | {
-            path: current_files[path].decode() for path in current_files
-        }
+        paths = [path for path in spec.imported.files if not path.startswith("/var/log/")]
+        current_files = text_files.read(control_planes[0], *paths)
+        contents = dict.fromkeys(spec.imported.files, "")
+        contents |= {path: data.decode() for path, data in current_files.items()}
     if spec.imported.files.keys() - contents.keys():
         raise KubedrillError(
             f"{spec.name} needs files that no node has any more",
@@ -53,29 +50,23 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
 
 
 def add_lines(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterSpec:
-    """Return the stored spec with the line numbers of the user's file, which errors name,
-    but which are not stored.
-    """
+    """Add the line numbers of the user's file to a stored spec, so that errors can name them."""
     imported = stored_spec.imported.model_copy(update={"lines": requested_spec.imported.lines})
     return stored_spec.model_copy(update={"imported": imported}) if imported.lines else stored_spec
 
 
 def validate(context: BringUpContext, node: Node) -> None:
     """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning."""
-    if not (
-        context.spec.imported.is_kubeadms
-        or {"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys()
-    ):
+    has_fields = bool({"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys())
+    if not has_fields and not context.spec.imported.is_kubeadms:
         return
-    result = node.run(
-        ["kubeadm", "config", "validate", "--config", INIT_CONFIG],
-        check=False,
-        timeout=context.limit(60),
-    )
+    command = ["kubeadm", "config", "validate", "--config", INIT_CONFIG]
+    result = node.run(command, check=False, timeout=context.limit(60))
     output = context.console.redacted(result.output)
     problems = []
     for field in dict.fromkeys(_UNKNOWN_FIELD.findall(output)):
-        location = context.spec.imported.lines.get(re.split(r"[.\[]", field)[0], "extraArgs")
+        top_field = re.split(r"[.\[]", field)[0]
+        location = context.spec.imported.lines.get(top_field, "extraArgs")
         problems.append(f"{location}: Kubernetes {context.spec.version()} has no field {field}")
     if problems or result.status != 0:
         raise InvalidSpec(
@@ -109,13 +100,12 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
         return unreached_nodes
 
     try:
-        what = "`kubectl logs` on each node"
         context.wait(
             reach_kubelets,
             _are_all_reached,
-            within=_KUBELETS,
+            within=_KUBELET_SECONDS,
             every=0.5,
-            what=what,
+            what="`kubectl logs` on each node",
             transient=(ApiUnavailable,),
         )
     except TimedOut as error:
@@ -131,9 +121,7 @@ def _are_all_reached(unreached: list[str]) -> tuple[bool, str]:
 
 
 def _list_pending(api: Kube, nodes: list[str]) -> list[str]:
-    """Return the names of the open requests for serving certificates that the cluster's own
-    kubelets have made.
-    """
+    """Return the names of the open requests for serving certificates by these nodes' kubelets."""
     users = {f"system:node:{node}" for node in nodes}
     requests = api.items(_REQUESTS, fieldSelector=_SERVING)
     return [
