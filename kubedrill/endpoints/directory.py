@@ -16,7 +16,8 @@ DEFAULT = "default"
 NAMES = (DEFAULT, "kubeadm", "keepalived", "kubespray")
 SHIPPED = Path(__file__).parent / "setups"
 GUIDE = "see docs/test-your-load-balancer.md"
-_MOST_ENTRIES, _MOST_KIB = 200, 256
+_MOST_ENTRIES = 200
+_MOST_KIB = 256
 _PLACEHOLDER = re.compile(r"^[^#!\"']*?(\{\{.*?\}\}|\{%|<[A-Za-z][\w -]*>)")
 
 
@@ -59,17 +60,22 @@ def read(name: str) -> SetUp:
 def _read(name: str, directory: Path) -> SetUp:
     paths = _list_paths(directory)
     parts = SetUpParts({path: _peek(directory / path) for path in paths})
-    mains = parts.list_keepalived() or [""]
-    nodes = {main: _read_files(directory, parts.collect(main)) for main in mains}
-    used = {source.path for files in nodes.values() for source in files.values()}
-    parts.require_used(used)
-    if not used:
+    keepalived_files = parts.list_keepalived() or [""]
+    files_by_node = {
+        keepalived: _read_files(directory, parts.collect(keepalived))
+        for keepalived in keepalived_files
+    }
+    used_paths = {source.path for files in files_by_node.values() for source in files.values()}
+    parts.require_used(used_paths)
+    if not used_paths:
         names = ", ".join(MAIN_FILES.values())
         raise InvalidSpec(f"{name} has none of these files: {names}", todo=[GUIDE])
-    for_all_nodes = [main for main in mains if not list_node_words(main)]
-    common = nodes.pop(for_all_nodes[0]) if for_all_nodes else {}
-    unused = tuple(path for path in paths if path not in used)
-    return SetUp(name, directory, tuple(nodes.values()), common, unused)
+    for_all_nodes = [
+        keepalived for keepalived in keepalived_files if not list_node_words(keepalived)
+    ]
+    common = files_by_node.pop(for_all_nodes[0]) if for_all_nodes else {}
+    unused = tuple(path for path in paths if path not in used_paths)
+    return SetUp(name, directory, tuple(files_by_node.values()), common, unused)
 
 
 def _list_paths(directory: Path) -> list[str]:

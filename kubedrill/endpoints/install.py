@@ -30,8 +30,8 @@ _LINES = 6
 def require_possible(spec: ClusterSpec) -> None:
     """Raise FaultRefused if a cluster cannot get another endpoint."""
     if spec.kind is not KINDS[CONTAINERS]:
-        what = f"--endpoint needs nodes that are containers, and these are {spec.kind.plural}"
-        raise FaultRefused(what, todo=[OF_CONTAINERS])
+        problem = f"--endpoint needs nodes that are containers, and these are {spec.kind.plural}"
+        raise FaultRefused(problem, todo=[OF_CONTAINERS])
     if spec.ip_family != "ipv4":
         raise FaultRefused("--endpoint needs a cluster with IPv4 alone", todo=[FRESH])
     if spec.hollow:
@@ -128,25 +128,27 @@ class SwapEndpoint:
             node.run(["tar", "--extract", "--file", ARCHIVE, "--directory", HOME], timeout=120)
         node.run(["sh", f"{HOME}/prepare.sh"], timeout=60)
         for program in host.programs:
-            check = node_files.command_of(program, host, only_check=True)
-            # keepalived 2.2.7 sends itself SIGTERM when it checks a script of another user.
-            argv = ["env", "--ignore-signal=TERM", f"--chdir={FILES}", *ENVIRONMENT, *check]
-            result = node.run(argv, check=False, timeout=60)
-            if result.status == 0:
-                continue
-            lines = quote(result.output, program, host)
-            if program == KEEPALIVED and lines and not any(map(_MISTAKE.search, lines)):
-                self.remarks.extend(f"keepalived says: {line}" for line in lines)
-                continue
-            lines.sort(key=lambda line: "WARNING" in line)
-            what = f"{program} rejects {host.files[MAIN_FILES[program]].path}"
-            todo = []
-            for script in host.instance.scripts if host.instance else ():
-                if f"script {script.name} since not found" in result.output:
-                    todo.append(
-                        f"put the script that {script.block.place} calls into the directory"
-                    )
-            raise FaultRefused(what, evidence=lines[:_LINES], todo=todo)
+            self._check_files(program, host)
+
+    def _check_files(self, program: str, host: Host) -> None:
+        """Let a program check its files, and raise FaultRefused if it rejects them."""
+        check = node_files.command_of(program, host, only_check=True)
+        # keepalived 2.2.7 sends itself SIGTERM when it checks a script of another user.
+        argv = ["env", "--ignore-signal=TERM", f"--chdir={FILES}", *ENVIRONMENT, *check]
+        result = self.cluster.node(host.node).run(argv, check=False, timeout=60)
+        if result.status == 0:
+            return
+        lines = quote(result.output, program, host)
+        if program == KEEPALIVED and lines and not any(map(_MISTAKE.search, lines)):
+            self.remarks.extend(f"keepalived says: {line}" for line in lines)
+            return
+        lines.sort(key=lambda line: "WARNING" in line)
+        todo = []
+        for script in host.scripts:
+            if f"script {script.name} since not found" in result.output:
+                todo.append(f"put the script that {script.block.place} calls into the directory")
+        problem = f"{program} rejects {host.main_path(program)}"
+        raise FaultRefused(problem, evidence=lines[:_LINES], todo=todo)
 
 
 def _require_unused(node: Runs, *, is_balancer: bool) -> None:
@@ -154,6 +156,6 @@ def _require_unused(node: Runs, *, is_balancer: bool) -> None:
     script = "for unit in keepalived nginx; do systemctl cat $unit >/dev/null && echo $unit; done"
     if not is_balancer:
         script += "; systemctl is-active --quiet haproxy && echo haproxy"
-    found = node.run(["sh", "-c", script], check=False, show=False, timeout=30).stdout.split()
-    if found:
-        raise FaultRefused(f"{node.name} has a {found[0]} of its own", todo=[FRESH])
+    programs = node.run(["sh", "-c", script], check=False, show=False, timeout=30).stdout.split()
+    if programs:
+        raise FaultRefused(f"{node.name} has a {programs[0]} of its own", todo=[FRESH])

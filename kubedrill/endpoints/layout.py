@@ -7,28 +7,35 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network
+from typing import NamedTuple
 
 from kubedrill.endpoints import proxies, syntax, vrrp
 from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.proxies import Proxy
 from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, Files
-from kubedrill.endpoints.vrrp import IPV4, Instance
+from kubedrill.endpoints.vrrp import IPV4, Instance, TrackedScript
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses
 
-BALANCER, PLANE, WORKER = "load-balancer", "control-plane", "worker"
+BALANCER = "load-balancer"
+PLANE = "control-plane"
+WORKER = "worker"
+# The network card of each node.
 CARD = "eth0"
 # For a layout without a cluster.
 EXAMPLE = Addresses(IPv4Network("172.28.0.0/24"))
 # Numbers in the subnet that no node has: for further floating addresses, and for other hosts.
-_SPARE, _NOWHERE = range(41, 61), 9
+_SPARE = range(41, 61)
+_NOWHERE = 9
 _MOST_NODES = 5
+# A directive `server` of HAProxy or nginx.
 _SERVER = re.compile(r"(?m)((?:^|[;{])[ \t]*server[ \t]+[^;{\n]+)")
 # Any address, the loopback, multicast, and masks.
 _SPECIAL = re.compile(r"(0|127|224|255)\.")
+# A word such as a name, an address or a port, and the length of a prefix if one follows.
 _WORD = re.compile(r"(?<![\w.])(\w(?:[\w.-]|(?<=\d)\\\.(?=\d))*)(/\d{1,2}\b(?!/))?")
 
 
@@ -44,6 +51,15 @@ class Host:
     def programs(self) -> list[str]:
         """The programs that run on the node."""
         return [program for program, name in MAIN_FILES.items() if name in self.files]
+
+    @property
+    def scripts(self) -> tuple[TrackedScript, ...]:
+        """The scripts that the node's keepalived tracks."""
+        return self.instance.scripts if self.instance else ()
+
+    def main_path(self, program: str) -> str:
+        """Return the path of a program's main file in the user's directory."""
+        return self.files[MAIN_FILES[program]].path
 
 
 @dataclass(frozen=True)
@@ -81,7 +97,8 @@ class Layout:
         """The ADDRESS:PORT to which requests for the cluster's own load balancer are led."""
         if self.is_local:
             return f"{self.addresses.node(self.hosts[0].node)}:{API_PORT}"
-        return f"{next(iter(self.floating), self.addresses.balancer)}:{self.port}"
+        address = self.floating[0] if self.floating else self.addresses.balancer
+        return f"{address}:{self.port}"
 
     @property
     def needs(self) -> dict[str, int]:
@@ -93,90 +110,166 @@ class Layout:
 
 def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> Layout:
     """Return the layout of a set-up in a cluster."""
-    given = [files for files in (*setup.of_nodes, setup.common) if files]
-    proxy = proxies.find(given[0])
-    first = vrrp.find(given[0], proxy.binds if proxy else ())
-    if first:
-        hosts, owners = _place_keepalived(given, first, proxy, bool(setup.common))
+    file_sets = [files for files in (*setup.of_nodes, setup.common) if files]
+    proxy = proxies.find(file_sets[0])
+    instance = vrrp.find(file_sets[0], proxy.binds if proxy else ())
+    owners: dict[str, str] = {}
+    if instance:
+        hosts, owners = _place_keepalived(file_sets, instance, proxy, bool(setup.common))
     elif proxy and proxy.is_local:
-        nodes = [f"{WORKER}-{number + 1}" for number in range(workers)]
-        hosts, owners = [Host(node, given[0], None) for node in nodes], {}
+        hosts = [Host(f"{WORKER}-{number + 1}", file_sets[0], None) for number in range(workers)]
     else:
-        hosts, owners = [Host(BALANCER, given[0], None)], {}
+        hosts = [Host(BALANCER, file_sets[0], None)]
     servers = proxy.servers if proxy else {}
-    if len(servers) > _MOST_NODES or (first and len(hosts) > _MOST_NODES):
+    if len(servers) > _MOST_NODES or (instance and len(hosts) > _MOST_NODES):
         raise InvalidSpec(f"{setup.name} names more than {_MOST_NODES} API servers or peers")
+
     planes = {server: f"{PLANE}-{number}" for number, server in enumerate(servers, 1)}
     mapper = _Mapper(addresses, proxy, planes, owners)
-    mapped = tuple(mapper.map_host(host) for host in hosts)
+    mapped_hosts = tuple(mapper.map_host(host) for host in hosts)
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
-    lines = [*_describe_hosts(hosts), *mapper.lines]
-    lines += _describe_missing(hosts) + _describe_assumptions(hosts)
-    for other in filter(None, map(proxies.find, given[1:])):
-        if proxy and (other.check, other.servers.keys()) != (proxy.check, servers.keys()):
-            lines.append(f"{other.place} has other servers or checks; advice is for {proxy.place}")
+
+    lines = [
+        *_describe_hosts(hosts),
+        *mapper.lines,
+        *_describe_missing(hosts),
+        *_describe_assumptions(hosts),
+        *_describe_other_proxies(proxy, file_sets[1:]),
+    ]
     if mapper.unmapped:
         lines.append(f"not mapped, so nothing is there: {', '.join(sorted(mapper.unmapped))}")
     if setup.unused:
         lines.append(f"not used, since no file names them: {', '.join(setup.unused)}")
-    served = tuple(planes.values()) or tuple(host.node for host in hosts)
-    floating = tuple(mapper.floating.values())
-    return Layout(setup.name, addresses, mapped, proxy, int(port), floating, served, tuple(lines))
+    return Layout(
+        setup.name,
+        addresses,
+        mapped_hosts,
+        proxy,
+        port=int(port),
+        floating=tuple(mapper.floating.values()),
+        planes=tuple(planes.values()) or tuple(host.node for host in hosts),
+        mapping=tuple(lines),
+    )
 
 
 def _place_keepalived(
-    given: Sequence[Files], first: Instance, proxy: Proxy | None, has_common: bool
+    file_sets: Sequence[Files], first: Instance, proxy: Proxy | None, has_common: bool
 ) -> tuple[list[Host], dict[str, str]]:
-    """Return the nodes that run keepalived, and the node of each peer's address."""
-    instances = [vrrp.find(files, first.addresses[:1]) or first for files in given]
-    for instance in instances:
-        if instance.addresses[0] != first.addresses[0]:
-            found = [f"{both.addresses[0]} in {both.block.place}" for both in (first, instance)]
-            todo = ["keep only the files of one load balancer in the directory"]
-            raise InvalidSpec(f"the floating addresses differ: {', '.join(found)}", todo=todo)
-    if proxy and (place := proxy.servers.get(first.addresses[0])):
+    """Return the nodes that run keepalived, and the node for each of the user's machines.
+
+    A machine is known by its source: its address, or else its number if no file has the address.
+    """
+    instances = [vrrp.find(files, first.addresses[:1]) or first for files in file_sets]
+    _require_one_floating_address(first, instances, proxy)
+    peers = _list_peers(instances)
+    servers = list(proxy.servers) if proxy else []
+    has_own_machines = _has_own_machines(proxy, peers)
+
+    hosts: dict[str, Host] = {}
+    for index, (files, instance) in enumerate(zip(file_sets, instances, strict=True)):
+        source = (
+            instance.source or _guess_source(files, instance, peers, servers, hosts) or str(index)
+        )
+        host = Host("", files, replace(instance, source=source))
+        if source in hosts:
+            paths = f"{hosts[source].main_path(KEEPALIVED)} and {host.main_path(KEEPALIVED)}"
+            raise InvalidSpec(f"{paths} are both for the node {source}")
+        hosts[source] = host
+
+    # Machines without files of their own run the last files, which are the common ones if any.
+    without_files = [peer for peer in peers if peer not in hosts]
+    if not first.peers and (has_common or len(file_sets) == 1):
+        machine_count = 2 if has_own_machines else max(len(servers) or 3, 2)
+        without_files += map(str, range(len(hosts), machine_count))
+    last_host = list(hosts.values())[-1]
+    hosts |= dict.fromkeys(without_files, last_host)
+
+    if has_own_machines:
+        owners = _assign_nodes(list(hosts), WORKER, servers=[])
+    else:
+        owners = _assign_nodes(list(hosts), PLANE, servers)
+    placed_hosts = [replace(host, node=owners[source]) for source, host in hosts.items()]
+    return sorted(placed_hosts, key=lambda host: host.node), owners
+
+
+def _require_one_floating_address(
+    first: Instance, instances: Sequence[Instance], proxy: Proxy | None
+) -> None:
+    """Raise unless all instances have the same address for the API, and no server has it."""
+    address = first.addresses[0]
+    for other in instances:
+        if other.addresses[0] != address:
+            raise InvalidSpec(
+                f"the floating addresses differ: {address} in {first.block.place}, "
+                f"{other.addresses[0]} in {other.block.place}",
+                todo=["keep only the files of one load balancer in the directory"],
+            )
+    if proxy and (place := proxy.servers.get(address)):
         todo = ["list each control plane by its own address"]
         raise InvalidSpec(f"{place}: this server has the floating address", todo=todo)
-    named = [address for instance in instances for address in (instance.source, *instance.peers)]
-    peers = list(filter(None, dict.fromkeys(named)))
-    servers = list(proxy.servers) if proxy else []
-    # A proxy that listens on the API servers' port, or at other addresses, has machines of its own.
-    is_elsewhere = peers and all(map(IPV4.fullmatch, servers)) and not set(peers) & set(servers)
-    is_apart = proxy is not None and (proxy.port == proxy.server_port or bool(is_elsewhere))
-    role = WORKER if is_apart else PLANE
-    # A node is known by its address, or by its number if no file tells that.
-    hosts: dict[str, Host] = {}
-    for index, (files, instance) in enumerate(zip(given, instances, strict=True)):
-        free = [peer for peer in peers if peer not in hosts]
-        likely = [peer for peer in free if peer not in instance.peers]
-        if len(instance.peers) >= 3:  # such a list has the node itself
-            likely += free
-        likely += [bind for bind in proxies.list_hosts(files)[0] if bind in set(servers) - {*hosts}]
-        source = instance.source or next(iter(likely), str(index))
-        if source in hosts:
-            paths = [both[MAIN_FILES[KEEPALIVED]].path for both in (hosts[source].files, files)]
-            raise InvalidSpec(f"{' and '.join(paths)} are both for the node {source}")
-        hosts[source] = last = Host("", files, replace(instance, source=source))
-    others = [peer for peer in peers if peer not in hosts]
-    if not first.peers and (has_common or len(given) == 1):
-        count = 2 if is_apart else max(len(servers) or 3, 2)
-        others += map(str, range(len(hosts), count))
-    hosts |= dict.fromkeys(others, last)
-    numbers = {}
-    if not is_apart:
-        numbers = {source: servers.index(source) + 1 for source in hosts if source in servers}
-    for source in hosts:
-        numbers.setdefault(source, min(set(range(1, len(hosts) + 2)) - set(numbers.values())))
-    owners = {source: f"{role}-{number}" for source, number in numbers.items()}
-    placed = [replace(host, node=owners[source]) for source, host in hosts.items()]
-    return sorted(placed, key=lambda host: host.node), owners
+
+
+def _list_peers(instances: Sequence[Instance]) -> list[str]:
+    """Return the address of each machine that keepalived's files name."""
+    addresses = []
+    for instance in instances:
+        addresses += [instance.source, *instance.peers]
+    return [address for address in dict.fromkeys(addresses) if address]
+
+
+def _has_own_machines(proxy: Proxy | None, peers: Sequence[str]) -> bool:
+    """Return whether the set-up runs on other machines than the control planes."""
+    if proxy is None:
+        return False
+    if proxy.port == proxy.server_port:  # beside an API server, that port would be taken
+        return True
+    are_comparable = bool(peers) and all(IPV4.fullmatch(server) for server in proxy.servers)
+    return are_comparable and set(peers).isdisjoint(proxy.servers)
+
+
+def _guess_source(
+    files: Files,
+    instance: Instance,
+    peers: Sequence[str],
+    servers: Sequence[str],
+    taken: Collection[str],
+) -> str:
+    """Return the likely address of a machine whose keepalived does not name it; '' if none."""
+    free_peers = [peer for peer in peers if peer not in taken]
+    candidates = [peer for peer in free_peers if peer not in instance.peers]
+    if len(instance.peers) >= 3:  # such a list has the node itself
+        candidates += free_peers
+    binds, _ = proxies.list_hosts(files)
+    candidates += [bind for bind in binds if bind in servers and bind not in taken]
+    return candidates[0] if candidates else ""
+
+
+def _assign_nodes(sources: Sequence[str], role: str, servers: Sequence[str]) -> dict[str, str]:
+    """Return a node for each machine. One that is an API server keeps its number among these."""
+    numbers = {source: servers.index(source) + 1 for source in sources if source in servers}
+    for source in sources:
+        free_numbers = set(range(1, len(sources) + 2)) - set(numbers.values())
+        numbers.setdefault(source, min(free_numbers))
+    return {source: f"{role}-{number}" for source, number in numbers.items()}
+
+
+def _describe_other_proxies(proxy: Proxy | None, file_sets: Sequence[Files]) -> list[str]:
+    """Return a line for each node whose proxy differs from that of the first node."""
+    lines = []
+    for files in file_sets:
+        other = proxies.find(files)
+        if not proxy or not other:
+            continue
+        if other.check != proxy.check or other.servers.keys() != proxy.servers.keys():
+            lines.append(f"{other.place} has other servers or checks; advice is for {proxy.place}")
+    return lines
 
 
 def _describe_hosts(hosts: Sequence[Host]) -> list[str]:
     nodes: dict[str, list[str]] = {}
     for host in hosts:
         for program in host.programs:
-            nodes.setdefault(host.files[MAIN_FILES[program]].path, []).append(host.node)
+            nodes.setdefault(host.main_path(program), []).append(host.node)
     return [f"{path} runs on {', '.join(names)}" for path, names in nodes.items()]
 
 
@@ -193,7 +286,8 @@ def _describe_assumptions(hosts: Sequence[Host]) -> list[str]:
     priorities = [host.instance.priority for host in hosts if host.instance]
     if len(set(priorities)) == 1:
         lines.append(f"all nodes have priority {priorities[0]}; if yours differ, add their files")
-    instance, (binds, _) = hosts[0].instance, proxies.list_hosts(hosts[0].files)
+    instance = hosts[0].instance
+    binds, _ = proxies.list_hosts(hosts[0].files)
     if instance and set(binds) & set(instance.addresses):
         lines.append("net.ipv4.ip_nonlocal_bind is 1; without it, a standby's proxy cannot start")
     return lines
@@ -208,8 +302,26 @@ def _has_host(subnet: str, hosts: Iterable[str]) -> bool:
     return False
 
 
+class _Target(NamedTuple):
+    """The address that replaces a host of the user's, and a few words on what is there."""
+
+    address: str
+    description: str
+
+
 class _Mapper:
-    """Rewrites the files of one node after the other, and keeps a line for each replacement."""
+    """Rewrites the files of one node after the other, and keeps a line for each replacement.
+
+    Args:
+        planes: the control plane for each server of the proxy.
+        owners: the node for each machine that runs keepalived.
+
+    Attributes:
+        floating: the replacement of each floating address.
+        ports: the replacement of each port.
+        unmapped: the addresses that stay as they are.
+        lines: the replacements in words, as an ordered set.
+    """
 
     def __init__(
         self,
@@ -218,82 +330,117 @@ class _Mapper:
         planes: Mapping[str, str],
         owners: Mapping[str, str],
     ) -> None:
-        self._addresses, self._planes, self._owners = addresses, planes, owners
-        self._api = (addresses.floating, "the API's address")
+        self._addresses = addresses
+        self._planes = planes
+        self._owners = owners
+        self._api = _Target(addresses.floating, "the API's address")
         self._dead = proxy.dead if proxy else ()
         self.unmapped: set[str] = set()
         self.floating: dict[str, str] = {}
         self.lines: dict[str, None] = {}
         self.ports = {}
         if proxy and proxy.server_port != API_PORT:
-            theirs, ours = str(proxy.server_port), str(API_PORT)
-            self.ports = {theirs: ours, ours: theirs}
-            self.lines[f"the ports {theirs} and {ours} change places"] = None
+            users_port = str(proxy.server_port)
+            api_port = str(API_PORT)
+            self.ports = {users_port: api_port, api_port: users_port}
+            self._note(f"the ports {users_port} and {api_port} change places")
 
     def map_host(self, host: Host) -> Host:
-        binds, remote = proxies.list_hosts(host.files)
-        # A proxy does not start with a name that it cannot resolve.
-        nowhere = str(self._addresses.subnet[_NOWHERE])
-        targets = {name: (nowhere, "nothing is there") for name in remote if not IPV4.match(name)}
-        targets |= dict.fromkeys(self._dead, (nowhere, "no control plane, so it stays dead"))
-        for name in binds:
-            is_floating = host.instance and not IPV4.fullmatch(name)
-            targets[name] = self._api if is_floating else self._target(host.node)
+        """Return a node whose files have the cluster's addresses, ports and network cards."""
+        binds, remote_hosts = proxies.list_hosts(host.files)
         nodes = {name: node for name, node in self._owners.items() if IPV4.fullmatch(name)}
         nodes |= self._planes
-        targets |= {name: self._target(node) for name, node in nodes.items()}
+        targets = self._choose_targets(host, nodes, binds, remote_hosts)
         words = dict(self.ports)
         if host.instance:
-            targets |= self._map_floating(host.instance)
             words |= {card: CARD for card in host.instance.cards if card != CARD}
-            self.lines |= {f"{card} -> {CARD}": None for card in words if card not in self.ports}
-        for name, (address, what) in targets.items():
-            self.lines[f"{name} -> {address} ({what})"] = None
-        hosts = {name: address for name, (address, _) in targets.items()}
-        own_view = hosts | self._trade_addresses(host, nodes, binds)
+        for word in words:
+            if word not in self.ports:
+                self._note(f"{word} -> {CARD}")
+        for name, target in targets.items():
+            self._note(f"{name} -> {target.address} ({target.description})")
+
+        addresses = {name: target.address for name, target in targets.items()}
+        own_addresses = addresses | self._trade_addresses(host, nodes, binds)
         files = {}
         for name, source in host.files.items():
-            # A list of servers means the same machines on each node.
+            # Every second piece is a directive `server`, which means the same machine on each node.
             pieces = _SERVER.split(source.text)
-            pieces[::2] = [self._rewrite(piece, own_view, words) for piece in pieces[::2]]
-            pieces[1::2] = [self._rewrite(piece, hosts, words) for piece in pieces[1::2]]
+            pieces[::2] = [self._rewrite(piece, own_addresses, words) for piece in pieces[::2]]
+            pieces[1::2] = [self._rewrite(piece, addresses, words) for piece in pieces[1::2]]
             files[name] = replace(source, text="".join(pieces))
         return replace(host, files=files)
+
+    def _choose_targets(
+        self,
+        host: Host,
+        nodes: Mapping[str, str],
+        binds: Sequence[str],
+        remote_hosts: Sequence[str],
+    ) -> dict[str, _Target]:
+        """Return the target of each host that a node's files name. A later rule overrides."""
+        targets = {}
+        nowhere = str(self._addresses.subnet[_NOWHERE])
+        for name in remote_hosts:
+            if not IPV4.match(name):  # a proxy does not start with a name that it cannot resolve
+                targets[name] = _Target(nowhere, "nothing is there")
+        for name in self._dead:
+            targets[name] = _Target(nowhere, "no control plane, so it stays dead")
+        for name in binds:
+            is_floating = host.instance and not IPV4.fullmatch(name)
+            targets[name] = self._api if is_floating else self._find_target(host.node)
+        for name, node in nodes.items():
+            targets[name] = self._find_target(node)
+        if host.instance:
+            targets |= self._map_floating(host.instance)
+        return targets
+
+    def _note(self, line: str) -> None:
+        self.lines[line] = None
 
     def _trade_addresses(
         self, host: Host, nodes: Mapping[str, str], binds: Sequence[str]
     ) -> dict[str, str]:
         """Return the addresses that differ because a node runs the files of another one."""
-        home = self._owners[host.instance.source] if host.instance else host.node
-        is_known = host.instance and host.instance.source in nodes
-        trade = {home: host.node, host.node: home} if is_known else {}
-        traded = {name: trade[node] for name, node in nodes.items() if node in trade}
+        # If a node runs another machine's files, these two trade their addresses in them.
+        partners = {}
+        if host.instance and host.instance.source in nodes:
+            home_of_files = self._owners[host.instance.source]
+            partners = {home_of_files: host.node, host.node: home_of_files}
+        traded = {name: partners[node] for name, node in nodes.items() if node in partners}
         traded |= {name: host.node for name in binds if name in nodes}
         for name, node in traded.items():
-            if node == host.node != nodes[name]:
-                self.lines[f"{name} is each node's own address, except in lists of servers"] = None
-        return {name: self._target(node)[0] for name, node in traded.items()}
+            if node == host.node and nodes[name] != host.node:
+                self._note(f"{name} is each node's own address, except in lists of servers")
+        return {name: self._find_target(node).address for name, node in traded.items()}
 
-    def _target(self, node: str) -> tuple[str, str]:
-        return self._addresses.balancer if node == BALANCER else self._addresses.node(node), node
+    def _find_target(self, node: str) -> _Target:
+        address = self._addresses.balancer if node == BALANCER else self._addresses.node(node)
+        return _Target(address, node)
 
-    def _map_floating(self, instance: Instance) -> dict[str, tuple[str, str]]:
-        free = [self._addresses.floating, *(str(self._addresses.subnet[n]) for n in _SPARE)]
+    def _map_floating(self, instance: Instance) -> dict[str, _Target]:
+        """Give each floating address one of the cluster's. The first is that of the API."""
+        spare_addresses = [str(self._addresses.subnet[number]) for number in _SPARE]
+        available = [self._addresses.floating, *spare_addresses]
         for address in instance.addresses:
-            if len(self.floating) == len(free):
+            if len(self.floating) == len(available):
                 raise InvalidSpec(f"{instance.block.place}: over {len(_SPARE)} floating addresses")
-            self.floating.setdefault(address, free[len(self.floating)])
-        targets = {name: (address, "not measured") for name, address in self.floating.items()}
-        return targets | {next(iter(targets)): self._api}
+            self.floating.setdefault(address, available[len(self.floating)])
+        targets = {
+            name: _Target(address, "not measured") for name, address in self.floating.items()
+        }
+        api_address = next(iter(self.floating))
+        targets[api_address] = self._api
+        return targets
 
     def _rewrite(self, text: str, hosts: Mapping[str, str], words: Mapping[str, str]) -> str:
         """Replace whole words in one pass, so that no replacement is replaced again."""
 
         def substitute(match: re.Match[str]) -> str:
-            # A pattern of grep may escape the dots.
-            word, prefix = match[1].replace("\\", ""), match[2] or ""
+            word = match[1].replace("\\", "")  # a pattern of grep may escape the dots
+            prefix = match[2] or ""
             if word not in hosts and _has_host(word + prefix, hosts):
-                self.lines[f"{word}{prefix} -> {self._addresses.subnet}"] = None
+                self._note(f"{word}{prefix} -> {self._addresses.subnet}")
                 return str(self._addresses.subnet)
             if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL.match(word):
                 self.unmapped.add(word + prefix)

@@ -17,17 +17,22 @@ from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import File
 
 HOME = "/var/lib/kubedrill-endpoint"
-FILES, ARCHIVE, ADDRESS_LOG = f"{HOME}/files", f"{HOME}/programs.tar", f"{HOME}/addresses.log"
+FILES = f"{HOME}/files"
+ARCHIVE = f"{HOME}/programs.tar"
+ADDRESS_LOG = f"{HOME}/addresses.log"
 ENVIRONMENT = (
     f"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{HOME}/bin",
     f"LD_LIBRARY_PATH={HOME}/lib",
 )
-_MAIN, _RELAY = "kubedrill-endpoint", "kubedrill-relay"
+# Names of systemd units.
+_MAIN = "kubedrill-endpoint"
+_RELAY = "kubedrill-relay"
 _UNITS = "/etc/systemd/system"
 _DROP_IN = f"{_UNITS}/haproxy.service.d/{_MAIN}.conf"
 _ENABLED = f"{_UNITS}/multi-user.target.wants/{_MAIN}.service"
 _NAT = "ip kubedrill_endpoint"
 _STREAM = "ngx_stream_module.so"
+# The paths of the files that kubedrill brings along, by their names.
 _PROVIDED = {
     _STREAM: f"{HOME}/nginx/modules/{_STREAM}",
     "mime.types": f"{HOME}/nginx/mime.types",
@@ -87,7 +92,7 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
         listen = f"TCP-LISTEN:{API_PORT},bind={layout.addresses.node(host.node)},fork,reuseaddr"
         connect = f"TCP:127.0.0.1:{layout.port},nodelay"
         commands[_RELAY] = ["/usr/bin/socat", f"{listen},nodelay,backlog=128", connect]
-    main = [
+    main_unit = [
         "[Unit]",
         f"Wants={' '.join(f'{name}.service' for name in commands)}",
         "[Service]",
@@ -99,14 +104,15 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
         f"{HOME}/guard.nft": firewall,
         # A container may not open as many files as the maxconn of a large server needs.
         f"{HOME}/limits.cfg": "global\n    no strict-limits\n",
-        f"{HOME}/prepare.sh": _prepare_script(layout, host),
-        f"{HOME}/network.sh": _network_script(layout, host),
+        f"{HOME}/prepare.sh": _render_prepare_script(layout, host),
+        f"{HOME}/network.sh": _render_network_script(layout, host),
         f"{HOME}/log-addresses.sh": _LOG_ADDRESSES,
-        f"{_UNITS}/{_MAIN}.service": "\n".join([*main, ""]),
+        f"{_UNITS}/{_MAIN}.service": "\n".join([*main_unit, ""]),
         _DROP_IN: f"[Unit]\nConditionPathExists=!{HOME}\n",
     }
     for name, command in commands.items():
-        texts[_DROP_IN if name == HAPROXY else f"{_UNITS}/{name}.service"] = _unit(name, command)
+        path = _DROP_IN if name == HAPROXY else f"{_UNITS}/{name}.service"
+        texts[path] = _render_unit(name, command)
     files = [File(path, text) for path, text in texts.items()]
     for name, source in host.files.items():
         # keepalived refuses a configuration that is executable.
@@ -153,7 +159,7 @@ def _is_relay(layout: Layout, host: Host) -> bool:
     return layout.is_local and host is layout.hosts[0]
 
 
-def _unit(name: str, command: list[str]) -> str:
+def _render_unit(name: str, command: list[str]) -> str:
     proxies = " haproxy.service nginx.service" if name == KEEPALIVED else ""
     return f"""\
 [Unit]
@@ -172,21 +178,16 @@ StandardError=inherit
 """
 
 
-def _prepare_script(layout: Layout, host: Host) -> str:
+def _render_prepare_script(layout: Layout, host: Host) -> str:
     """Return the script that loads the firewall, and adds what the files expect of their server."""
     if not host.files:
         return f"{_FUNCTIONS}enable ip_forward\n"
     user = vrrp.find_script_user(syntax.parse(KEEPALIVED, host.files))
+    # Each call is a function of _FUNCTIONS with its arguments.
     calls: list[tuple[str, ...]] = [("user", user)]
     if layout.floating:  # a proxy may listen on an address that its node does not hold yet
         calls.append(("enable", "ip_nonlocal_bind"))
-    known = dict(_PROVIDED)
-    for name, source in host.files.items():
-        known[name] = known[PurePosixPath(source.path).name] = f"{FILES}/{name}"
-    for source in host.files.values():
-        for path in _PATH.findall(syntax.drop_comments(source.text)):
-            if target := known.get(PurePosixPath(path).name):
-                calls.append(("link", target, path))
+    calls += _list_links(host)
     for program in host.programs:
         for line in syntax.parse(program, host.files).walk():
             calls += _list_needs(line, host)
@@ -199,6 +200,20 @@ def _prepare_script(layout: Layout, host: Host) -> str:
         if all(re.fullmatch(r"[\w/][\w/.+@-]*", word) for word in call):
             lines.append(" ".join(call))
     return "\n".join([*lines, ""])
+
+
+def _list_links(host: Host) -> list[tuple[str, ...]]:
+    """Return the calls of `link` that put files at the paths where the set-up expects them."""
+    paths_by_name = dict(_PROVIDED)
+    for name, source in host.files.items():
+        paths_by_name[name] = f"{FILES}/{name}"
+        paths_by_name[PurePosixPath(source.path).name] = f"{FILES}/{name}"
+    calls: list[tuple[str, ...]] = []
+    for source in host.files.values():
+        for expected_path in _PATH.findall(syntax.drop_comments(source.text)):
+            if actual_path := paths_by_name.get(PurePosixPath(expected_path).name):
+                calls.append(("link", actual_path, expected_path))
+    return calls
 
 
 def _list_needs(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
@@ -215,11 +230,13 @@ def _list_needs(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
     if line.name == "include" and paths:
         directory = PurePosixPath(paths[0]).parent
         names = [name for name in host.files if syntax.is_included(name, paths[0])]
-        return [("link", f"{FILES}/{n}", f"{directory}/{PurePosixPath(n).name}") for n in names]
+        return [
+            ("link", f"{FILES}/{name}", f"{directory}/{PurePosixPath(name).name}") for name in names
+        ]
     return []
 
 
-def _network_script(layout: Layout, host: Host) -> str:
+def _render_network_script(layout: Layout, host: Host) -> str:
     """Return the script that leads the clients of the cluster's own load balancer to the set-up.
 
     No script has that address, so none of their requests is redirected. For clients outside the

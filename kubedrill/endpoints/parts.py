@@ -14,6 +14,7 @@ from kubedrill.endpoints import syntax
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
 from kubedrill.errors import InvalidSpec
 
+# Patterns that show which program a file configures, and that it is that program's main file.
 _SIGNS = {
     KEEPALIVED: r"(?m)^[ \t]*(vrrp_instance|vrrp_script|global_defs)\b",
     NGINX: r"(?m)^[ \t]*(events|stream|upstream[ \t]+\S+)\s*\{",
@@ -35,9 +36,13 @@ class SetUpParts:
         self._texts = {path: syntax.drop_comments(text) for path, text in texts.items()}
         self._programs = {path: _recognize(path, text) for path, text in self._texts.items()}
         self._configs = [path for path in texts if self._programs[path] and _is_config(path)]
-        included = {path for main in self._configs for path in self._find_included(main, main)}
-        self._mains = [path for path in self._configs if path not in included]
-        self._mains = list(filter(self._can_start, self._mains))
+        included = set()
+        for config in self._configs:
+            included.update(self._find_included(config, config))
+        # The files with which a program starts.
+        self._mains = [
+            path for path in self._configs if path not in included and self._can_start(path)
+        ]
 
     def list_keepalived(self) -> list[str]:
         """Return the main files of keepalived. Each stands for a node."""
@@ -65,17 +70,20 @@ class SetUpParts:
         for path, program in self._programs.items():
             is_part = path in self._configs or (program and program not in running)
             if is_part and self._texts[path].split() not in used_texts:
-                if _TEMPLATE.search(path) or file_kinds.has_placeholder(self._texts[path]):
-                    what = f"{path} is a template for {program}, with variables that only you know"
-                    raise InvalidSpec(what, todo=[advise_rendered_file(program)])
-                loaded = "conf.d" if program == HAPROXY else "a directory that an `include` names"
-                todo = [
-                    f"if it is a node's whole file, save that text as NODE/{MAIN_FILES[program]}",
-                    f"if it adds to {MAIN_FILES[program]}, move it to {loaded}, beside that file",
-                    "if your servers do not have it, move it out of the directory",
-                ]
-                why = "nothing loads it" if path in self._configs else "is no plain .cfg or .conf"
-                raise InvalidSpec(f"{path} configures {program}, but {why}", todo=todo)
+                raise self._explain_unused(path, program)
+
+    def _explain_unused(self, path: str, program: str) -> InvalidSpec:
+        if _TEMPLATE.search(path) or file_kinds.has_placeholder(self._texts[path]):
+            problem = f"{path} is a template for {program}, with variables that only you know"
+            return InvalidSpec(problem, todo=[advise_rendered_file(program)])
+        drop_ins = "conf.d" if program == HAPROXY else "a directory that an `include` names"
+        todo = [
+            f"if it is a node's whole file, save that text as NODE/{MAIN_FILES[program]}",
+            f"if it adds to {MAIN_FILES[program]}, move it to {drop_ins}, beside that file",
+            "if your servers do not have it, move it out of the directory",
+        ]
+        reason = "nothing loads it" if path in self._configs else "is no plain .cfg or .conf"
+        return InvalidSpec(f"{path} configures {program}, but {reason}", todo=todo)
 
     def _can_start(self, path: str) -> bool:
         program = self._programs[path]
@@ -86,16 +94,20 @@ class SetUpParts:
     def _follow_references(self, main: str) -> dict[str, str]:
         """Return each file that a main file includes or names, also through others."""
         files: dict[str, str] = {}
-        others = [path for path in self._list_visible(main) if path not in self._configs]
-        waiting = [main]
-        for path in waiting:
-            found = {_name_beside(other, main): other for other in self._find_included(path, main)}
+        candidates = [path for path in self._list_visible(main) if path not in self._configs]
+        candidate_names = {basename(path) for path in candidates}
+        queue = [main]
+        for path in queue:  # the queue grows meanwhile
+            referenced = {
+                _name_beside(other, main): other for other in self._find_included(path, main)
+            }
+            included_names = {basename(name) for name in referenced}
             words = set(re.findall(r"[\w.+@-]+", self._texts[path])) - MAIN_FILES.keys()
-            for name in sorted(words & set(map(basename, others)) - set(map(basename, found))):
-                namesakes = [other for other in others if basename(other) == name]
-                found[name] = self._find_nearest(namesakes, main)
-            waiting += [other for other in found.values() if other not in waiting]
-            files |= found
+            for name in sorted((words & candidate_names) - included_names):
+                namesakes = [other for other in candidates if basename(other) == name]
+                referenced[name] = self._find_nearest(namesakes, main)
+            queue += [other for other in referenced.values() if other not in queue]
+            files |= referenced
         return files
 
     def _list_visible(self, main: str) -> list[str]:
@@ -109,15 +121,18 @@ class SetUpParts:
         return [path for path in self._texts if not path.startswith(tuple(foreign))]
 
     def _find_included(self, path: str, main: str) -> list[str]:
+        """Return the files that a file includes, if the program starts with this main file."""
         program = self._programs[main]
-        patterns = re.findall(r"\binclude\s+[\"']?([^\s;\"']+)", self._texts[path])
-        found = []
-        for pattern in syntax.HAPROXY_DROP_INS if program == HAPROXY else patterns:
-            for other, its_program in self._programs.items():
-                is_meant = syntax.is_included(_name_beside(other, main), pattern)
-                if is_meant and other != path and its_program in (program, ""):
-                    found.append(other)
-        return found
+        patterns: Sequence[str] = syntax.HAPROXY_DROP_INS
+        if program != HAPROXY:
+            patterns = re.findall(r"\binclude\s+[\"']?([^\s;\"']+)", self._texts[path])
+        included = []
+        for pattern in patterns:
+            for other, other_program in self._programs.items():
+                matches = syntax.is_included(_name_beside(other, main), pattern)
+                if matches and other != path and other_program in (program, ""):
+                    included.append(other)
+        return included
 
     def _find_nearest(self, paths: Sequence[str], main: str) -> str:
         """Return the path that shares the most directories with a main file, and then words."""
@@ -159,4 +174,5 @@ def _is_config(path: str) -> bool:
 
 
 def _name_beside(path: str, main: str) -> str:
+    """Return a path without the directories that it shares with a main file."""
     return path.removeprefix(commonpath([dirname(path), dirname(main)])).lstrip("/")

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 
 _HIDDEN = "***"
+# Patterns of what stands before a password.
 _BEFORE = (
     r"\bauth_pass[ \t]+",
     r"\bauth[ \t]+[^\s:]+:",
@@ -27,8 +28,12 @@ def hide_in_file(text: str) -> str:
 
 def hide_in_output(output: str, texts: Iterable[str]) -> str:
     """Return what a program has printed, without the passwords that these files have."""
-    found = {match[2].strip("\"'") for text in texts for match in _PASSWORD.finditer(text)}
-    found |= {password.partition("@")[0] for password in found}
-    for password in sorted(filter(None, found), key=len, reverse=True):
+    passwords = set()
+    for text in texts:
+        for match in _PASSWORD.finditer(text):
+            password = match[2].strip("\"'")
+            # In a URL, the host follows the password.
+            passwords |= {password, password.partition("@")[0]}
+    for password in sorted(passwords - {""}, key=len, reverse=True):
         output = re.sub(rf"(?<![\w.]){re.escape(password)}(?!\w)", _HIDDEN, output)
     return output

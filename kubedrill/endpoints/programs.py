@@ -39,17 +39,20 @@ def fetch(node: Node, say: Callable[[str], None]) -> Path:
     return fetch_tar(node, say, "endpoint", _FETCH, "keepalived and nginx")
 
 
-def fetch_tar(node: Node, say: Callable[[str], None], name: str, script: str, what: str) -> Path:
+def fetch_tar(
+    node: Node, say: Callable[[str], None], name: str, script: str, description: str
+) -> Path:
     """Return the cached /build/programs.tar that a script makes in the image of nodes."""
-    return fetch_in_image(Docker().inspect_container(node.name)["Image"], say, name, script, what)
+    image = Docker().inspect_container(node.name)["Image"]
+    return fetch_in_image(image, say, name, script, description)
 
 
 def fetch_in_image(
-    image: str, say: Callable[[str], None], name: str, script: str, what: str
+    image: str, say: Callable[[str], None], name: str, script: str, description: str
 ) -> Path:
     """Return the cached /build/programs.tar that a script makes in an image."""
     target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
-    report = cache.timed(say, f"fetching {what}", f"fetched {what}")
+    report = cache.timed(say, f"fetching {description}", f"fetched {description}")
 
     def make(file: Path) -> None:
         argv = ["sh", "-c", script]
@@ -59,7 +62,7 @@ def fetch_in_image(
         return cache.ensure(target, make, report)
     except CommandFailed as error:
         raise BuildFailed(
-            f"{what} could not be fetched; nothing was changed",
+            f"{description} could not be fetched; nothing was changed",
             evidence=error.output.splitlines()[-5:],
             todo=["check that containers reach the distribution's archive, or set HTTP_PROXY"],
         ) from error

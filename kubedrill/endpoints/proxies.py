@@ -8,7 +8,15 @@ from dataclasses import dataclass, field, replace
 
 from kubedrill.endpoints import syntax
 from kubedrill.endpoints.directory import GUIDE
-from kubedrill.endpoints.syntax import HAPROXY, MAIN_FILES, NGINX, Directive, Files, after, number
+from kubedrill.endpoints.syntax import (
+    HAPROXY,
+    MAIN_FILES,
+    NGINX,
+    Directive,
+    Files,
+    parse_number,
+    word_after,
+)
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT
 
@@ -72,8 +80,9 @@ class Proxy:
 
     def locate(self, setting: str) -> str:
         """Return the file and line of a setting. A default counts as the first server's."""
-        found = [line for line in self.lines if {*setting.split()} <= {line.name, *line.words}]
-        return found[-1].place if found else self.place
+        keywords = set(setting.split())
+        matching_lines = [line for line in self.lines if keywords <= {line.name, *line.words}]
+        return matching_lines[-1].place if matching_lines else self.place
 
     @property
     def is_local(self) -> bool:
@@ -83,46 +92,61 @@ class Proxy:
 
 def find(files: Files) -> Proxy | None:
     """Return the proxy of the API; None if there is no file of a proxy."""
-    given = [files[name].path for name in (MAIN_FILES[HAPROXY], MAIN_FILES[NGINX]) if name in files]
-    if not given:
+    paths = [files[name].path for name in (MAIN_FILES[HAPROXY], MAIN_FILES[NGINX]) if name in files]
+    if not paths:
         return None
-    found = _of_haproxy(syntax.parse(HAPROXY, files)) + _of_nginx(syntax.parse(NGINX, files))
-    usual = [proxy for proxy in found if API_PORT in (proxy.server_port, proxy.port)]
-    usual.sort(key=lambda proxy: proxy.server_port != API_PORT)
-    first_of_each = list({proxy.program: proxy for proxy in reversed(usual)}.values())
-    likely = first_of_each or [proxy for proxy in found if _API_NAME.search(proxy.name)] or found
-    if len(likely) > 1:
+    haproxy = syntax.parse(HAPROXY, files)
+    nginx = syntax.parse(NGINX, files)
+    candidates = _select_likely(_list_haproxy_backends(haproxy) + _list_nginx_upstreams(nginx))
+    if len(candidates) > 1:
         raise InvalidSpec(
             "several backends may be that of the API servers",
-            evidence=[f"{proxy.place}: {proxy.name}" for proxy in likely],
+            evidence=[f"{proxy.place}: {proxy.name}" for proxy in candidates],
             todo=["in a copy of the file, remove the others"],
         )
-    if not likely:
-        for front in syntax.parse(HAPROXY, files).all("frontend", "listen"):
-            if ":" in "".join(front.words[1:]):
-                raise InvalidSpec(f"{front.place}: since HAProxy 1.6, this address needs a `bind`")
-        raise InvalidSpec(
-            f"found no listener in {' or '.join(given)} that leads to API servers",
-            evidence=[
-                "HAProxy needs `bind`, and a backend with a `server NAME HOST:PORT` for each",
-                "nginx needs a `stream` with `listen`, `proxy_pass` and an `upstream`",
-                "servers that come from DNS, as with server-template, cannot be mapped",
-            ],
-            todo=[GUIDE],
-        )
-    for server, place in likely[0].servers.items():
+    if not candidates:
+        raise _explain_missing_listener(haproxy, paths)
+    (proxy,) = candidates
+    for server, place in proxy.servers.items():
         if not re.fullmatch(r"[\w.-]+", server) or is_loopback(server):
-            what = f"{place}: cannot map the server '{server}' to a control plane"
-            raise InvalidSpec(what, todo=["name each by its IPv4 address or its host name"])
-    return likely[0]
+            problem = f"{place}: cannot map the server '{server}' to a control plane"
+            raise InvalidSpec(problem, todo=["name each by its IPv4 address or its host name"])
+    return proxy
+
+
+def _select_likely(backends: list[Proxy]) -> list[Proxy]:
+    """Return the backends that may be that of the API: by their ports, or else by their names."""
+    on_api_port = [proxy for proxy in backends if API_PORT in (proxy.server_port, proxy.port)]
+    if on_api_port:
+        # The servers' port says more than the listener's. The best one of each program counts.
+        on_api_port.sort(key=lambda proxy: proxy.server_port != API_PORT)
+        best_by_program = {proxy.program: proxy for proxy in reversed(on_api_port)}
+        return list(best_by_program.values())
+    return [proxy for proxy in backends if _API_NAME.search(proxy.name)] or backends
+
+
+def _explain_missing_listener(haproxy: Directive, paths: list[str]) -> InvalidSpec:
+    for frontend in haproxy.all("frontend", "listen"):
+        if ":" in "".join(frontend.words[1:]):
+            return InvalidSpec(f"{frontend.place}: since HAProxy 1.6, this address needs a `bind`")
+    return InvalidSpec(
+        f"found no listener in {' or '.join(paths)} that leads to API servers",
+        evidence=[
+            "HAProxy needs `bind`, and a backend with a `server NAME HOST:PORT` for each",
+            "nginx needs a `stream` with `listen`, `proxy_pass` and an `upstream`",
+            "servers that come from DNS, as with server-template, cannot be mapped",
+        ],
+        todo=[GUIDE],
+    )
 
 
 def list_hosts(files: Files) -> tuple[list[str], list[str]]:
     """Return the hosts on which the proxies listen, and those to which they connect."""
-    binds, remote = [], []
+    binds = []
+    remote = []
     for directive in syntax.parse(HAPROXY, files).walk():
         if directive.name in ("bind", "source"):
-            binds += "".join(directive.words[:1]).split(",")
+            binds += directive.word(0).split(",")
         elif directive.name in ("server", "peer", "mailer", "nameserver"):
             remote += directive.words[1:2]
         elif directive.name == "log":
@@ -133,9 +157,9 @@ def list_hosts(files: Files) -> tuple[list[str], list[str]]:
         elif directive.name == "server":
             remote += directive.words[:1]
         elif directive.name in ("proxy_pass", "error_log", "access_log"):
-            target = "".join(directive.words[:1])
+            target = directive.word(0)
             remote += re.findall(r"(?:://|server=|^(?=\S+:\d))([\w-]+[.:][\w.:-]+)", target)
-    return _hosts(binds), _hosts(remote)
+    return _extract_hosts(binds), _extract_hosts(remote)
 
 
 def is_loopback(host: str) -> bool:
@@ -143,105 +167,147 @@ def is_loopback(host: str) -> bool:
     return host.startswith("127.") or host in ("localhost", "::1")
 
 
-def _hosts(addresses: list[str]) -> list[str]:
-    hosts = dict.fromkeys(_split(address)[0] for address in addresses)
+def _extract_hosts(addresses: list[str]) -> list[str]:
+    hosts = dict.fromkeys(_split_address(address)[0] for address in addresses)
     return [host for host in hosts if re.fullmatch(r"[\w.-]+", host) and not is_loopback(host)]
 
 
-def _split(address: str) -> tuple[str, int]:
+def _split_address(address: str) -> tuple[str, int]:
     """Return the host, or '' for any, and the port, or 0 for none."""
     address = address.strip("\"'").rpartition("@")[2]
     host, _, port = address.rpartition(":")
     if not re.fullmatch(r"[0-9]{1,5}", port):
-        host, port = address, "0"
+        host = address
+        port = "0"
     host = host.strip("[]")
-    return ("" if host in ("*", "0.0.0.0", "::") else host), int(port)
+    if host in ("*", "0.0.0.0", "::"):
+        host = ""
+    return host, int(port)
 
 
-def _proxy(program: str, backend: Directive, settings: list[Directive], binds: list[str]) -> Proxy:
-    listeners = [_split(bind) for bind in binds]
+def _make_proxy(
+    program: str, backend: Directive, settings: list[Directive], binds: list[str]
+) -> Proxy:
+    listeners = [_split_address(bind) for bind in binds]
     ports = [port for _, port in listeners]
     port = API_PORT if API_PORT in ports else max(ports)
-    on_port = tuple(host for host, its_port in listeners if its_port == port)
-    position = 1 if program == HAPROXY else 0  # HAProxy's servers have names
+
+    address_index = 1 if program == HAPROXY else 0  # HAProxy's servers have names
     servers: dict[str, Directive] = {}
     for line in backend.all("server"):
-        servers.setdefault(_split("".join(line.words[position : position + 1]))[0], line)
-    planes = {host: line for host, line in servers.items() if _is_plane(host, line)} or servers
-    first = next(iter(planes.values()))
-    places = {host: line.place for host, line in planes.items()}
-    dead = tuple(host for host in servers if host not in planes)
-    server_port = _split("".join(first.words[position : position + 1]))[1] or port
-    name = "".join(backend.words[:1])
-    return Proxy(program, name, [*settings, first], places, dead, server_port, on_port, port)
+        host, _ = _split_address(line.word(address_index))
+        servers.setdefault(host, line)
+    control_planes = {host: line for host, line in servers.items() if _is_control_plane(host, line)}
+    control_planes = control_planes or servers
+    first_server = next(iter(control_planes.values()))
+    _, server_port = _split_address(first_server.word(address_index))
+    return Proxy(
+        program=program,
+        name=backend.word(0),
+        lines=[*settings, first_server],
+        servers={host: line.place for host, line in control_planes.items()},
+        dead=tuple(host for host in servers if host not in control_planes),
+        server_port=server_port or port,
+        binds=tuple(host for host, listener_port in listeners if listener_port == port),
+        port=port,
+    )
 
 
-def _is_plane(host: str, server: Directive) -> bool:
+def _is_control_plane(host: str, server: Directive) -> bool:
     names = " ".join(name.partition(".")[0] for name in (host, *server.words[:1]))
-    return not _NO_CONTROL_PLANE.search(names) and not {"disabled", "down"} & {*server.words[1:]}
+    is_disabled = any(word in ("disabled", "down") for word in server.words[1:])
+    return not is_disabled and not _NO_CONTROL_PLANE.search(names)
 
 
-def _of_haproxy(root: Directive) -> list[Proxy]:
-    found = []
+def _list_haproxy_backends(root: Directive) -> list[Proxy]:
+    proxies = []
     defaults: list[Directive] = []
     for section in root.block:
         if section.name == "defaults":
             defaults = section.block
-        binds, has_fallback = [], False
-        for front in root.all("frontend", "listen"):
-            rules = front.all("default_backend", "use_backend")
-            if front is section or section.words[:1] in [rule.words[:1] for rule in rules]:
-                has_fallback |= any("nbsrv" in "".join(rule.words) for rule in rules)
-                for line in front.all("bind"):
-                    binds += "".join(line.words[:1]).split(",")
-        if section.all("server") and binds:
-            settings = [line for line in (*defaults, *section.block) if line.name != "server"]
-            proxy = _add_timers(_proxy(HAPROXY, section, settings, binds))
-            backups = [line.words for line in section.all("server") if "backup" in line.words]
-            has_fallback |= any("no-check" in words for words in backups)
-            found.append(replace(proxy, has_backups=bool(backups), has_last_resort=has_fallback))
-    return found
+        binds, has_fallback_rule = _find_listeners(root, section)
+        if not section.all("server") or not binds:
+            continue
+        settings = [line for line in (*defaults, *section.block) if line.name != "server"]
+        proxy = _add_timers(_make_proxy(HAPROXY, section, settings, binds))
+        backups = [line for line in section.all("server") if "backup" in line.words]
+        has_last_resort = has_fallback_rule or any("no-check" in line.words for line in backups)
+        proxies.append(replace(proxy, has_backups=bool(backups), has_last_resort=has_last_resort))
+    return proxies
+
+
+def _find_listeners(root: Directive, backend: Directive) -> tuple[list[str], bool]:
+    """Return the addresses that lead to a backend, and whether a rule counts living servers."""
+    binds = []
+    has_fallback_rule = False
+    for frontend in root.all("frontend", "listen"):
+        rules = frontend.all("default_backend", "use_backend")
+        if frontend is backend or any(rule.words[:1] == backend.words[:1] for rule in rules):
+            has_fallback_rule |= any("nbsrv" in "".join(rule.words) for rule in rules)
+            for line in frontend.all("bind"):
+                binds += line.word(0).split(",")
+    return binds, has_fallback_rule
 
 
 def _add_timers(proxy: Proxy) -> Proxy:
-    """The defaults are HAProxy's: https://docs.haproxy.org/2.6/configuration.html#5.2"""
+    """Return a proxy of HAProxy with its timeout for connections, and with its health check.
 
-    def words_of(*keywords: str) -> list[str]:
-        return [word for line in proxy.lines if line.name in keywords for word in line.words]
+    The defaults are HAProxy's: https://docs.haproxy.org/2.6/configuration.html#5.2
+    """
+    connect = parse_number(word_after(_list_words(proxy, "timeout"), "connect"), math.inf, "ms")
+    tries_next = "redispatch" in _list_words(proxy, "option")
+    return replace(proxy, connect=connect, tries_next=tries_next, check=_read_check(proxy, connect))
 
-    connect = number(after(words_of("timeout"), "connect"), math.inf, "ms")
-    proxy = replace(proxy, connect=connect, tries_next="redispatch" in words_of("option"))
-    words = words_of("default-server", "server")
-    if "check" not in words:
-        return proxy
-    uses_tls = bool({"check-ssl", "ssl"} & {*words, *words_of("http-check", "tcp-check")})
-    timeout = hang_timeout = interval = number(after(words, "inter"), 2, "ms")
-    if read_timeout := after(words_of("timeout"), "check"):
+
+def _read_check(proxy: Proxy, connect: float) -> HealthCheck | None:
+    server_words = _list_words(proxy, "default-server", "server")
+    if "check" not in server_words:
+        return None
+    check_words = server_words + _list_words(proxy, "http-check", "tcp-check")
+    uses_tls = "check-ssl" in check_words or "ssl" in check_words
+
+    interval = parse_number(word_after(server_words, "inter"), 2, "ms")
+    timeout = interval
+    hang_timeout = interval
+    if read_timeout := word_after(_list_words(proxy, "timeout"), "check"):
         timeout = min(interval, connect)
         # A TLS handshake counts as a part of connecting, but the hello of ssl-hello-chk does not.
-        hang_timeout = timeout if uses_tls else number(read_timeout, interval, "ms")
-    depth = shallow = "tls" if uses_tls else "tcp"
-    for option in words_of("option"):  # the last one replaces the others
-        depth = {"httpchk": "http", "ssl-hello-chk": "tls", "tcp-check": shallow}.get(option, depth)
-    asks_etcd = depth == "http" and any(map(ASKS_ETCD.search, words_of("option", "http-check")))
-    retry = number(after(words, "fastinter"), interval, "ms")
-    fall, rise = int(number(after(words, "fall"), 3)), int(number(after(words, "rise"), 2))
-    check = HealthCheck(interval, retry, fall, rise, timeout, hang_timeout, depth, asks_etcd)
-    return replace(proxy, check=check)
+        hang_timeout = timeout if uses_tls else parse_number(read_timeout, interval, "ms")
+
+    depth = "tls" if uses_tls else "tcp"
+    depth_by_option = {"httpchk": "http", "ssl-hello-chk": "tls", "tcp-check": depth}
+    for option in _list_words(proxy, "option"):  # the last one replaces the others
+        depth = depth_by_option.get(option, depth)
+    request_words = _list_words(proxy, "option", "http-check")
+    return HealthCheck(
+        interval=interval,
+        retry=parse_number(word_after(server_words, "fastinter"), interval, "ms"),
+        fall=int(parse_number(word_after(server_words, "fall"), 3)),
+        rise=int(parse_number(word_after(server_words, "rise"), 2)),
+        timeout=timeout,
+        hang_timeout=hang_timeout,
+        depth=depth,
+        asks_etcd=depth == "http" and any(ASKS_ETCD.search(word) for word in request_words),
+    )
 
 
-def _of_nginx(root: Directive) -> list[Proxy]:
+def _list_words(proxy: Proxy, *keywords: str) -> list[str]:
+    """Return the arguments of all of a proxy's lines that begin with one of these keywords."""
+    return [word for line in proxy.lines if line.name in keywords for word in line.words]
+
+
+def _list_nginx_upstreams(root: Directive) -> list[Proxy]:
     stream = Directive("", block=root.entries("stream"))
-    found = []
+    proxies = []
     for upstream in stream.all("upstream"):
         settings = Directive("", block=list(stream.block))
-        for front in stream.all("server"):
-            if front.value("proxy_pass") == "".join(upstream.words):
-                settings.block += front.block
+        for server in stream.all("server"):
+            if server.value("proxy_pass") == "".join(upstream.words):
+                settings.block += server.block
         binds = [line.words[0] for line in settings.all("listen") if line.words]
         if upstream.all("server") and binds:
-            proxy = _proxy(NGINX, upstream, settings.block, binds)
-            connect = number(settings.value("proxy_connect_timeout"), 60)
+            proxy = _make_proxy(NGINX, upstream, settings.block, binds)
+            connect = parse_number(settings.value("proxy_connect_timeout"), 60)
             tries_next = settings.value("proxy_next_upstream") != "off"
-            found.append(replace(proxy, connect=connect, tries_next=tries_next))
-    return found
+            proxies.append(replace(proxy, connect=connect, tries_next=tries_next))
+    return proxies

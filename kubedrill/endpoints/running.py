@@ -24,7 +24,9 @@ from kubedrill.results.run import Failover, FaultSpan, Holder
 
 # So many connections meet each API server in use, although probes connect in between.
 _TRIES = 15
-_SCRIPT_RESULT = re.compile(r"VRRP_Script\((\S+)\) (succeeded|failed|timed_out).*")
+_SCRIPT_RESULT = re.compile(
+    r"VRRP_Script\((?P<script>\S+)\) (?P<outcome>succeeded|failed|timed_out).*"
+)
 
 
 class ApiEndpoint:
@@ -36,7 +38,8 @@ class ApiEndpoint:
     """
 
     def __init__(self, cluster: Cluster, now: Callable[[], float]) -> None:
-        self._cluster, self._now = cluster, now
+        self._cluster = cluster
+        self._now = now
         self.swapped: Layout | None = None
         self.holders: list[Holder] = []
         self.failovers: list[Failover] = []
@@ -44,7 +47,7 @@ class ApiEndpoint:
     @property
     def layout(self) -> Layout:
         """The set-up that serves the API."""
-        return self.swapped or self._own
+        return self.swapped or self._own_layout
 
     @property
     def floats(self) -> bool:
@@ -57,7 +60,7 @@ class ApiEndpoint:
         return Addresses(IPv4Network(f"{self._cluster.node(BALANCER).address}/24", strict=False))
 
     @cached_property
-    def _own(self) -> Layout:
+    def _own_layout(self) -> Layout:
         path = loadbalancer.CONFIG_PATH
         files = {MAIN_FILES[HAPROXY]: ConfigSource(path, self._run(BALANCER, "cat", path))}
         planes = tuple(key for key in self._cluster.spec.node_keys() if key.startswith(PLANE))
@@ -81,11 +84,12 @@ class ApiEndpoint:
 
     def list_servers(self) -> list[str]:
         """Return the control planes that new connections reach now, by their certificates."""
-        found = []
+        reached = []
         for node, link in self._connect():
-            found.append(node)
+            reached.append(node)
             link.close()
-        return sorted(set(found), key=lambda node: (found.count(node) < 2, node))
+        # Those that were reached only once come last.
+        return sorted(set(reached), key=lambda node: (reached.count(node) < 2, node))
 
     def connect_to(self, node: str) -> Link | None:
         """Return a connection through the endpoint to one control plane, if one gets there."""
@@ -113,8 +117,8 @@ class ApiEndpoint:
         if not self.swapped:
             return preferred
         holders = [node for node in self.list_active() if self._cluster.node(node).role == PLANE]
-        found = holders or self.list_servers() or [preferred]
-        return preferred if preferred in found else found[0]
+        candidates = holders or self.list_servers() or [preferred]
+        return preferred if preferred in candidates else candidates[0]
 
     def seal(self, cut: Partition) -> Partition:
         """Return a partition that the endpoint's address does not get around."""
@@ -137,39 +141,47 @@ class ApiEndpoint:
 
     def list_failing_checks(self) -> list[str]:
         """Return the last result of each of keepalived's checks that succeeds on no node."""
-        failing, sound = {}, set()
+        failures = {}
+        working_scripts = set()
         for host in self.layout.hosts:
-            log = "\n".join(self.read_log(host, KEEPALIVED)) if host.instance else ""
-            results = {found[1]: found for found in _SCRIPT_RESULT.finditer(log)}
-            for script in host.instance.scripts if host.instance else ():
-                result = results.get(script.name)
-                if result and result[2] == "succeeded":
-                    sound.add(script.name)
+            if not host.instance:
+                continue
+            log = "\n".join(self.read_log(host, KEEPALIVED))
+            last_results = {result["script"]: result for result in _SCRIPT_RESULT.finditer(log)}
+            for script in host.scripts:
+                result = last_results.get(script.name)
+                if result and result["outcome"] == "succeeded":
+                    working_scripts.add(script.name)
                 elif result:
-                    failing[script.name] = f"{script.block.place}: {result[0]}"
-        return [line for name, line in failing.items() if name not in sound]
+                    failures[script.name] = f"{script.block.place}: {result[0]}"
+        return [line for name, line in failures.items() if name not in working_scripts]
 
     def run_checks(self, host: Host) -> list[str]:
         """Run a node's tracked scripts once, and return their output, which keepalived discards."""
-        instance, lines = vrrp.find(host.files, self.layout.floating[:1]), []
-        for script in instance.scripts if instance else ():
+        instance = vrrp.find(host.files, self.layout.floating[:1])
+        if not instance:
+            return []
+        lines = []
+        for script in instance.scripts:
             shell = ["env", *node_files.ENVIRONMENT, "timeout", "10", "sh"]
             argv = ["runuser", "-u", script.user, "--", *shell]
             command = script.block.value("script")
             result = self._cluster.node(host.node).run(argv, stdin=command, check=False, show=False)
-            output = " | ".join(install.quote(result.output, KEEPALIVED, host)[-3:])[-300:]
+            last_lines = install.quote(result.output, KEEPALIVED, host)[-3:]
+            output = " | ".join(last_lines)[-300:]
             ending = f"ends with {result.status}, and prints: {output or 'nothing'}"
             lines.append(f"{script.block.locate('script')}: as {script.user}, the script {ending}")
         return lines
 
     def read_holders(self, faults: Sequence[FaultSpan]) -> list[Holder]:
         """Return who has held the floating address so far, and keep that for the report."""
-        found = []
-        for node in self.list_nodes() if self.floats else ():
+        holders = []
+        nodes = self.list_nodes() if self.floats else []
+        for node in nodes:
             output = self._run(node, "sh", "-c", f"cat {node_files.ADDRESS_LOG}; date +%s.%N")
             hits = [fault.injected for fault in faults if node in fault.target.split(", ")]
-            found += parse_holder(node, output, self.addresses.floating, self._now(), hits)
-        self.holders = sorted(found, key=lambda holder: holder.start)
+            holders += parse_holder(node, output, self.addresses.floating, self._now(), hits)
+        self.holders = sorted(holders, key=lambda holder: holder.start)
         return self.holders
 
     def _run(self, node: str, *argv: str) -> str:
@@ -186,19 +198,22 @@ def parse_holder(
         log: the node's log of addresses, and in the last line its time at the moment `now`.
         hits: when faults hit the node. One that loses its power logs only its next boot.
     """
-    *lines, clock = log.strip().split("\n")
-    found = []
-    since = None
+    *lines, node_clock = log.strip().split("\n")
+    holders = []
+    held_since = None
     for line in lines:
         stamp, _, event = line.partition(" ")
         if event != "boot" and f" inet {address}/" not in event:
             continue
-        moment = now - (float(clock) - float(stamp))
-        if not event.startswith(("boot", "Deleted")):
-            since = moment if since is None else since
-        elif since is not None:
+        moment = now - (float(node_clock) - float(stamp))
+        is_gained = not event.startswith(("boot", "Deleted"))
+        if is_gained and held_since is None:
+            held_since = moment
+        elif not is_gained and held_since is not None:
             if event == "boot":
-                moment = max((hit for hit in hits if since <= hit <= moment), default=moment)
-            found.append(Holder(node, since, moment))
-            since = None
-    return found if since is None else [*found, Holder(node, since, now)]
+                moment = max((hit for hit in hits if held_since <= hit <= moment), default=moment)
+            holders.append(Holder(node, held_since, moment))
+            held_since = None
+    if held_since is not None:
+        holders.append(Holder(node, held_since, now))
+    return holders

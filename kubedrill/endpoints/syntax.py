@@ -8,14 +8,18 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import PurePosixPath
 
-HAPROXY, KEEPALIVED, NGINX = "haproxy", "keepalived", "nginx"
+HAPROXY = "haproxy"
+KEEPALIVED = "keepalived"
+NGINX = "nginx"
 MAIN_FILES = {HAPROXY: "haproxy.cfg", NGINX: "nginx.conf", KEEPALIVED: "keepalived.conf"}
 # HAProxy has no `include`. Its units load these files after the main one.
 HAPROXY_DROP_INS = ("conf.d/*.cfg", "haproxy.d/*.cfg")
 
 _SECTIONS = ("global", "defaults", "frontend", "backend", "listen", "peers", "resolvers", "ring")
+# Quoted text, a comment, a separator, or a word. `format` fills in the characters of comments.
 _TOKEN = r""""[^"\n]*"|'[^'\n]*'|[{comment}].*|[{{}};\n]|(?:\$\{{\w+\}}|[^\s{{}};#])+"""
 _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
@@ -41,6 +45,10 @@ class Directive:
     place: str = ""
     block: list[Directive] = field(default_factory=list)
 
+    def word(self, index: int) -> str:
+        """Return an argument; '' if the directive has too few."""
+        return self.words[index] if index < len(self.words) else ""
+
     def all(self, *names: str) -> list[Directive]:
         """Return the directives of the block that have one of these keywords."""
         return [directive for directive in self.block if directive.name in names]
@@ -52,7 +60,8 @@ class Directive:
 
     def locate(self, name: str) -> str:
         """Return the file and line of the last directive with this keyword, or the block's."""
-        return [self, *(line for line in self.walk() if line.name == name)][-1].place
+        matching_lines = [line for line in self.walk() if line.name == name]
+        return matching_lines[-1].place if matching_lines else self.place
 
     def entries(self, *names: str) -> list[Directive]:
         """Return the content of all inner blocks with one of these keywords."""
@@ -86,7 +95,8 @@ def list_haproxy_files(files: Files) -> list[str]:
 
 def is_included(name: str, pattern: str) -> bool:
     """Return whether a pattern of `include`, such as /etc/nginx/conf.d/*.conf, means a file."""
-    file, glob = PurePosixPath(name), PurePosixPath(pattern)
+    file = PurePosixPath(name)
+    glob = PurePosixPath(pattern)
     tail = glob.parts[-len(file.parts) :]
     if name in MAIN_FILES.values() or len(tail) != len(file.parts):
         return False
@@ -101,20 +111,23 @@ def drop_comments(text: str) -> str:
     return re.sub(r"(?m)^[ \t]*[#!].*", "", text)
 
 
-def after(words: list[str], keyword: str, default: str = "") -> str:
+def word_after(words: list[str], keyword: str, default: str = "") -> str:
     """Return the word that follows the last occurrence of a keyword."""
-    found = [words[index + 1] for index, word in enumerate(words[:-1]) if word == keyword]
-    return found[-1] if found else default
+    followers = [follower for word, follower in pairwise(words) if word == keyword]
+    return followers[-1] if followers else default
 
 
-def number(text: str, default: float, unit: str = "s") -> float:
+def parse_number(text: str, default: float, unit: str = "s") -> float:
     """Return a number, or a duration such as '500ms' in seconds."""
-    found = re.fullmatch(r"([-+]?\d*\.?\d+)(us|ms|[smhd])?", text)
-    return float(found[1]) * _UNITS[found[2] or unit] if found else default
+    match = re.fullmatch(r"(?P<number>[-+]?\d*\.?\d+)(?P<unit>us|ms|[smhd])?", text)
+    if not match:
+        return default
+    return float(match["number"]) * _UNITS[match["unit"] or unit]
 
 
 def _parse_sections(source: ConfigSource) -> Directive:
-    root = section = Directive("")
+    root = Directive("")
+    section = root
     for line_number, line in enumerate(source.text.split("\n"), 1):
         words = line.partition("#")[0].split()
         if not words:
@@ -129,29 +142,38 @@ def _parse_sections(source: ConfigSource) -> Directive:
 
 
 def _parse_blocks(program: str, name: str, unread: dict[str, ConfigSource]) -> Directive:
-    source = unread.pop(name)
-    comment, end = ("#!", "\n") if program == KEEPALIVED else ("#", ";")
+    """Parse a file of keepalived or nginx, and the files that it includes. Each is read once."""
+    root = _parse_braces(program, unread.pop(name))
+    for parent in [root, *root.walk()]:
+        for include in parent.all("include"):
+            for other in sorted(unread):
+                # An included file may have included this one meanwhile.
+                if other in unread and is_included(other, "".join(include.words)):
+                    parent.block += _parse_blocks(program, other, unread).block
+    return root
+
+
+def _parse_braces(program: str, source: ConfigSource) -> Directive:
+    comment_characters = "#!" if program == KEEPALIVED else "#"
+    terminator = "\n" if program == KEEPALIVED else ";"
     stack = [Directive("")]
-    line_number, is_open = 1, False
-    for token in re.findall(_TOKEN.format(comment=comment), source.text):
+    line_number = 1
+    is_inside_directive = False
+    for token in re.findall(_TOKEN.format(comment=comment_characters), source.text):
         block = stack[-1].block
-        line_number += token == "\n"
-        if token in ("{", "}", end):
-            is_open = False
+        if token == "\n":
+            line_number += 1
+        if token in ("{", "}", terminator):
+            is_inside_directive = False
             if token == "{" and block:
                 stack.append(block[-1])
             elif token == "}" and len(stack) > 1:
                 stack.pop()
-        elif token[0] in f"{comment}\n":
+        elif token == "\n" or token[0] in comment_characters:
             continue
-        elif is_open:
+        elif is_inside_directive:
             block[-1].words.append(token.strip("\"'"))
         else:
             block.append(Directive(token, [], f"{source.path}:{line_number}"))
-            is_open = True
-    for parent in [stack[0], *stack[0].walk()]:
-        for include in parent.all("include"):
-            for other in sorted(unread):
-                if other in unread and is_included(other, "".join(include.words)):
-                    parent.block += _parse_blocks(program, other, unread).block
+            is_inside_directive = True
     return stack[0]

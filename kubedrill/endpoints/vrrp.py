@@ -11,12 +11,22 @@ from dataclasses import dataclass, field
 
 from kubedrill.endpoints import syntax
 from kubedrill.endpoints.directory import GUIDE
-from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, Directive, Files, after, number
+from kubedrill.endpoints.syntax import (
+    KEEPALIVED,
+    MAIN_FILES,
+    Directive,
+    Files,
+    parse_number,
+    word_after,
+)
 from kubedrill.errors import InvalidSpec
 
 IPV4 = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
+_OFF_WORDS = {"0", "false", "off", "no"}
 # A script that waits, or that starts or stops a program, has timers that we cannot read.
-_ACTS = re.compile(r"\b(sleep|stop|start|restart|p?kill(all)?(?! -0))\b|bin/(nginx|haproxy)")
+_OPAQUE_COMMAND = re.compile(
+    r"\b(sleep|stop|start|restart|p?kill(all)?(?! -0))\b|bin/(nginx|haproxy)"
+)
 
 
 @dataclass(frozen=True)
@@ -84,36 +94,49 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
     if MAIN_FILES[KEEPALIVED] not in files:
         return None
     root = syntax.parse(KEEPALIVED, files)
-    for server in root.all("virtual_server"):
+    if virtual_servers := root.all("virtual_server"):
+        place = virtual_servers[0].place
         raise InvalidSpec(
-            f"{server.place}: virtual_server balances with IPVS, which kubedrill cannot test",
+            f"{place}: virtual_server balances with IPVS, which kubedrill cannot test",
             todo=["to test only the floating address, remove that block"],
         )
-    owners: dict[str, Directive] = {}
+    blocks_by_address: dict[str, Directive] = {}
     for block in root.all("vrrp_instance"):
         for entry in block.entries("virtual_ipaddress", "virtual_ipaddress_excluded"):
-            if IPV4.fullmatch(address := entry.name.partition("/")[0]):
-                owners.setdefault(address, block)
-    if not owners:
-        for entry in Directive("", block=root.entries("vrrp_instance")).entries(
-            "virtual_ipaddress"
-        ):
-            raise InvalidSpec(f"{entry.place}: '{entry.name}' is no IPv4 address", todo=[GUIDE])
-        path = files[MAIN_FILES[KEEPALIVED]].path
-        what = f"{path} has no vrrp_instance with an IPv4 address in virtual_ipaddress"
-        raise InvalidSpec(what, todo=[GUIDE])
+            address = entry.name.partition("/")[0]
+            if IPV4.fullmatch(address):
+                blocks_by_address.setdefault(address, block)
+    if not blocks_by_address:
+        raise _explain_missing_address(root, files)
 
     def rank(address: str) -> tuple[bool, bool]:
-        return address not in preferred, "api" not in "".join(owners[address].words).lower()
+        instance_name = "".join(blocks_by_address[address].words).lower()
+        return address not in preferred, "api" not in instance_name
 
-    addresses = sorted(owners, key=rank)
-    block = owners[addresses[0]]
+    addresses = sorted(blocks_by_address, key=rank)
+    return _read_instance(root, blocks_by_address[addresses[0]], addresses, files)
+
+
+def _explain_missing_address(root: Directive, files: Files) -> InvalidSpec:
+    all_instances = Directive("", block=root.entries("vrrp_instance"))
+    if entries := all_instances.entries("virtual_ipaddress"):
+        problem = f"{entries[0].place}: '{entries[0].name}' is no IPv4 address"
+    else:
+        path = files[MAIN_FILES[KEEPALIVED]].path
+        problem = f"{path} has no vrrp_instance with an IPv4 address in virtual_ipaddress"
+    return InvalidSpec(problem, todo=[GUIDE])
+
+
+def _read_instance(
+    root: Directive, block: Directive, addresses: Sequence[str], files: Files
+) -> Instance:
     groups = root.all("vrrp_sync_group")
-    tracking = Directive("", block=[line for part in (block, *groups) for line in part.block])
+    # An instance also tracks what its sync group tracks.
+    tracking = Directive("", block=block.block + root.entries("vrrp_sync_group"))
     login = Directive("", block=block.entries("authentication"))
-    advert = number(block.value("advert_int"), 1)
+    advert = parse_number(block.value("advert_int"), 1)
     switches = [*root.entries("global_defs"), *block.block]
-    enabled = [line.name for line in switches if not {"0", "false", "off", "no"} & {*line.words}]
+    enabled = [line.name for line in switches if _OFF_WORDS.isdisjoint(line.words)]
     announcing = ("higher_prio_send_advert", "garp_master_refresh")
     return Instance(
         block=block,
@@ -121,10 +144,10 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
         source=block.value("unicast_src_ip") or block.value("mcast_src_ip"),
         peers=tuple(peer.name for peer in block.entries("unicast_peer")),
         cards=_list_cards(root),
-        priority=int(number(block.value("priority"), 100)),
+        priority=int(parse_number(block.value("priority"), 100)),
         advert=advert,
         preempts=not block.all("nopreempt") or block.value("state") == "MASTER",
-        preempt_delay=number(block.value("preempt_delay"), 0),
+        preempt_delay=parse_number(block.value("preempt_delay"), 0),
         scripts=_list_scripts(root, tracking, files),
         tracks_more=bool(tracking.entries("track_process", "track_file")),
         is_strict="vrrp_strict" in enabled,
@@ -166,7 +189,7 @@ def _list_cards(root: Directive) -> tuple[str, ...]:
         if directive.name == "interface":
             cards += directive.words[:1]
         cards += [entry.name for entry in directive.entries("track_interface")]
-        cards.append(after(directive.words, "dev"))
+        cards.append(word_after(directive.words, "dev"))
     return tuple(card for card in dict.fromkeys(cards) if card not in ("", "lo"))
 
 
@@ -182,20 +205,20 @@ def _read_script(entry: Directive, block: Directive, files: Files, user: str) ->
     text = block.value("script")
     for name in sorted(files.keys() & re.findall(r"[\w.+@-]+", text)):
         text += f"\n{syntax.drop_comments(files[name].text)}"
-    interval = number(block.value("interval"), 1) or 1
-    timeout = number(block.value("timeout"), interval)
-    own_limits = re.findall(r"curl.*?\s(?:--max-time|-[a-zA-Z]*m)\s*(\d*\.?\d+)", text)
+    interval = parse_number(block.value("interval"), 1) or 1
+    timeout = parse_number(block.value("timeout"), interval)
+    curl_timeouts = re.findall(r"curl.*?\s(?:--max-time|-[a-zA-Z]*m)\s*(\d*\.?\d+)", text)
     return TrackedScript(
         name=entry.name,
         block=block,
         text=text,
-        is_opaque=bool(_ACTS.search(text) or list_missing(block, files)),
+        is_opaque=bool(_OPAQUE_COMMAND.search(text) or list_missing(block, files)),
         user=block.value("user", user),
         interval=interval,
         timeout=timeout,
-        patience=min([timeout, *map(float, own_limits)]),
-        fall=int(number(block.value("fall"), 1)),
-        rise=int(number(block.value("rise"), 1)),
-        weight=int(number(after(entry.words, "weight", block.value("weight")), 0)),
+        patience=min([timeout, *map(float, curl_timeouts)]),
+        fall=int(parse_number(block.value("fall"), 1)),
+        rise=int(parse_number(block.value("rise"), 1)),
+        weight=int(parse_number(word_after(entry.words, "weight", block.value("weight")), 0)),
         weight_place=entry.place if "weight" in entry.words else block.locate("weight"),
     )
