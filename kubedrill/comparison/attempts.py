@@ -16,26 +16,25 @@ from kubedrill.results.run import ProbeFigures, Run, Window
 
 def list_figures(run: Run) -> dict[Quantity, Measurement]:
     """Return the figures of the table that the drill itself prints."""
-    found = {}
+    table = {}
     for reading in run.readings:
-        found[Quantity(f"{reading.fault}: {reading.name}", reading.unit)] = Measurement.exact(
-            reading.value
-        )
+        quantity = Quantity(f"{reading.fault}: {reading.name}", reading.unit)
+        table[quantity] = Measurement.exact(reading.value)
     title = ""
     for failover in run.failovers:
         title = f"{title}, undone" if failover.is_return else failover.title
         for probe, figure in failovers.read_recoveries(failover).items():
-            found[Quantity(f"{title}: {probe}")] = figure
-    has_table = bool(found)
+            table[Quantity(f"{title}: {probe}")] = figure
+    has_table = bool(table)
     for figures in run.figures:
         # The probe of one API server shows only which node the drill has hit.
         is_shown = not has_table and not figures.lane.startswith("cp-")
         if figures.samples and (is_shown or words.is_users(run, figures.lane)):
             for name, figure in _measure_probe(figures):
-                found[Quantity(f"{words.subject(run, figures.lane)}: {name}")] = figure
+                table[Quantity(f"{words.subject(run, figures.lane)}: {name}")] = figure
     if run.ended:  # the worst may have been still to come
-        return {quantity: replace(found[quantity], at_most=math.inf) for quantity in found}
-    return found
+        return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
+    return table
 
 
 def _measure_probe(figures: ProbeFigures) -> Iterator[tuple[str, Measurement]]:
@@ -43,9 +42,8 @@ def _measure_probe(figures: ProbeFigures) -> Iterator[tuple[str, Measurement]]:
     faults = [recovery for recovery in figures.recoveries if recovery.after == "fault"]
     if not faults:
         yield "longest outage", _measure_outage(figures, None, 0)
-    for recovery, end in zip(
-        faults, [*(later.start for later in faults[1:]), math.inf], strict=False
-    ):
+    ends = [later.start for later in faults[1:]] + [math.inf]
+    for recovery, end in zip(faults, ends, strict=False):
         if recovery.samples:
             outage = _measure_outage(figures, (recovery.start, end), recovery.fault)
             yield f"recovery from fault {recovery.fault}", recoveries.as_measurement(recovery)

@@ -16,9 +16,12 @@ from kubedrill.report.page import asset, policy, template
 from kubedrill.system import paths
 
 SCHEMA = 1
-PAGE, JSON = "index.html", "comparison.json"
-# Percent of a strip's width: 0, the largest finite value of a row, and 'never'.
-_ZERO, _LARGEST, _NEVER = 3, 85, 97
+PAGE = "index.html"
+JSON = "comparison.json"
+# Positions on a row's strip, in percent of its width: of 0, the largest finite value, and 'never'.
+_ZERO = 3
+_LARGEST = 85
+_NEVER = 97
 
 
 def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> None:
@@ -37,9 +40,8 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
         "place": place,
         "json": JSON,
     }
-    html = template("comparison.html").render(
-        values, style=Markup(asset("style.css")), policy=policy([])
-    )
+    style = Markup(asset("style.css"))
+    html = template("comparison.html").render(values, style=style, policy=policy([]))
     paths.write_whole(directory / PAGE, html.encode("ascii", "xmlcharrefreplace").decode())
     content = {
         "schema": SCHEMA,
@@ -52,22 +54,30 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
 
 
 def _as_data(ranking: Ranking) -> dict[str, Any]:
-    runs, figures, winners = [], [], []
+    runs = []
     for attempt in ranking.attempts:
-        values = {name: _round(figure.value) for (name, _), figure in attempt.figures.items()}
-        bounds = {
-            name: _select(figure, "at_least", "at_most")
-            for (name, _), figure in attempt.figures.items()
-        }
+        values = {}
+        bounds = {}
+        for quantity, figure in attempt.figures.items():
+            values[quantity.name] = _round(figure.value)
+            bounds[quantity.name] = _select(figure, "at_least", "at_most")
         runs.append({**vars(attempt), "figures": values, "bounds": bounds})
+    figures = []
     for quantity, row in ranking.figures.items():
         for variant, spread in row.items():
             numbers = _select(spread, "median", "low", "high", "at_least", "at_most")
             figures.append({**quantity._asdict(), "variant": variant, **numbers})
-    for lead in ranking.leads if ranking.is_decided else ():
-        winners.append({"figure": lead.quantity.name, "better": lead.better, "worse": lead.worse})
-    result = {"figures": figures, "winners": winners, "runs_that_decide": ranking.runs_that_decide}
-    return {"variants": ranking.variants, "runs": runs, **result}
+    leads = ranking.leads if ranking.is_decided else ()
+    winners = [
+        {"figure": lead.quantity.name, "better": lead.better, "worse": lead.worse} for lead in leads
+    ]
+    return {
+        "variants": ranking.variants,
+        "runs": runs,
+        "figures": figures,
+        "winners": winners,
+        "runs_that_decide": ranking.runs_that_decide,
+    }
 
 
 def _select(figure: object, *keys: str) -> dict[str, float | None]:

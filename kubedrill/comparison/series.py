@@ -10,7 +10,9 @@ from kubedrill.scenario import Scenario, endpoint_swap
 from kubedrill.scenario import settings as cluster_settings
 
 ENDPOINT = "endpoint"
-DEFAULT_RUNS, MOST_RUNS, MOST_VARIANTS = 5, 100, 6
+DEFAULT_RUNS = 5
+MOST_RUNS = 100
+MOST_VARIANTS = 6
 
 
 @dataclass(frozen=True)
@@ -46,11 +48,8 @@ class RunSeries:
         """
         turns: list[Variant] = []
         for number in range(self.repeat):
-            turns += (
-                reversed(self.variants)
-                if number % 2 and not self.changes_clusters
-                else self.variants
-            )
+            is_reversed = number % 2 == 1 and not self.changes_clusters
+            turns += reversed(self.variants) if is_reversed else self.variants
         return turns
 
     def widen(self, drill: Scenario) -> Scenario:
@@ -69,7 +68,8 @@ def plan(
     if runs not in map(str, range(1, MOST_RUNS + 1)):
         raise InvalidSpec(f"--repeat takes a number from 1 to {MOST_RUNS}, not '{runs}'")
     if compare is None:
-        return RunSeries("", (Variant("all runs", tuple(settings), endpoint),), int(runs))
+        only_variant = Variant("all runs", tuple(settings), endpoint)
+        return RunSeries("", (only_variant,), int(runs))
     key, _, listed = (part.strip() for part in compare.partition("="))
     values = [value.strip() for value in listed.split(",")]
     if not all(values) or not 2 <= len(values) <= MOST_VARIANTS:

@@ -19,12 +19,11 @@ _LEGEND = (
 
 def list_shown(ranking: Ranking) -> list[Quantity]:
     """Return the quantities that were not 0 in every run, or may have been far more."""
-    rows = ranking.figures.items()
-    return [
-        quantity
-        for quantity, row in rows
-        if any(item.high or item.at_most > UNSEEN for item in row.values())
-    ]
+    shown = []
+    for quantity, row in ranking.figures.items():
+        if any(spread.high or spread.at_most > UNSEEN for spread in row.values()):
+            shown.append(quantity)
+    return shown
 
 
 def explain_table(ranking: Ranking) -> str:
@@ -40,7 +39,9 @@ def tabulate(ranking: Ranking) -> tuple[list[str], list[list[str]]]:
     for quantity in list_shown(ranking):
         cells = [describe_cell(ranking, quantity, variant) for variant in ranking.variants]
         rows.append([quantity.name, *cells, name_better(ranking, quantity)])
-    columns = ["figure", *ranking.variants, *(["better"] if ranking.is_decided else [])]
+    columns = ["figure", *ranking.variants]
+    if ranking.is_decided:
+        columns.append("better")
     return columns, [row[: len(columns)] for row in rows]
 
 
@@ -64,7 +65,8 @@ def describe_bound(value: float, at_most: float, unit: str) -> str:
 
 def describe_cell(ranking: Ranking, quantity: Quantity, variant: str) -> str:
     """Return '4.7 s (3.9 to 5.2)', a far upper bound, and the number of runs if some lack it."""
-    spread, unit = ranking.figures[quantity].get(variant), quantity.unit
+    spread = ranking.figures[quantity].get(variant)
+    unit = quantity.unit
     if spread is None:
         return "-"
     text = describe_value(spread.median, unit)
@@ -115,12 +117,12 @@ def _explain_no_winner(ranking: Ranking) -> str:
         return f"the ranges are less than {STEP:g} s apart, which is too close to tell"
     quantity, better, worse = max(distances, key=distances.__getitem__)
     spread = ranking.figures[quantity][better]
-    seen = f'{better} measured less than {worse} in "{quantity.name}"'
+    observation = f'{better} measured less than {worse} in "{quantity.name}"'
     if spread.runs < ranking.count_runs(better):
-        return f"{seen}, but only {spread.runs} of its runs have that figure"
+        return f"{observation}, but only {spread.runs} of its runs have that figure"
     if math.isinf(spread.at_most):
-        return f"{seen}, but one of its runs ended early or has no upper bound"
-    return f"{seen}, but their bounds are not {STEP:g} s apart"
+        return f"{observation}, but one of its runs ended early or has no upper bound"
+    return f"{observation}, but their bounds are not {STEP:g} s apart"
 
 
 def _compare_placements(ranking: Ranking) -> list[str]:

@@ -27,6 +27,7 @@ _KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfi
 _PROXY = {"apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration"}
 # Of a ClusterConfiguration, only these fields keep their values.
 _KEPT = ("networking", "extraVolumes")
+# The sections that are cleaned field by field, each with the component whose flags it has.
 _SECTIONS = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": ""}
 
 
@@ -65,12 +66,13 @@ def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]
     return {name: value for name, value in cleaned.items() if value}
 
 
-def _clean_flags(given: object, component: str) -> list[dict[str, str]]:
-    flags = as_arguments(given)
+def _clean_flags(extra_args: object, component: str) -> list[dict[str, str]]:
+    flags = as_arguments(extra_args)
     assert isinstance(flags, dict)
     cleaned = []
     for name, values in flags.items():
-        for value in values if isinstance(values, list) else [values]:
+        repetitions = values if isinstance(values, list) else [values]
+        for value in repetitions:
             text = "" if value is None else str(as_text(value))
             is_private = production.why_left_out(component, name, text)
             cleaned.append({"name": name, "value": production.WITHHELD if is_private else text})
@@ -82,10 +84,9 @@ def _clean_fields(
 ) -> dict[str, Any]:
     chosen = {}
     for path, value in node_agents.flatten(document or {}).items():
-        is_usual = path in node_agents.OF_NETWORKING or node_agents.is_default(
-            path, value, defaults
-        )
-        if not is_usual:
+        if path in node_agents.OF_NETWORKING:
+            continue
+        if not node_agents.is_default(path, value, defaults):
             chosen[path] = value
     cleaned = node_agents.nest(chosen)
     for name, value in cleaned.items():

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import collections
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from kubedrill.config import production
 from kubedrill.config.edits import KUBELET, Edit
@@ -38,6 +39,14 @@ class Outline:
     addresses: dict[str, str]
 
 
+@dataclass(frozen=True)
+class _WorkerKind:
+    """Workers of the source that are alike, and the one node that stands for them in the twin."""
+
+    twin_node: TwinNode
+    names: list[str]
+
+
 def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Outline:
     """Return the twin of a cluster. `changes` are those that the caller has made."""
     nodes = _list_nodes(survey)
@@ -47,7 +56,7 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
     chosen_kinds = kinds[:MOST_WORKER_KINDS]
     control_planes = control_planes[: twin_directory.MOST_CONTROL_PLANES]
 
-    twin_workers = [kind for kind, _ in chosen_kinds]
+    twin_workers = [kind.twin_node for kind in chosen_kinds]
     if survey.nodes is None:
         twin_workers = [TwinNode()] * _USUAL_WORKERS
     usual_control_plane = TwinNode(taints=(CONTROL_PLANE_TAINT,))
@@ -65,8 +74,11 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
             "workers": twin_workers,
         }
     )
-    models = {f"control-plane-{n}": [node.name] for n, node in enumerate(control_planes, 1)}
-    models |= {f"worker-{n}": names for n, (_, names) in enumerate(chosen_kinds, 1)}
+    models = {}
+    for number, node in enumerate(control_planes, 1):
+        models[f"control-plane-{number}"] = [node.name]
+    for number, kind in enumerate(chosen_kinds, 1):
+        models[f"worker-{number}"] = kind.names
     return Outline(twin, models, _list_addresses(survey, control_planes))
 
 
@@ -78,19 +90,16 @@ def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
 
 
 def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
-    return node.is_control_plane or "kube-apiserver" in (survey.mirror_pods or {}).get(
-        node.name, ()
-    )
+    mirror_pods = (survey.mirror_pods or {}).get(node.name, {})
+    return node.is_control_plane or "kube-apiserver" in mirror_pods
 
 
-def _group_workers(
-    workers: Sequence[SourceNode], survey: SourceSurvey
-) -> list[tuple[TwinNode, list[str]]]:
+def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[_WorkerKind]:
     """Return each kind of worker with its nodes: those without taints first, then the commonest.
 
     A worker whose kubelet was not read counts among the first kind of its zone and taints.
     """
-    kinds: dict[str, tuple[TwinNode, list[str]]] = {}
+    kinds: dict[str, _WorkerKind] = {}
     first_kinds: dict[object, str] = {}
     for node in sorted(workers, key=lambda node: node.name not in survey.kubelets):
         twin_node = _as_twin_node(node, survey)
@@ -98,13 +107,19 @@ def _group_workers(
         first_kind = first_kinds.setdefault(node.placement, identity)
         if node.name not in survey.kubelets:
             identity = first_kind
-        kinds.setdefault(identity, (twin_node, []))[1].append(node.name)
-    return sorted(kinds.values(), key=lambda kind: (bool(kind[0].taints), -len(kind[1]), kind[1]))
+        kind = kinds.setdefault(identity, _WorkerKind(twin_node, []))
+        kind.names.append(node.name)
+
+    def rank(kind: _WorkerKind) -> tuple[bool, int, list[str]]:
+        return bool(kind.twin_node.taints), -len(kind.names), kind.names
+
+    return sorted(kinds.values(), key=rank)
 
 
 def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
     edits = []
-    for component, pod in sorted((survey.mirror_pods or {}).get(node.name, {}).items()):
+    mirror_pods = (survey.mirror_pods or {}).get(node.name, {})
+    for component, pod in sorted(mirror_pods.items()):
         configured = None
         if survey.cluster is not None:
             configured = static_pods.read_configuration(component, survey.cluster)
@@ -136,6 +151,11 @@ def _has_kube_proxy(survey: SourceSurvey) -> bool:
     return "kube-proxy" in survey.daemon_sets
 
 
+def _read_section(survey: SourceSurvey, name: str) -> Mapping[str, Any]:
+    """Return a section of the ClusterConfiguration; empty if it is missing."""
+    return (survey.cluster or {}).get(name) or {}
+
+
 def _read_endpoint_host(survey: SourceSurvey) -> str:
     endpoint = str((survey.cluster or {}).get("controlPlaneEndpoint") or "")
     return re.sub(r":\d+$", "", endpoint).strip("[]")
@@ -143,7 +163,7 @@ def _read_endpoint_host(survey: SourceSurvey) -> str:
 
 def _list_addresses(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> dict[str, str]:
     addresses = {}
-    pod_subnets = ((survey.cluster or {}).get("networking") or {}).get("podSubnet") or ""
+    pod_subnets = _read_section(survey, "networking").get("podSubnet") or ""
     for subnet in filter(None, pod_subnets.split(",")):
         addresses[subnet] = "POD_SUBNET"
     # Without the nodes' addresses, the endpoint may be one control plane.
@@ -165,7 +185,7 @@ def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -
 
 
 def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> Iterator[str]:
-    has_external_etcd = bool(((survey.cluster or {}).get("etcd") or {}).get("external"))
+    has_external_etcd = bool(_read_section(survey, "etcd").get("external"))
     if has_external_etcd:
         yield "the settings of etcd, which is external and has no mirror pods"
     if survey.mirror_pods is None:
@@ -180,12 +200,12 @@ def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> 
 def _list_changes(
     survey: SourceSurvey,
     nodes: Sequence[SourceNode],
-    further_kinds: Sequence[tuple[TwinNode, list[str]]],
+    further_kinds: Sequence[_WorkerKind],
 ) -> Iterator[str]:
     if survey.proxy == {} and _has_kube_proxy(survey):
         yield "kube-proxy has kubeadm's defaults, since your cluster has no ConfigMap of it"
     if further_kinds:
-        workers = several(sum(len(names) for _, names in further_kinds), "worker")
+        workers = several(sum(len(kind.names) for kind in further_kinds), "worker")
         yield f"left out {workers}: a twin has at most {MOST_WORKER_KINDS} kinds of workers"
     if count := sum(not node.is_linux for node in nodes):
         yield f"left out {several(count, 'node')} that do not run Linux"
@@ -206,6 +226,7 @@ def _list_unread_parts_of_pods(survey: SourceSurvey) -> Iterator[str]:
                 yield f"left out the variables of {component}: {', '.join(names)}"
             if static_pods.has_changed_liveness(component, pod):
                 yield f"left out the changed liveness probe of {component}; the twin has kubeadm's"
-            for other in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):
+            init_containers = pod["spec"].get("initContainers") or ()
+            for other in (*pod["spec"]["containers"], *init_containers):
                 if other is not container:
                     yield f"left out the container {other['name']} of {component}"

@@ -23,29 +23,31 @@ _NAMED_MODELS = 3
 @contextlib.contextmanager
 def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]:
     """Read the cluster of a context, and yield a directory with its twin."""
-    found = _read(context)
-    texts, twin = render(found, context)
-    say(f"read {context}: Kubernetes {printable(found.version)}")
+    source = _read(context)
+    texts, twin = render(source, context)
+    say(f"read {context}: Kubernetes {printable(source.version)}")
     # The names of nodes often hold addresses, so only the terminal gets them.
     for key, names in twin.models.items():
-        more = f" and {len(names) - _NAMED_MODELS} more" if len(names) > _NAMED_MODELS else ""
-        say(f"{key} stands for {printable(', '.join(names[:_NAMED_MODELS]))}{more}")
+        others = f" and {len(names) - _NAMED_MODELS} more" if len(names) > _NAMED_MODELS else ""
+        say(f"{key} stands for {printable(', '.join(names[:_NAMED_MODELS]))}{others}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-twin-") as directory:
-        twin_directory.write(
-            Path(directory), {**texts, twin_directory.ADDRESSES: json.dumps(twin.addresses)}
-        )
+        texts[twin_directory.ADDRESSES] = json.dumps(twin.addresses)
+        twin_directory.write(Path(directory), texts)
         yield Path(directory)
 
 
-def render(found: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
+def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
     """Return the files of a twin by their names, and the twin."""
     try:
-        dns, dns_changes = corefile.clean(found.corefile) if found.corefile else ("", [])
+        clean_corefile, corefile_changes = (
+            corefile.clean(source.corefile) if source.corefile else ("", [])
+        )
     except InvalidSpec as error:
-        dns, dns_changes = "", [f"left out the Corefile: {error.what}"]
+        clean_corefile = ""
+        corefile_changes = [f"left out the Corefile: {error.what}"]
     try:
-        twin = outline.make(found, context, dns_changes)
-        kubeadm_file = config_maps.render(found)
+        twin = outline.make(source, context, corefile_changes)
+        kubeadm_file = config_maps.render(source)
     except (ValueError, LookupError, TypeError, AttributeError):
         # The error's own text would quote a value.
         raise KubedrillError(
@@ -56,8 +58,8 @@ def render(found: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
         twin_directory.TWIN: twin_directory.render(twin.twin),
         twin_directory.KUBEADM: kubeadm_file,
     }
-    if dns:
-        texts[twin_directory.COREFILE] = dns
+    if clean_corefile:
+        texts[twin_directory.COREFILE] = clean_corefile
     return texts, twin
 
 

@@ -12,7 +12,7 @@ from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
 _CONTROL_PLANE = CONTROL_PLANE_TAINT.partition(":")[0]
 # Kubernetes, autoscalers and network plugins set these for a while. Nothing in a twin would remove
 # them.
-_PASSING_TAINT = re.compile(
+_TEMPORARY_TAINT = re.compile(
     r"node\.(kubernetes\.io|cloudprovider\.kubernetes\.io|cilium\.io|cluster\.x-k8s\.io)/.*"
     r"|.*ClusterAutoscaler|karpenter\.sh/.*|weave\.works/kured.*"
 )
@@ -50,9 +50,11 @@ def from_items(items: Iterable[Mapping[str, Any]]) -> list[SourceNode]:
 def _from_item(item: Mapping[str, Any]) -> SourceNode:
     labels = item["metadata"].get("labels") or {}
     status = item.get("status") or {}
-    conditions = {one["type"]: one["status"] for one in status.get("conditions") or ()}
+    conditions = {
+        condition["type"]: condition["status"] for condition in status.get("conditions") or ()
+    }
     taints = (item.get("spec") or {}).get("taints") or ()
-    lasting_taints = [taint for taint in taints if not _PASSING_TAINT.fullmatch(taint["key"])]
+    lasting_taints = [taint for taint in taints if not _TEMPORARY_TAINT.fullmatch(taint["key"])]
     return SourceNode(
         name=item["metadata"]["name"],
         is_control_plane=_CONTROL_PLANE in labels,

@@ -25,8 +25,10 @@ from kubedrill.twin.source_nodes import SourceNode
 T = TypeVar("T")
 
 # Seconds that a kubelet may take, and after which no further kubelet is asked.
-KUBELET_SECONDS, _ALL_KUBELETS_SECONDS = 3, 4
-_AT_ONCE, _TRIES = 16, 2
+KUBELET_SECONDS = 3
+_ALL_KUBELETS_SECONDS = 4
+_PARALLEL_REQUESTS = 16
+_TRIES = 2
 # All other requests may take this many times as long as that to a kubelet.
 _PATIENCE = 10
 _CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -182,13 +184,13 @@ def _ask_kubelets(api: Kube, survey: SourceSurvey) -> None:
 
     names = list(filter(None, turns))
     ask(names[0])  # alone, so that a missing permission costs one refused request
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
+    with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
         for _ in range(_TRIES):
             list(pool.map(ask, names))
     if refusals and not survey.kubelets:
         raise refusals[0]
-    if silent := len(nodes) - len(survey.kubelets):
-        kubelets = several(silent, "kubelet")
+    if unread_count := len(nodes) - len(survey.kubelets):
+        kubelets = several(unread_count, "kubelet")
         survey.unread.append(
             f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time"
         )
