@@ -34,18 +34,18 @@ _INVENTORY = "kubedrill-inventory.json"
 
 
 def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
-    """Return the inventories among the user's arguments, and the rest without any for logins."""
+    """Return the user's inventories, and the other arguments without those for credentials."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
     parser.add_argument("-i", "--inventory", "--inventory-file", action="append", default=[])
     parser.add_argument("--private-key", "--key-file")
     parser.add_argument("--vault-password-file", "--vault-pass-file", "--vault-id")
-    questions = ("-k", "--ask-pass", "-K", "--ask-become-pass", "-J", "--ask-vault-pass")
-    parser.add_argument(*questions, "--ask-vault-password", action="store_true")
+    prompt_flags = ("-k", "--ask-pass", "-K", "--ask-become-pass", "-J", "--ask-vault-pass")
+    parser.add_argument(*prompt_flags, "--ask-vault-password", action="store_true")
     try:
-        known, others = parser.parse_known_args(arguments)
+        parsed, others = parser.parse_known_args(arguments)
     except argparse.ArgumentError as error:
         raise InvalidSpec(f"in --arguments, {error}", todo=["correct --arguments"]) from error
-    return known.inventory, others
+    return parsed.inventory, others
 
 
 def list_arguments(main: str, inventories: Sequence[str], others: Sequence[str]) -> list[str]:

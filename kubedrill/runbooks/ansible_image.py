@@ -29,7 +29,7 @@ _PACKAGES = (
     "python3-resolvelib python3-yaml"
 )
 # Seconds. The wheels have 60 MB.
-_DOWNLOAD = 1800
+_DOWNLOAD_TIMEOUT = 1800
 
 
 def ensure(docker: Docker, say: Callable[[str], None]) -> str:
@@ -41,10 +41,12 @@ def ensure(docker: Docker, say: Callable[[str], None]) -> str:
 
     dry_run.stop_before_change("fetch Ansible, and let it check the runbook")
     base = build.ensure_base(docker, say)
-    fetch = preparation.FETCH.format(packages=_PACKAGES)
-    packages = programs.fetch_in_image(base, say, "ansible", fetch, "Python and ssh for Ansible")
-    report = cache.timed(say, f"fetching ansible-core {CORE}", "fetched Ansible")
-    with report, cache.workplace(paths.cache()) as directory:
+    fetch_script = preparation.FETCH.format(packages=_PACKAGES)
+    packages = programs.fetch_in_image(
+        base, say, "ansible", fetch_script, "Python and ssh for Ansible"
+    )
+    progress = cache.timed(say, f"fetching ansible-core {CORE}", "fetched Ansible")
+    with progress, cache.workplace(paths.cache()) as directory:
         wheels = _download_wheels(directory)
         archives = [("/", tar_stream(wheel, f"/build/{wheel.name}")) for wheel in wheels]
         archives.append(("/", tar_stream(packages, "/build/programs.tar")))
@@ -57,7 +59,7 @@ def ensure(docker: Docker, say: Callable[[str], None]) -> str:
             keep=name,
         )
         if result.status:
-            raise _as_failure("Ansible could not be installed", result.output)
+            raise _build_error("Ansible could not be installed", result.output)
     return name
 
 
@@ -67,13 +69,16 @@ def _download_wheels(directory: Path) -> list[Path]:
     requirements.write_text(_WHEELS)
     pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:"]
     try:
-        shell.run([*pip, f"--requirement={requirements}", f"--dest={directory}"], timeout=_DOWNLOAD)
+        shell.run(
+            [*pip, f"--requirement={requirements}", f"--dest={directory}"],
+            timeout=_DOWNLOAD_TIMEOUT,
+        )
     except CommandFailed as error:
-        raise _as_failure("pip could not fetch Ansible", error.output) from error
+        raise _build_error("pip could not fetch Ansible", error.output) from error
     return sorted(directory.glob("*.whl"))
 
 
-def _as_failure(what: str, output: str) -> BuildFailed:
+def _build_error(what: str, output: str) -> BuildFailed:
     return BuildFailed(
         f"{what}; nothing was changed",
         evidence=output.splitlines()[-5:],

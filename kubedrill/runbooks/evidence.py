@@ -11,7 +11,8 @@ from itertools import pairwise
 from kubedrill.results.run import Phase, Window
 
 REBOOT = "reboot"
-_SHUTDOWN = 5
+# A node stops serving up to so many seconds before its shutdown has ended.
+_SHUTDOWN_SECONDS = 5
 
 
 @dataclass(frozen=True)
@@ -35,27 +36,37 @@ class TaskLog:
 
     def describe_moment(self, window: Window) -> str:
         """Name the tasks that ran at some time of a window: 'during the task "Reboot"'."""
-        running = [task for task in self.tasks if task.start <= window[1] and window[0] <= task.end]
+        start, end = window
+        running = [task for task in self.tasks if task.start <= end and start <= task.end]
         names = list(dict.fromkeys(f'"{task.name}"' for task in running))
         if names:
             return f"during the task {' or '.join(names[-3:])}"
-        return "after the last task" if self.tasks and window[0] > self.tasks[-1].end else "early"
+        if self.tasks and start > self.tasks[-1].end:
+            return "after the last task"
+        return "early"
 
 
 def parse_tasks(text: str, zero: float, end: float) -> TaskLog:
-    """Return the log of assets/callback.py. `zero` is the start of the run on its clock."""
-    log, starts = TaskLog(), list[tuple[float, str]]()
-    for stamp, kind, first, second in re.findall(r"(?m)^(\d+[.,]\d+)\t(\w+)\t(.*?)\t(.*)", text):
-        current = starts[-1][1] if starts else ""
-        if kind == "task" and first != current:
-            starts.append((float(stamp.replace(",", ".")) - zero, first))
+    """Parse the log of assets/callback.py. `zero` is the start of the run on the log's clock."""
+    log = TaskLog()
+    task_starts: list[tuple[float, str]] = []
+    current_task = ""
+    # The subject is a task, a play or a node. The detail is a play's hosts, or an error.
+    lines = re.findall(r"(?m)^(\d+[.,]\d+)\t(\w+)\t(.*?)\t(.*)", text)
+    for timestamp, kind, subject, detail in lines:
+        if kind == "task" and subject != current_task:
+            current_task = subject
+            start = float(timestamp.replace(",", ".")) - zero
+            task_starts.append((start, current_task))
         elif kind == "play":
-            log.plays.append((first, second))
+            log.plays.append((subject, detail))
         elif kind == "no_hosts":
-            log.plays_without_hosts.append(log.plays[-1][0])
+            play_name, _ = log.plays[-1]
+            log.plays_without_hosts.append(play_name)
         elif kind in ("failed", "ignored"):
-            log.failures.append(TaskFailure(current, first, second, kind == "ignored"))
-    for (start, name), (next_start, _) in pairwise([*starts, (end, "")]):
+            failure = TaskFailure(current_task, subject, detail, is_ignored=kind == "ignored")
+            log.failures.append(failure)
+    for (start, name), (next_start, _) in pairwise([*task_starts, (end, "")]):
         log.tasks.append(Phase(name, start, max(start, next_start)))
     return log
 
@@ -88,76 +99,101 @@ class NodeHistory:
 
     def list_outages(self) -> Iterator[tuple[str, Window]]:
         """Yield each reboot, until its etcd is back, and each other stop of etcd."""
-        stops = list(self.without_etcd)
+        etcd_stops = list(self.without_etcd)
         for start, end in self.reboots:
-            around = [stop for stop in stops if stop[0] <= start and end <= stop[1]]
-            stops = [stop for stop in stops if stop not in around]
-            yield REBOOT, around[0] if around else (start, end)
-        yield from (("stop etcd on", stop) for stop in stops)
+            enclosing = [stop for stop in etcd_stops if stop[0] <= start and end <= stop[1]]
+            etcd_stops = [stop for stop in etcd_stops if stop not in enclosing]
+            window = enclosing[0] if enclosing else (start, end)
+            yield REBOOT, window
+        for stop in etcd_stops:
+            yield "stop etcd on", stop
 
 
 def parse_history(text: str, zero: float) -> NodeHistory:
-    """Return the log of assets/witness.py. Each time is one in which the state was certain."""
-    history, states = NodeHistory(runs=_parse_runs(text, zero)), dict[str, str]()
-    witness_end, etcd_end, has_run = None, None, set[str]()
-    for stamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (\S+)$", text):
-        time, before = float(stamp) - zero, states.get(subject, state)
-        states[subject] = state
+    """Parse the log of assets/witness.py, which watches the processes of one node.
+
+    A line is `TIME boot BOOT_ID`, `TIME witness ends`, or `TIME PROGRAM PID`, with the PID `none`
+    if the program does not run. Each time is one at which the state was certain.
+    """
+    history = NodeHistory(runs=_parse_runs(text, zero))
+    last_states: dict[str, str] = {}
+    started_since_boot: set[str] = set()
+    shutdown_at: float | None = None
+    etcd_down_since: float | None = None
+    for timestamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (\S+)$", text):
+        time = float(timestamp) - zero
+        has_changed = state != last_states.get(subject, state)
+        last_states[subject] = state
         if subject == "witness":
-            witness_end = time
+            shutdown_at = time
         elif subject == "boot":
-            if state != before:  # without an orderly shutdown, its start is unknown
-                history.reboots.append((time if witness_end is None else witness_end, time))
-                if "etcd" in states and etcd_end is None:
-                    etcd_end = history.reboots[-1][0]
-                has_run.clear()
-            witness_end = None
+            if has_changed:
+                # Without an orderly shutdown, the start of the reboot is unknown.
+                reboot_start = time if shutdown_at is None else shutdown_at
+                history.reboots.append((reboot_start, time))
+                if "etcd" in last_states and etcd_down_since is None:
+                    etcd_down_since = reboot_start
+                started_since_boot.clear()
+            shutdown_at = None
         elif state == "none":
-            etcd_end = time if subject == "etcd" and etcd_end is None else etcd_end
+            if subject == "etcd" and etcd_down_since is None:
+                etcd_down_since = time
         else:
-            if subject in has_run and state != before:
+            if subject in started_since_boot and has_changed:
                 history.restarted.add(subject)
-            has_run.add(subject)
-            if subject == "etcd" and etcd_end is not None:
-                history.without_etcd.append((etcd_end, max(etcd_end, time)))
-                etcd_end = None
-    if witness_end is not None:
-        history.reboots.append((witness_end, math.inf))
-        etcd_end = witness_end if "etcd" in states and etcd_end is None else etcd_end
-    if etcd_end is not None:
-        history.without_etcd.append((etcd_end, math.inf))
+            started_since_boot.add(subject)
+            if subject == "etcd" and etcd_down_since is not None:
+                history.without_etcd.append((etcd_down_since, max(etcd_down_since, time)))
+                etcd_down_since = None
+
+    # The node, or its etcd, may still be down at the end of the log.
+    if shutdown_at is not None:
+        history.reboots.append((shutdown_at, math.inf))
+        if "etcd" in last_states and etcd_down_since is None:
+            etcd_down_since = shutdown_at
+    if etcd_down_since is not None:
+        history.without_etcd.append((etcd_down_since, math.inf))
     return history
 
 
 def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
-    """Return the processes whose version the witness has found out."""
+    """Return the processes for which the witness has logged `TIME PROGRAM PID VERSION SERVER`."""
     runs: list[ProgramRun] = []
-    # By program: the ID and the start of its process, and that process's place in `runs`.
+    # By program: the PID and the start of its latest process.
     processes: dict[str, tuple[str, float]] = {}
-    places: dict[str, int] = {}
-    for stamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (.+)$", text):
-        time = float(stamp) - zero
+    # By program: the index in `runs` of the process that has not ended.
+    open_runs: dict[str, int] = {}
+    for timestamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (.+)$", text):
+        time = float(timestamp) - zero
         pid, *details = state.split()
-        if not details:
-            for program in list(places) if subject in ("boot", "witness") else [subject]:
-                if (place := places.pop(program, None)) is not None:
-                    runs[place] = replace(runs[place], end=time)
-            processes[subject] = (pid, time)
-        elif processes[subject][0] == pid:
-            version, server = details
-            places[subject] = len(runs)
-            runs.append(ProgramRun(subject, version, processes[subject][1], server=server))
+        if details:
+            latest_pid, start = processes[subject]
+            if pid == latest_pid:
+                version, server = details
+                open_runs[subject] = len(runs)
+                runs.append(ProgramRun(subject, version, start, server=server))
+            continue
+        ended_programs = list(open_runs) if subject in ("boot", "witness") else [subject]
+        for program in ended_programs:
+            if program in open_runs:
+                index = open_runs.pop(program)
+                runs[index] = replace(runs[index], end=time)
+        processes[subject] = (pid, time)
     return runs
 
 
 def list_down_together(histories: Mapping[str, NodeHistory], window: Window) -> list[str]:
     """Return the most nodes and members of etcd that were down at once, in or after a window."""
+    window_start, window_end = window
     outages = []
     for node, history in histories.items():
-        for kind, times in history.list_outages():
-            outages.append((node if kind == REBOOT else f"etcd on {node}", *times))
-    # A node stops serving a little before its shutdown has ended.
-    last = max((end for _, start, end in outages if start <= window[1] + _SHUTDOWN), default=0)
-    moments = [max(start, window[0]) for _, start, _ in outages if start < last]
-    groups = [[name for name, start, end in outages if start <= time < end] for time in moments]
+        for kind, (start, end) in history.list_outages():
+            name = node if kind == REBOOT else f"etcd on {node}"
+            outages.append((name, start, end))
+    latest_start = window_end + _SHUTDOWN_SECONDS
+    last_end = max((end for _, start, end in outages if start <= latest_start), default=0)
+    moments = [max(start, window_start) for _, start, _ in outages if start < last_end]
+    groups = []
+    for moment in moments:
+        groups.append([name for name, start, end in outages if start <= moment < end])
     return max(groups, key=len, default=[])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-_ONLY_HERE = {
+_EXCUSES_BY_PATTERN = {
     r"Could not resolve|Temporary failure (in name )?resol|Name or service not known": (
         "the firewall lets it reach nothing outside the cluster"
     ),
@@ -18,4 +18,7 @@ _ONLY_HERE = {
 
 def find(output: str) -> str:
     """Return why a step may have failed only here; '' if the output shows no such reason."""
-    return next((text for pattern, text in _ONLY_HERE.items() if re.search(pattern, output)), "")
+    for pattern, excuse in _EXCUSES_BY_PATTERN.items():
+        if re.search(pattern, output):
+            return excuse
+    return ""

@@ -15,8 +15,9 @@ from pathlib import Path
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import GUIDE, Runbook
 
-MOST_FILES, MOST_MIB = 20_000, 100
-_SMALLER = "copy the runbook and what it needs into a directory of their own"
+MOST_FILES = 20_000
+MOST_MIB = 100
+_USE_OWN_DIRECTORY = "copy the runbook and what it needs into a directory of their own"
 KUBECONFIG = "a kubeconfig"
 _SECRETS = {
     "a private key": rb"PRIVATE KEY( BLOCK)?-----(\s|\\n)+(Proc-Type|[A-Za-z0-9+/]{40})"
@@ -27,10 +28,10 @@ _KEY_STORES = (".key", ".p12", ".pfx", ".jks")
 # In DER, a private key is a sequence that begins with a small version number.
 _BINARY_KEY = re.compile(rb"(?s)\x30(\x82..|\x81.|.)\x02\x01[\x00\x01\x03]")
 # Ansible's modules show keys and kubeconfigs in their examples.
-_CODE = ".py"
+_MODULE_SUFFIX = ".py"
 _PASSWORD_FILE = re.compile(rb"(?m)^vault_password_file\s*[=:]\s*(\S+)")
 _USER_NAME = re.compile(r"[a-z_][a-z0-9_.-]{0,31}")
-_USER = re.compile(
+_LOGIN_USER = re.compile(
     rb"""(?:remote_user|ansible(?:_ssh)?_user)["']?\s*[:=]\s*["']?([a-z_][a-z0-9_-]{0,31})\b"""
     rb"""|\b(?:ssh|scp|rsync)\b.{0,200}?[\s"']([a-z_][a-z0-9_-]{0,31})@"""
 )
@@ -54,11 +55,17 @@ class RunbookFiles:
 
     def list_users(self, runbook: Runbook, also: Iterable[str] = ()) -> list[str]:
         """Return the users as whom the runbook may log in: those of its files, and `also`."""
-        flags = [*runbook.arguments, *(f"{k}={v}" for k, v in runbook.variables.items())]
-        users = {"ubuntu", "debian", "admin", "ansible", *filter(_USER_NAME.fullmatch, also)}
-        for path, content in {**self.contents, "": " ".join(flags).encode()}.items():
+        users = {"ubuntu", "debian", "admin", "ansible"}
+        users.update(name for name in also if _USER_NAME.fullmatch(name))
+        variables = [f"{name}={value}" for name, value in runbook.variables.items()]
+        flags = " ".join([*runbook.arguments, *variables])
+        texts = [flags.encode()]
+        for path, content in self.contents.items():
             if "ansible_collections/" not in path:
-                users |= {b"".join(groups).decode() for groups in _USER.findall(content)}
+                texts.append(content)
+        for text in texts:
+            for ansible_user, ssh_user in _LOGIN_USER.findall(text):
+                users.add((ansible_user or ssh_user).decode())
         return sorted(users)
 
     def pack(self, below: str = "") -> bytes:
@@ -68,11 +75,13 @@ class RunbookFiles:
             for path, content in self.contents.items():
                 entry = tarfile.TarInfo(posixpath.join(below, path).lstrip("/"))
                 is_executable = path == self.main or os.access(self.directory / path, os.X_OK)
-                entry.size, entry.mode = len(content), 0o755 if is_executable else 0o644
+                entry.size = len(content)
+                entry.mode = 0o755 if is_executable else 0o644
                 tar.addfile(entry, io.BytesIO(content))
             for path, target in self.links.items():
                 entry = tarfile.TarInfo(posixpath.join(below, path).lstrip("/"))
-                entry.type, entry.linkname = tarfile.SYMTYPE, target
+                entry.type = tarfile.SYMTYPE
+                entry.linkname = target
                 tar.addfile(entry)
         return buffer.getvalue()
 
@@ -85,28 +94,34 @@ def collect(runbook: Runbook) -> RunbookFiles:
             problem = "is no regular file" if file.exists() else "does not exist"
             raise InvalidSpec(f"the runbook {runbook.file} {problem}", todo=[GUIDE])
         directory = _find_directory(file, is_playbook=runbook.is_playbook)
-        files = RunbookFiles(directory, file.relative_to(directory).as_posix(), {}, {}, {})
+        main = file.relative_to(directory).as_posix()
+        files = RunbookFiles(directory, main, contents={}, links={}, left_out={})
         _read_directory(files)
         _leave_out_vault_password(files)
     except (OSError, RuntimeError) as error:  # the second is a loop of links
-        what = f"cannot read {runbook.file}"
-        raise InvalidSpec(what, evidence=[str(error)], todo=[_SMALLER]) from error
+        message = f"cannot read {runbook.file}"
+        raise InvalidSpec(message, evidence=[str(error)], todo=[_USE_OWN_DIRECTORY]) from error
     if files.main not in files.contents:
         reason = files.left_out.get(files.main, "hidden")
-        what = f"{files.main} must stay on your machine: it counts as {reason}"
-        raise InvalidSpec(what, todo=["use a visible copy without keys and kubeconfigs"])
+        message = f"{files.main} must stay on your machine: it counts as {reason}"
+        raise InvalidSpec(message, todo=["use a visible copy without keys and kubeconfigs"])
     return files
 
 
 def _find_directory(file: Path, *, is_playbook: bool) -> Path:
-    """Playbooks often lie in playbooks/, beside ansible.cfg and roles/."""
-    marks = list(product(("ansible.cfg", "roles"), file.parents[:2]))
-    marks += product(("ansible.cfg",), file.parents[2:3])
-    for mark, directory in marks:
-        if is_playbook and (directory / mark).exists() and not _contains_home(directory):
+    """Return the directory that goes along with a runbook.
+
+    Playbooks often lie in playbooks/, beside ansible.cfg and roles/.
+    """
+    candidates = list(product(("ansible.cfg", "roles"), file.parents[:2]))
+    candidates += product(("ansible.cfg",), file.parents[2:3])
+    for marker, directory in candidates:
+        if is_playbook and (directory / marker).exists() and not _contains_home(directory):
             return directory
     if _contains_home(file.parent):
-        raise InvalidSpec(f"all of {file.parent} would go along with the runbook", todo=[_SMALLER])
+        raise InvalidSpec(
+            f"all of {file.parent} would go along with the runbook", todo=[_USE_OWN_DIRECTORY]
+        )
     return file.parent
 
 
@@ -120,7 +135,9 @@ def _read_directory(files: RunbookFiles) -> None:
         size += file.lstat().st_size
         if count > MOST_FILES or size > MOST_MIB * 2**20:
             limits = f"{MOST_FILES} files or {MOST_MIB} MiB"
-            raise InvalidSpec(f"{files.directory} has more than {limits}", todo=[_SMALLER])
+            raise InvalidSpec(
+                f"{files.directory} has more than {limits}", todo=[_USE_OWN_DIRECTORY]
+            )
         path = file.relative_to(files.directory).as_posix()
         if reason := _find_reason_to_stay(file, files.directory):
             files.left_out[path] = reason
@@ -159,7 +176,7 @@ def _find_reason_to_stay(file: Path, directory: Path) -> str:
     if _BINARY_KEY.match(content):
         return "a private key"
     content = content.replace(b"\0", b"")  # also finds secrets in UTF-16
-    if file.suffix == _CODE and "ansible_collections" in file.parts:
+    if file.suffix == _MODULE_SUFFIX and "ansible_collections" in file.parts:
         return ""
-    found = [kind for kind, pattern in _SECRETS.items() if re.search(pattern, content)]
-    return found[-1] if found else ""
+    secret_kinds = [kind for kind, pattern in _SECRETS.items() if re.search(pattern, content)]
+    return secret_kinds[-1] if secret_kinds else ""

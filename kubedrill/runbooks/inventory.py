@@ -29,7 +29,7 @@ _CONNECTION = {
 _ADDRESSES = ("ansible_host", "ansible_ssh_host")
 _ROLES = {"control-planes": "control-plane", "workers": "worker", "etcd": "etcd"}
 # Names of groups that say what their hosts are, beyond the usual ones.
-_TELLING_NAMES = {
+_GROUP_NAME_PATTERNS = {
     "control-planes": re.compile(r"master|control|(^|[_-])cps?($|[_-])", re.IGNORECASE),
     "workers": re.compile(r"worker", re.IGNORECASE),
 }
@@ -90,7 +90,9 @@ class InventoryMap:
     ) -> None:
         self._inventory = inventory
         self._nodes = nodes
-        self._chosen = {name: self._select(value) for name, value in chosen.items()}
+        # By the name of a group or a host: the nodes that `--group` gives it.
+        self._chosen = {name: self._select_nodes(value) for name, value in chosen.items()}
+        # By the name of a group: what it holds, as a value of `--group` such as 'workers'.
         self._kinds = list_usual_groups() | dict(chosen)
         self._roles = self._find_roles()
         self.hosts = self._assign_hosts()
@@ -112,21 +114,27 @@ class InventoryMap:
 
     def list_groups(self) -> dict[str, list[InventoryNode]]:
         """Return the nodes of each group that is known. Some of these may have no node."""
-        groups = {name: self._select(kind) for name, kind in list_usual_groups().items()}
-        of_user: dict[str, list[InventoryNode]] = {}
-        for name, host in self._inventory.hosts.items():
-            for group in [name, *host.groups] if self._roles[name] else ():
-                of_user.setdefault(group, [])
+        usual = {name: self._select_nodes(kind) for name, kind in list_usual_groups().items()}
+        return usual | self._list_user_groups() | self._chosen
+
+    def _list_user_groups(self) -> dict[str, list[InventoryNode]]:
+        """Return the nodes of each group and each host in the user's inventory."""
+        groups: dict[str, list[InventoryNode]] = {}
+        for host_name, host in self._inventory.hosts.items():
+            if self._roles[host_name]:
+                for group in [host_name, *host.groups]:
+                    groups.setdefault(group, [])
         for node in self._nodes:
-            if name := self.hosts.get(node.key, ""):
-                for group in self._inventory.hosts[name].groups:
-                    of_user[group].append(node)
-        for name, node in self.list_aliases().items():
-            of_user[name] = of_user[name] or [node]
+            if host_name := self.hosts.get(node.key, ""):
+                for group in self._inventory.hosts[host_name].groups:
+                    groups[group].append(node)
+        for host_name, node in self.list_aliases().items():
+            if not groups[host_name]:
+                groups[host_name] = [node]
         # The cluster may have its etcd elsewhere than the user's has.
-        for name in ("etcd", *_IMPLICIT_GROUPS):
-            of_user.pop(name, None)
-        return groups | of_user | self._chosen
+        for group in ("etcd", *_IMPLICIT_GROUPS):
+            groups.pop(group, None)
+        return groups
 
     def list_aliases(self) -> dict[str, InventoryNode]:
         """Return the first node that stands for each host of the user's."""
@@ -151,24 +159,28 @@ class InventoryMap:
         Args:
             made_groups: patterns for the groups that `group_by` makes while the playbook runs.
         """
-        known = {*self.list_groups(), *(node.name for node in self._nodes), "all", *_LOCAL}
-        of_user = {*self._inventory.groups, *self._inventory.hosts}
+        node_names = [node.name for node in self._nodes]
+        known_names = {*self.list_groups(), *node_names, "all", *_LOCAL}
+        user_names = {*self._inventory.groups, *self._inventory.hosts}
+        without_subscripts = re.sub(r"\[.*?\]", "", hosts)
         unknown = []
-        for part in re.split("[:,]", re.sub(r"\[.*?\]", "", hosts)):
+        for part in re.split("[:,]", without_subscripts):
             name = part.strip().removeprefix("&")
-            if not name or name[0] in "!~" or "{{" in hosts or fnmatch.filter(known, name):
+            # In Ansible's patterns, ! excludes hosts, and ~ begins a regular expression.
+            if not name or name[0] in "!~" or "{{" in hosts or fnmatch.filter(known_names, name):
                 continue
-            if name in of_user or not any(fnmatch.fnmatch(name, made) for made in made_groups):
+            is_made_later = any(fnmatch.fnmatch(name, pattern) for pattern in made_groups)
+            if name in user_names or not is_made_later:
                 unknown.append(name)
         return unknown
 
-    def _select(self, value: str) -> list[InventoryNode]:
+    def _select_nodes(self, value: str) -> list[InventoryNode]:
         """Return the nodes that a value of `--group` names."""
         if value == "all":
             return list(self._nodes)
         if value == "etcd":
-            own_nodes = [node for node in self._nodes if node.role == "etcd"]
-            return own_nodes or self._select("control-planes")
+            etcd_nodes = [node for node in self._nodes if node.role == "etcd"]
+            return etcd_nodes or self._select_nodes("control-planes")
         if value in USUAL_GROUPS:
             return [node for node in self._nodes if node.role == _ROLES.get(value)]
         by_key = {node.key: node for node in self._nodes}
@@ -179,12 +191,13 @@ class InventoryMap:
         return [by_key[key] for key in value.split(",")]
 
     def _find_roles(self) -> dict[str, str]:
+        """Return the role of each host. If no host is clearly a worker, guess the workers."""
         roles = {name: self._find_role(name) for name in self._inventory.hosts}
         if "control-plane" in roles.values() and "worker" not in roles.values():
             for name, host in self._inventory.hosts.items():
-                is_free = not roles[name] and name not in (*self._chosen, *_LOCAL)
+                is_unassigned = not roles[name] and name not in (*self._chosen, *_LOCAL)
                 unmapped = [group for group in host.groups if group not in self._chosen]
-                if is_free and any(map(_PERHAPS_WORKERS.search, unmapped)):
+                if is_unassigned and any(map(_PERHAPS_WORKERS.search, unmapped)):
                     roles[name] = "worker"
         return roles
 
@@ -198,7 +211,7 @@ class InventoryMap:
         kinds = {self._kinds[group] for group in groups if group in self._kinds}
         if kinds.isdisjoint(_ROLES):
             unmapped = [group for group in groups if group not in self._kinds]
-            for kind, pattern in _TELLING_NAMES.items():
+            for kind, pattern in _GROUP_NAME_PATTERNS.items():
                 if any(map(pattern.search, unmapped)):
                     kinds.add(kind)
         return next((role for kind, role in _ROLES.items() if kind in kinds), "")
@@ -209,11 +222,13 @@ class InventoryMap:
         for name in self._inventory.hosts:
             hosts |= {node.key: name for node in self._chosen.get(name, ())}
         for role in _ROLES.values():
-            of_role = [name for name, its_role in self._roles.items() if its_role == role]
-            free_hosts = [name for name in of_role if name not in self._chosen]
+            role_hosts = [name for name, host_role in self._roles.items() if host_role == role]
+            free_hosts = [name for name in role_hosts if name not in self._chosen]
+            if not free_hosts:
+                continue
             free_nodes = [node for node in self._nodes if node.role == role]
             free_nodes = [node for node in free_nodes if node.key not in hosts]
-            for index, node in enumerate(free_nodes if free_hosts else ()):
+            for index, node in enumerate(free_nodes):
                 hosts[node.key] = free_hosts[min(index, len(free_hosts) - 1)]
         return {node.key: hosts[node.key] for node in self._nodes if node.key in hosts}
 

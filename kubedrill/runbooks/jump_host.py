@@ -25,8 +25,8 @@ from kubedrill.runbooks.loading import LoadedRunbook
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.runbook import Runbook
 
-# Its number in the cluster's subnet. The load balancer has 2, and the proxy 3.
-_NUMBER = 4
+# The jump host's place in the cluster's subnet. The load balancer has 2, and the proxy 3.
+_ADDRESS_INDEX = 4
 # Ansible loads the plugins of this directory whatever a user's ansible.cfg says.
 _PLUGINS = "/usr/lib/python3/dist-packages/ansible/plugins/callback"
 _CALLBACK = "callback.py"
@@ -35,7 +35,7 @@ _ALIVE = "/tmp/alive"
 _WHILE_ALIVE = f"""\
 touch --date='15 minutes' {_ALIVE}
 while [ -n "$(find {_ALIVE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
-# Its argument is the store with the cluster's binaries.
+# The script's argument is the store with the cluster's binaries.
 _PREPARE = f"""\
 set -e; cd {HOME}
 nft -f guard.nft; cat hosts >>/etc/hosts
@@ -68,13 +68,14 @@ class JumpHost:
     """Runs one runbook. It has Docker's usual isolation, and nothing of the host."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._docker = cluster, Docker()
-        self._planes = of_role(cluster.nodes, "control-plane")
-        address = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)[_NUMBER]
-        name, shells = f"{cluster.spec.name}-jump-host", Shells(lambda *_: None)
-        self.node: Node = DockerNode(
-            self._docker, shells, name, "worker", str(address), lambda *_: None
-        )
+        self._cluster = cluster
+        self._docker = Docker()
+        self._control_planes = of_role(cluster.nodes, "control-plane")
+        subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
+        address = str(subnet[_ADDRESS_INDEX])
+        name = f"{cluster.spec.name}-jump-host"
+        shells = Shells(_do_nothing)
+        self.node: Node = DockerNode(self._docker, shells, name, "worker", address, _do_nothing)
         self._lines_read = 0
 
     def create(
@@ -87,23 +88,23 @@ class JumpHost:
             more_stores: volumes with binaries, by their Kubernetes version.
         """
         self.remove()
-        cluster = self._cluster.spec.name
-        plane = self._planes[0]
-        own_stores = stores_of(self._docker, plane.name)
-        stores = own_stores | dict(more_stores)
+        cluster_name = self._cluster.spec.name
+        control_plane = self._control_planes[0]
+        cluster_stores = stores_of(self._docker, control_plane.name)
+        stores = cluster_stores | dict(more_stores)
         binds = [f"{volume}:{STORES}/{version}:ro" for version, volume in stores.items()]
         self._docker.create_container(
             self.node.name,
             image,
             host={"binds": binds, "cap_add": ["NET_ADMIN"]},
-            network=labels.network(cluster),
+            network=labels.network(cluster_name),
             address=self.node.address,
-            labels={labels.HELPS: cluster},
+            labels={labels.HELPS: cluster_name},
             environment={"LANG": "C.UTF-8", "USER": "root"},
             entrypoint=["sh", "-c", _WHILE_ALIVE],
         )
         self._docker.act("start", self.node.name)
-        kubeconfig = logs.text_of(plane.read_tree("/etc/kubernetes/admin.conf"))
+        kubeconfig = logs.text_of(control_plane.read_tree("/etc/kubernetes/admin.conf"))
         files = [
             File(f"{HOME}/kubeconfig", kubeconfig, 0o600),
             File(f"{HOME}/log_calls.sh", read_asset("log_calls.sh")),
@@ -111,7 +112,7 @@ class JumpHost:
             File("/etc/ssh/ssh_config", _SSH_CONFIG),
         ]
         self.node.write([*preparation.list_guard_files(self._cluster, other_names), *files])
-        store = f"{STORES}/{next(iter(own_stores))}"
+        store = f"{STORES}/{next(iter(cluster_stores))}"
         self.node.run(["sh", "-c", _PREPARE, "sh", store], timeout=self._cluster.limit(120))
         return {name: self.read(name) for name in ("key", "key.pub", "kubeconfig")}
 
@@ -139,20 +140,19 @@ class JumpHost:
 
     def list_work(self) -> list[work.Work]:
         """Return the work of the package modules that ran, and of commands in this container."""
-        found = work.find(preparation.read_commands(self.node))
+        work_done = work.find(preparation.read_commands(self.node))
         for line in self.read("package-tasks").splitlines():
-            found += work.find_in_task(*json.loads(line))
-        return found
+            work_done += work.find_in_task(*json.loads(line))
+        return work_done
 
     def start(self, runbook: Runbook, loaded: LoadedRunbook) -> None:
         """Copy the runbook's directory, and start it in the background."""
         for directory, archive in loaded.archives:
             self._docker.put_archive(self.node.name, directory, archive)
-        call = (
-            _call_playbook(runbook, loaded)
-            if runbook.is_playbook
-            else self._call_script(runbook, loaded)
-        )
+        if runbook.is_playbook:
+            call = _build_playbook_call(runbook, loaded)
+        else:
+            call = self._build_script_call(runbook, loaded)
         texts = {
             **loaded.texts,
             f"{HOME}/trace.sh": _TRACE,
@@ -173,7 +173,9 @@ class JumpHost:
         status, *lines, unfinished = text.split("\n")
         self._lines_read += len(lines)
         has_ended = status and len(lines) < _MOST_LINES
-        for line in [*lines, unfinished] if has_ended and unfinished else lines:
+        if has_ended and unfinished:
+            lines.append(unfinished)
+        for line in lines:
             show(line)
         return int(status) if has_ended else None
 
@@ -182,7 +184,8 @@ class JumpHost:
         script = f"touch {_ALIVE}; ps -o comm= --sid $(cat {HOME}/session)"
         return self.node.run(["sh", "-c", script], check=False, timeout=60).stdout.split()
 
-    def _call_script(self, runbook: Runbook, loaded: LoadedRunbook) -> str:
+    def _build_script_call(self, runbook: Runbook, loaded: LoadedRunbook) -> str:
+        """Return the lines of shell that run a script here, or on each control plane in turn."""
         main = loaded.files.main
         has_interpreter = loaded.files.contents[main].startswith(b"#!")
         command = [f"./{main}"] if has_interpreter else ["bash", f"./{main}"]
@@ -190,19 +193,21 @@ class JumpHost:
         answers = "" if runbook.answer is None else f"yes -- {shlex.quote(runbook.answer)} | "
 
         def call_on(node: Node) -> str:
-            own = placeholders.fill(runbook, {placeholders.ADDRESS: node.address})
-            variables = [f"{name}={value}" for name, value in own.variables.items()]
-            return shlex.join(["env", *variables, *command, *own.arguments])
+            filled = placeholders.fill(runbook, {placeholders.ADDRESS: node.address})
+            variables = [f"{name}={value}" for name, value in filled.variables.items()]
+            return shlex.join(["env", *variables, *command, *filled.arguments])
 
         if not runbook.on_control_planes:
-            return f"{_begin_task(main)}\n{answers}BASH_ENV={HOME}/trace.sh {call_on(self.node)}"
+            traced_call = f"BASH_ENV={HOME}/trace.sh {call_on(self.node)}"
+            return f"{_build_task_marker(main)}\n{answers}{traced_call}"
         lines = []
-        for plane in self._planes:
-            lines.append(_begin_task(f"{main} on {plane.name}"))
-            lines.append(f"rsync --archive --delete ./ {plane.name}:{FILES}")
-            lines.append(
-                answers + shlex.join(["ssh", plane.name, f"cd {FILES} && {call_on(plane)}"])
+        for control_plane in self._control_planes:
+            lines.append(_build_task_marker(f"{main} on {control_plane.name}"))
+            lines.append(f"rsync --archive --delete ./ {control_plane.name}:{FILES}")
+            remote_call = shlex.join(
+                ["ssh", control_plane.name, f"cd {FILES} && {call_on(control_plane)}"]
             )
+            lines.append(answers + remote_call)
         return "\n".join(lines)
 
 
@@ -212,12 +217,16 @@ def list_host_names(loaded: LoadedRunbook) -> dict[str, str]:
     return {name: node.address for name, node in aliases if re.fullmatch(r"[A-Za-z][\w.-]*", name)}
 
 
-def _call_playbook(runbook: Runbook, loaded: LoadedRunbook) -> str:
+def _build_playbook_call(runbook: Runbook, loaded: LoadedRunbook) -> str:
     answer = [] if runbook.answer is None else [f"KUBEDRILL_ANSWER={runbook.answer}"]
-    return shlex.join(
-        ["env", *ansible_call.ENVIRONMENT, *answer, "ansible-playbook", *loaded.arguments]
-    )
+    environment = [*ansible_call.ENVIRONMENT, *answer]
+    return shlex.join(["env", *environment, "ansible-playbook", *loaded.arguments])
 
 
-def _begin_task(name: str) -> str:
+def _do_nothing(*_: object) -> None:
+    pass
+
+
+def _build_task_marker(name: str) -> str:
+    """Return a line of shell that logs the start of a task, as assets/callback.py does."""
     return f"printf '%s\\ttask\\t%s\\t\\n' $(date +%s.%N) {shlex.quote(name)} >>{HOME}/tasks"

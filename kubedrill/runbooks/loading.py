@@ -16,7 +16,7 @@ from kubedrill.runbooks.offline_ansible import LoadedPlay, LoadedTask, OfflineAn
 from kubedrill.runbooks.runbook import GUIDE, Runbook
 from kubedrill.runbooks.work import PlannedWork, Work
 
-_ANSWER = "say what to type: --answer yes, or --answer '' for the key Enter"
+_ADD_ANSWER = "say what to type: --answer yes, or --answer '' for the key Enter"
 
 
 @dataclass(frozen=True)
@@ -66,12 +66,13 @@ def load(
         return load_playbook(runbook, files, nodes, checked_work, ansible)
 
     _require_runnable_script(runbook, files.main, text)
+    planned_work = list(work.find_in_script(files.main, text))
     return LoadedRunbook(
         files,
         InventoryMap(UserInventory(), nodes, runbook.groups),
         [("/", files.pack(ansible_call.FILES))],
         users=files.list_users(runbook),
-        warnings=_require_checked(list(work.find_in_script(files.main, text)), checked_work),
+        warnings=_require_checked(planned_work, checked_work),
     )
 
 
@@ -87,21 +88,22 @@ def load_playbook(
     notes = []
     if error := ansible.fetch_requirements():
         notes.append(f"requirements.yml could not be installed: {error}")
-    sources, others = ansible_call.split_arguments(runbook.arguments)
+    sources, other_arguments = ansible_call.split_arguments(runbook.arguments)
     sources = [source.removeprefix(f"{files.directory}/") for source in sources]
     texts = {ansible_call.VARIABLES: json.dumps(dict(runbook.variables))}
-    of_user = ansible.read_inventory(ansible_call.list_arguments(files.main, sources, []), texts)
-    if sources and not of_user.hosts:
+    inventory_arguments = ansible_call.list_arguments(files.main, sources, [])
+    user_inventory = ansible.read_inventory(inventory_arguments, texts)
+    if sources and not user_inventory.hosts:
         todo = [f"name an existing file with hosts, in {files.directory}"]
         raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
 
-    inventory = InventoryMap(of_user, nodes, runbook.groups)
+    inventory = InventoryMap(user_inventory, nodes, runbook.groups)
     for host in inventory.hosts.values():
-        if error := of_user.hosts[host].error:
+        if error := user_inventory.hosts[host].error:
             raise offline_ansible.as_refusal(files.main, error)
-    places = ansible_call.place_inventories(of_user.sources, list(files.contents))
-    texts |= dict.fromkeys(places, json.dumps(inventory.build()))
-    arguments = ansible_call.list_arguments(files.main, places, others)
+    inventory_paths = ansible_call.place_inventories(user_inventory.sources, list(files.contents))
+    texts |= dict.fromkeys(inventory_paths, json.dumps(inventory.build()))
+    arguments = ansible_call.list_arguments(files.main, inventory_paths, other_arguments)
     try:
         playbook = ansible.read_playbook(arguments, texts)
     except InvalidSpec as refusal:
@@ -109,12 +111,12 @@ def load_playbook(
         raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
 
     tasks = [task for play in playbook.plays for task in play.tasks]
-    made_groups = [_as_pattern(task) for task in tasks if task.module == "group_by"]
+    made_groups = [_to_group_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)
     warnings = _require_hosts(files.main, playbook.plays, inventory, made_groups)
-    warnings += _list_unused_groups(runbook, files, of_user)
+    warnings += _list_unused_groups(runbook, files, user_inventory)
     warnings += _require_checked(_list_planned_work(tasks), checked_work)
-    notes += _describe_inventory(of_user, inventory, playbook.group_variables)
+    notes += _describe_inventory(user_inventory, inventory, playbook.group_variables)
     users = {user for play in playbook.plays for user in play.users}
     return LoadedRunbook(
         files,
@@ -140,7 +142,7 @@ def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
     prompt = re.search(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)", text)
     if prompt and runbook.answer is None:
         line = text.count("\n", 0, prompt.start()) + 1
-        raise InvalidSpec(f"{name}:{line} prompts for input", todo=[_ANSWER])
+        raise InvalidSpec(f"{name}:{line} prompts for input", todo=[_ADD_ANSWER])
 
 
 def _require_answers(
@@ -150,29 +152,38 @@ def _require_answers(
         for name in play.prompts:
             todo = [f"give its value: --variable {name}=VALUE"]
             raise InvalidSpec(f'the play "{play.name}" prompts for {name}', todo=todo)
-    for task in tasks if runbook.answer is None else ():
+    if runbook.answer is not None:
+        return
+    for task in tasks:
         has_duration = not task.arguments.keys().isdisjoint(("seconds", "minutes"))
         if task.module == "pause" and task.is_certain and not has_duration:
-            raise InvalidSpec(f'the task "{task.name}" waits for a person', todo=[_ANSWER])
+            raise InvalidSpec(f'the task "{task.name}" waits for a person', todo=[_ADD_ANSWER])
 
 
 def _require_hosts(
     main: str, plays: Sequence[LoadedPlay], inventory: InventoryMap, made_groups: Sequence[str]
 ) -> list[str]:
-    """Return a warning for each unknown group. Raise if no play would reach a node for that."""
+    """Return a warning for each unknown group. Raise if no play then has a node."""
     unknown: list[str] = []
     for play in plays:
         unknown += inventory.list_unknown_groups(play.hosts, made_groups)
     unknown = list(dict.fromkeys(unknown))
     if unknown and not any(play.has_hosts for play in plays):
-        what = f"{main} is for {', '.join(unknown)}, and no node is in there"
-        raise InvalidSpec(what, todo=[advise_on_group(unknown[0])])
+        message = f"{main} is for {', '.join(unknown)}, and no node is in there"
+        raise InvalidSpec(message, todo=[advise_on_group(unknown[0])])
     return [f"no node is in {group}; {advise_on_group(group)}" for group in unknown]
 
 
-def _list_unused_groups(runbook: Runbook, files: RunbookFiles, of_user: UserInventory) -> list[str]:
+def _list_unused_groups(
+    runbook: Runbook, files: RunbookFiles, user_inventory: UserInventory
+) -> list[str]:
     """Return a warning for each name in `--group` that the runbook never mentions."""
-    mentions = [*runbook.arguments, *runbook.variables.values(), *of_user.hosts, *of_user.groups]
+    mentions = [
+        *runbook.arguments,
+        *runbook.variables.values(),
+        *user_inventory.hosts,
+        *user_inventory.groups,
+    ]
     mentions += [content.decode(errors="replace") for content in files.contents.values()]
     warnings = []
     for name in runbook.groups:
@@ -181,7 +192,7 @@ def _list_unused_groups(runbook: Runbook, files: RunbookFiles, of_user: UserInve
     return warnings
 
 
-def _as_pattern(task: LoadedTask) -> str:
+def _to_group_pattern(task: LoadedTask) -> str:
     """Return the pattern for the groups of a `group_by`: os_* for the key os_{{ family }}."""
     return re.sub(r"\{[{%].*[}%]\}", "*", task.arguments.get("key", ""))
 
@@ -202,23 +213,22 @@ def _require_checked(planned: Sequence[PlannedWork], checked_work: Collection[Wo
     for item in planned:
         if item.work in checked_work:
             continue
-        what = f"{item.place} {item.work.value}, which this run would not check"
+        problem = f"{item.place} {item.work.value}, which this run would not check"
         if item.is_certain:
-            raise InvalidSpec(what, todo=[item.work.advice])
-        warnings.setdefault(
-            item.work, f"{what}, so it cannot pass if that runs; {item.work.advice}"
-        )
+            raise InvalidSpec(problem, todo=[item.work.advice])
+        warning = f"{problem}, so it cannot pass if that runs; {item.work.advice}"
+        warnings.setdefault(item.work, warning)
     return list(warnings.values())
 
 
 def _describe_inventory(
-    of_user: UserInventory, inventory: InventoryMap, group_variables: Sequence[str]
+    user_inventory: UserInventory, inventory: InventoryMap, group_variables: Sequence[str]
 ) -> list[str]:
     notes = []
     if inventory.hosts:
         pairs = [f"{key} for {host}" for key, host in inventory.hosts.items()]
         notes.append(f"nodes stand for your hosts: {', '.join(pairs)}")
-    elif of_user.hosts:
+    elif user_inventory.hosts:
         notes.append("no node stands for a host of yours, so the hosts' own variables are left out")
     if replaced := inventory.list_replaced_settings(group_variables):
         notes.append(f"your connection settings are replaced: {', '.join(replaced)}")

@@ -24,7 +24,8 @@ def fill(runbook: Runbook, values: Mapping[str, str]) -> Runbook:
         return _PLACEHOLDER.sub(lambda match: values.get(match[1], match[0]), text)
 
     variables = {name: fill_text(value) for name, value in runbook.variables.items()}
-    return replace(runbook, variables=variables, arguments=tuple(map(fill_text, runbook.arguments)))
+    arguments = tuple(fill_text(argument) for argument in runbook.arguments)
+    return replace(runbook, variables=variables, arguments=arguments)
 
 
 def list_used(runbook: Runbook) -> set[str]:

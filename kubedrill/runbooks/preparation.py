@@ -1,5 +1,8 @@
 """Guard the nodes of a cluster, and give them what a runbook expects of a server.
 
+The guard is a firewall that lets nothing leave the cluster. The witness is a service that logs when
+a node boots, and when its programs start and end.
+
 Nothing of this is undone: a runbook may leave timers or pods that would reach production later.
 """
 
@@ -30,9 +33,11 @@ _UNITS = "/etc/systemd/system"
 _CONFINED_LOGIND = "/etc/systemd/logind.conf.d/container.conf"
 # The revision of official packages, in all but a few releases.
 REVISION = "1.1"
-_FETCHED = "gpg openssh-server python3 python3-apt python3-debian python3-kubernetes rsync"
+_FETCHED_PACKAGES = "gpg openssh-server python3 python3-apt python3-debian python3-kubernetes rsync"
 # Packages that runbooks install, and whose programs the nodes have without dpkg's knowledge.
-_PRESENT = "apt-transport-https cri-tools curl etcd-client gnupg gnupg2 kubernetes-cni runc"
+_PRESENT_PACKAGES = (
+    "apt-transport-https cri-tools curl etcd-client gnupg gnupg2 kubernetes-cni runc"
+)
 # Installing compiles Python's modules once, and unpacking them takes a second. apt verifies all.
 FETCH = """\
 set -eu
@@ -45,7 +50,7 @@ cd /
 find usr etc/python3* etc/alternatives -cnewer /build/before ! -type d ! -path '*/sysimage/*' |
     tar --create --file /build/programs.tar --files-from -
 """
-_WATCHED = {
+_WATCHED_PROGRAMS = {
     "control-plane": ("containerd", "kubelet", "kube-proxy", *STATIC_PODS),
     "worker": ("containerd", "kubelet", "kube-proxy"),
     "etcd": ("containerd", "kubelet", "etcd"),
@@ -87,7 +92,7 @@ KillMode=process
 WantedBy=multi-user.target
 Alias=sshd.service
 """
-_SETTINGS = {
+_CONFIG_FILES = {
     f"{_UNITS}/ssh.service": _SSH_UNIT,
     f"{HOME}/sshd_config": f"HostKey {HOME}/key\nAuthorizedKeysFile {HOME}/key.pub\n"
     "PasswordAuthentication no\nKbdInteractiveAuthentication no\nSubsystem sftp internal-sftp\n",
@@ -105,24 +110,24 @@ _END_SESSIONS = f"rm -f {_UNITS}/multi-user.target.wants/ssh.service; systemctl 
 def require_possible(spec: ClusterSpec) -> None:
     """Raise FaultRefused if a runbook could not be kept inside a cluster."""
     if spec.kind is not KINDS[CONTAINERS] or spec.ip_family != "ipv4" or spec.hollow:
-        what = "a runbook needs nodes that are containers, with IPv4 alone, and no hollow ones"
-        raise FaultRefused(what, todo=[OF_CONTAINERS])
+        message = "a runbook needs nodes that are containers, with IPv4 alone, and no hollow ones"
+        raise FaultRefused(message, todo=[OF_CONTAINERS])
     for key in spec.node_keys():
         for mount in spec.settings(key).mounts:
             if not mount.read_only:
-                what = f"a runbook could change {mount.host_path}, which {key} mounts"
-                raise FaultRefused(what, todo=["use a cluster whose mounts have readOnly: true"])
+                message = f"a runbook could change {mount.host_path}, which {key} mounts"
+                raise FaultRefused(message, todo=["use a cluster whose mounts have readOnly: true"])
 
 
 def fetch_programs(node: Node, say: Callable[[str], None]) -> Path:
     """Return a tar of the programs that a node's distribution has for runbooks."""
-    script = FETCH.format(packages=_FETCHED)
+    script = FETCH.format(packages=_FETCHED_PACKAGES)
     return programs.fetch_tar(node, say, "runbook", script, "sshd and Python")
 
 
 def list_servers(cluster: Cluster) -> list[Node]:
     """Return the nodes of the inventory. The load balancer is kubedrill's, and not the user's."""
-    return [node for node in cluster.nodes if node.role in _WATCHED]
+    return [node for node in cluster.nodes if node.role in _WATCHED_PROGRAMS]
 
 
 def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[File]:
@@ -138,12 +143,16 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
     """Give every node the guard, now and at each boot. Raise FaultRefused if it would not hold."""
     devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
     if plugin := bypass.name_ebpf_plugin(devices):
-        what = f"{plugin} can forward the packets of pods past the firewall that confines a runbook"
-        raise FaultRefused(what, todo=["leave out the setting network, to use flannel"])
+        message = (
+            f"{plugin} can forward the packets of pods past the firewall that confines a runbook"
+        )
+        raise FaultRefused(message, todo=["leave out the setting network, to use flannel"])
     for node in cluster.nodes:
         if node.run(["test", "-e", _CONFINED_LOGIND], check=False, show=False).status:
-            what = f"an older kubedrill created {node.name}, which cannot reboot as a server does"
-            raise FaultRefused(what, todo=["leave out --name, to get a new cluster"])
+            message = (
+                f"an older kubedrill created {node.name}, which cannot reboot as a server does"
+            )
+            raise FaultRefused(message, todo=["leave out --name, to get a new cluster"])
     files = [
         *list_guard_files(cluster, other_names or {}),
         *(File(f"{HOME}/{name}", read_asset(name)) for name in _GUARD_SCRIPTS),
@@ -170,16 +179,17 @@ def prepare_servers(
     cluster: Cluster, archive: Path, secrets: Mapping[str, str], users: Sequence[str]
 ) -> None:
     """Let the runbook log in. `secrets` has the texts of `key`, `key.pub` and `kubeconfig`."""
-    files = [File(path, text) for path, text in _SETTINGS.items()]
+    files = [File(path, text) for path, text in _CONFIG_FILES.items()]
     files += [File(f"{HOME}/{name}", read_asset(name)) for name in (*_PREPARING_SCRIPTS, _WITNESS)]
     for name, text in secrets.items():
         files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
 
     version = f"{cluster.spec.version().removeprefix('v')}-{REVISION}"
-    register = ["sh", f"{HOME}/register_packages.sh", version, *_FETCHED.split(), *_PRESENT.split()]
+    packages = [*_FETCHED_PACKAGES.split(), *_PRESENT_PACKAGES.split()]
+    register = ["sh", f"{HOME}/register_packages.sh", version, *packages]
 
     def prepare_server(node: Node) -> None:
-        watched = list(_WATCHED[node.role])
+        watched = list(_WATCHED_PROGRAMS[node.role])
         if node.role == "control-plane" and cluster.spec.etcd == "external":
             watched.remove("etcd")
         unit = _WITNESS_UNIT.format(programs=" ".join(watched))
@@ -198,7 +208,8 @@ def list_leftovers(node: Node) -> list[str]:
     running = re.findall(r"(?m)^ssh\.service +(?!sshd)(\S+)", lines)
     # This comes second, since a program may schedule a reboot just before it ends.
     command = ["sh", "-c", scheduled_jobs.SCRIPT, "sh", f"{HOME}/units-before"]
-    return [*running, *scheduled_jobs.parse(node.run(command, show=False, timeout=30).stdout)]
+    schedule = node.run(command, show=False, timeout=30).stdout
+    return [*running, *scheduled_jobs.parse(schedule)]
 
 
 def read_commands(node: Node) -> str:

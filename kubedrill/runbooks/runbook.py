@@ -86,7 +86,11 @@ def from_flags(
     upgrade_to: str | None = None,
     answer: str | None = None,
 ) -> Runbook | None:
-    """Return the runbook of these flags; None without `--runbook`. Raise InvalidSpec for a slip."""
+    """Return the runbook of these flags; None without `--runbook`.
+
+    Raises:
+        InvalidSpec: a flag has a wrong value, or does not fit the others.
+    """
     if file is None:
         has_value = upgrade_to is not None or answer is not None
         if arguments or variables or groups or on_control_planes or reports_output or has_value:
@@ -95,17 +99,17 @@ def from_flags(
     try:
         words = tuple(shlex.split(arguments))
     except ValueError as error:
-        what = f"--arguments cannot be split into words: {error}"
-        raise InvalidSpec(what, todo=["quote them as in a shell"]) from error
+        message = f"--arguments cannot be split into words: {error}"
+        raise InvalidSpec(message, todo=["quote them as in a shell"]) from error
     runbook = Runbook(
-        Path(file).expanduser().absolute(),
-        words,
-        _parse_pairs("--variable", variables, r"[A-Za-z_]\w*"),
-        _parse_pairs("--group", groups, r"\w[\w.-]*"),
-        on_control_planes,
-        reports_output,
-        "" if upgrade_to is None else _parse_target(upgrade_to),
-        answer,
+        file=Path(file).expanduser().absolute(),
+        arguments=words,
+        variables=_parse_pairs("--variable", variables, r"[A-Za-z_]\w*"),
+        groups=_parse_pairs("--group", groups, r"\w[\w.-]*"),
+        on_control_planes=on_control_planes,
+        reports_output=reports_output,
+        upgrade_to="" if upgrade_to is None else _parse_target(upgrade_to),
+        answer=answer,
     )
     for name, kind in runbook.groups.items():
         if name == "all":
@@ -117,8 +121,8 @@ def from_flags(
             todo = [f"after {name}=, write one of these: {choices}"]
             raise InvalidSpec(f"--group knows no nodes named '{kind}'", todo=todo)
     if runbook.is_playbook and on_control_planes:
-        what = "--on-control-planes is for scripts; a playbook names its own hosts"
-        raise InvalidSpec(what, todo=["leave out --on-control-planes"])
+        message = "--on-control-planes is for scripts; a playbook names its own hosts"
+        raise InvalidSpec(message, todo=["leave out --on-control-planes"])
     return runbook
 
 

@@ -39,13 +39,16 @@ class PlannedWork:
     is_certain: bool
 
 
-_WORDS = r"[^;|&\n]*"
+# Any text that does not end a command of the shell.
+_WITHIN_COMMAND = r"[^;|&\n]*"
 _PATTERNS = {
     Work.UPGRADE: re.compile(
-        rf"\bkubeadm\b{_WORDS}\bupgrade\W+(apply|node)\b(?!{_WORDS}--dry-run)"
+        rf"\bkubeadm\b{_WITHIN_COMMAND}\bupgrade\W+(apply|node)\b(?!{_WITHIN_COMMAND}--dry-run)"
     ),
-    Work.INSTALL: re.compile(rf"\b(apt|dnf|yum)\b{_WORDS}\binstall\b{_WORDS}\bkube(let|adm)\b"),
-    Work.RESTORE: re.compile(rf"(?i)etcd{_WORDS}\bsnapshot\W+restore\b"),
+    Work.INSTALL: re.compile(
+        rf"\b(apt|dnf|yum)\b{_WITHIN_COMMAND}\binstall\b{_WITHIN_COMMAND}\bkube(let|adm)\b"
+    ),
+    Work.RESTORE: re.compile(rf"(?i)etcd{_WITHIN_COMMAND}\bsnapshot\W+restore\b"),
 }
 # A line that is not indented, and calls the program itself.
 _DIRECT_CALL = re.compile(r"(sudo +|\w+=\S* +)*(\S*/)?(kubeadm|etcdctl|etcdutl) ")
@@ -63,14 +66,17 @@ def find_in_script(name: str, text: str) -> Iterator[PlannedWork]:
     """Yield the work in the lines of a script."""
     for number, line in _list_lines(text):
         for work in find(line):
-            yield PlannedWork(work, f"{name}:{number}", bool(_DIRECT_CALL.match(line)))
+            is_certain = bool(_DIRECT_CALL.match(line))
+            yield PlannedWork(work, f"{name}:{number}", is_certain)
 
 
 def find_in_task(module: str, arguments: Mapping[str, str], loop: str = "") -> list[Work]:
     """Return the work of a task of Ansible."""
     if module in _PACKAGE_MODULES and arguments.get("state") != "absent":
         return find(" ".join(["apt install", *arguments.values(), loop]))
-    return find("\n".join(arguments.values())) if module in _COMMAND_MODULES else []
+    if module in _COMMAND_MODULES:
+        return find("\n".join(arguments.values()))
+    return []
 
 
 def _list_lines(text: str) -> Iterator[tuple[int, str]]:

@@ -1,4 +1,4 @@
-"""Find out what a runbook's restore has made of etcd.
+"""Examine etcd after a runbook has restored it.
 
 `members.py` asks each member on its own node, and `problems.py` says what went wrong.
 """

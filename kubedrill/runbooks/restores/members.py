@@ -1,4 +1,4 @@
-"""Ask a member of etcd what it has and whom it knows. No answer needs a quorum, or the API."""
+"""Read the keys and the peers of one member of etcd. This needs neither a quorum nor the API."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _ETCDCTL = (
     f"--cert={_PKI}/peer.crt",
     f"--key={_PKI}/peer.key",
 )
-_BRIEFLY = ("--dial-timeout=1s", "--command-timeout=3s")
+_SHORT_TIMEOUTS = ("--dial-timeout=1s", "--command-timeout=3s")
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class MemberView:
 
     Args:
         url: the address at which its peers should know it.
-        keys: the names of the keys that were asked for, and that it has; None if it is silent.
+        keys: its keys below the requested prefix, without that prefix; None if it does not respond.
         directory: the data directory of its manifest, on the node.
     """
 
@@ -59,7 +59,7 @@ def read(node: Node, prefix: str) -> MemberView:
     try:
         status = _read_status(node)
         listing = ["get", "--consistency=s", "--prefix", "--keys-only", prefix]
-        keys = _run(node, *_ETCDCTL, *_BRIEFLY, *listing).split()
+        keys = _run(node, *_ETCDCTL, *_SHORT_TIMEOUTS, *listing).split()
         members = json.loads(_run(node, *etcd.ASK_PEER, f"{view.url}/members"))
     except (KubedrillError, ValueError):
         return view
@@ -86,12 +86,12 @@ def read_revision(node: Node) -> int:
 
 def is_compacted(node: Node, revision: int) -> bool:
     """Return whether a member's history begins after a revision, as a raised revision makes it."""
-    command = [*_ETCDCTL, *_BRIEFLY, "get", f"--rev={revision}", "/"]
+    command = [*_ETCDCTL, *_SHORT_TIMEOUTS, "get", f"--rev={revision}", "/"]
     return "has been compacted" in node.run(command, check=False, show=False, timeout=30).output
 
 
 def _read_status(node: Node) -> Any:
-    output = _run(node, *_ETCDCTL, *_BRIEFLY, "endpoint", "status", "--write-out=json")
+    output = _run(node, *_ETCDCTL, *_SHORT_TIMEOUTS, "endpoint", "status", "--write-out=json")
     return json.loads(output)[0]["Status"]
 
 

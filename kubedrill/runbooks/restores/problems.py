@@ -10,7 +10,8 @@ from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.restores.members import MemberView
 
 # Only the snapshot has the first marker. The second was written after it.
-IN_SNAPSHOT, LATER = "in-the-snapshot", "after-the-snapshot"
+IN_SNAPSHOT = "in-the-snapshot"
+LATER = "after-the-snapshot"
 RAISE_REVISION = "add --bump-revision 1000000000 --mark-compacted to etcdutl snapshot restore"
 _ON_EVERY_MEMBER = (
     "stop etcd on all members, restore the same snapshot on each, and give each its --name, its "
@@ -38,16 +39,17 @@ def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace
     flaws = []
     if unchanged and restored:
         share = f"only {len(restored)} of {len(members)} members"
-        old = ", ".join(member.node for member in unchanged)
+        unchanged_nodes = ", ".join(member.node for member in unchanged)
         verb = "was" if len(restored) == 1 else "were"
-        problem = f"{share} {verb} restored: etcd on {old} still has the data of after the snapshot"
+        detail = f"etcd on {unchanged_nodes} still has the data of after the snapshot"
+        problem = f"{share} {verb} restored: {detail}"
         flaws.append(Flaw(problem, _ON_EVERY_MEMBER))
     elif unchanged:
         flaws.append(_explain_old_data(unchanged, traces))
     if empty:
         names = ", ".join(member.node for member in empty)
-        cure = f"restore into the directory that etcd reads, {empty[0].directory}"
-        flaws.append(Flaw(f"etcd on {names} has started without any data", cure))
+        advice = f"restore into the directory that etcd reads, {empty[0].directory}"
+        flaws.append(Flaw(f"etcd on {names} has started without any data", advice))
     return flaws
 
 
@@ -61,11 +63,11 @@ def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTra
                 "move etcd's manifest away while the kubelet runs, and wait until etcd has ended",
             )
     for trace in traces:
-        if used := directories.get(trace.node):
+        if in_use := directories.get(trace.node):
             return Flaw(
                 f"nothing was restored: {trace.directory} on {trace.node} was written "
-                f"{trace.moment}, but etcd reads {used}",
-                f"stop etcd, and restore into {used}; or change the hostPath in etcd's manifest",
+                f"{trace.moment}, but etcd reads {in_use}",
+                f"stop etcd, and restore into {in_use}; or change the hostPath in etcd's manifest",
             )
     return Flaw(
         "nothing was restored: etcd still has the data of after the snapshot",
@@ -76,7 +78,8 @@ def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTra
 def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
     """Return the flaws in the lists of members, which should all name each node as a voter."""
     responding = [member for member in members if member.keys is not None]
-    if (count := _count_clusters(responding)) > 1:
+    count = _count_clusters(responding)
+    if count > 1:
         return [Flaw(f"etcd is {_NUMBERS.get(count, count)} separate clusters", _ON_EVERY_MEMBER)]
 
     nodes = {member.url: member.node for member in members}
@@ -85,50 +88,58 @@ def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
     for peer in peers:
         if peer.url not in nodes:
             problem = f"etcd knows a member at {peer.url}, which is not the address of a node"
-            cure = "restore with the node's address in --initial-cluster and in its peer URLs"
-            flaws.append(Flaw(problem, cure))
+            advice = "restore with the node's address in --initial-cluster and in its peer URLs"
+            flaws.append(Flaw(problem, advice))
         elif peer.is_learner:
             problem = f"etcd on {nodes[peer.url]} is a learner, and does not vote"
             flaws.append(Flaw(problem, "promote it: etcdctl member promote ID"))
-    listed = {peer.url for peer in peers}
-    if responding and not flaws and (missing := [nodes[url] for url in nodes if url not in listed]):
+    peer_urls = {peer.url for peer in peers}
+    missing = [node for url, node in nodes.items() if url not in peer_urls]
+    if responding and missing and not flaws:
         flaws.append(Flaw(f"etcd has no member on {', '.join(missing)}", _ON_EVERY_MEMBER))
     return flaws
 
 
 def _count_clusters(members: Sequence[MemberView]) -> int:
-    """Members that were restored alone and alike have the same ID, and do not know each other."""
+    """Return how many separate clusters the members form.
+
+    The cluster ID does not tell: members that were each restored alone, in the same way, have the
+    same ID and do not know each other.
+    """
     clusters: list[MemberView] = []
     for member in members:
-        if not any(_are_together(member, other) for other in clusters):
+        if not any(_are_in_one_cluster(member, other) for other in clusters):
             clusters.append(member)
     return len(clusters)
 
 
-def _are_together(first: MemberView, second: MemberView) -> bool:
+def _are_in_one_cluster(first: MemberView, second: MemberView) -> bool:
     return first.cluster == second.cluster and len(first.peers) > 1 and len(second.peers) > 1
 
 
 def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
     """Return a flaw if members do not respond."""
     silent = [member.node for member in members if member.keys is None]
-    cure = "put etcd's manifest back, and start the kubelet; the report has etcd's log"
-    return [Flaw(f"etcd does not respond on {', '.join(silent)}", cure)] if silent else []
+    advice = "put etcd's manifest back, and start the kubelet; the report has etcd's log"
+    return [Flaw(f"etcd does not respond on {', '.join(silent)}", advice)] if silent else []
 
 
 def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) -> list[Flaw]:
     """Return the flaws of API servers, given the markers in each response; None for no response."""
-    silent = [node for node, responses in shown.items() if responses is None]
-    stale = [
-        node for node, responses in shown.items() if not all(map(is_restored, responses or ()))
-    ]
+    silent = []
+    stale = []
+    for node, responses in shown.items():
+        if responses is None:
+            silent.append(node)
+        elif not all(is_restored(markers) for markers in responses):
+            stale.append(node)
     flaws = []
     if stale:
         problem = f"the API server on {', '.join(stale)} still shows data of after the snapshot"
         flaws.append(Flaw(problem, f"stop all API servers during the restore, or {RAISE_REVISION}"))
     if silent:
-        cure = "put its manifest back, and start the kubelet; the report has its log"
-        flaws.append(Flaw(f"the API server does not respond on {', '.join(silent)}", cure))
+        advice = "put its manifest back, and start the kubelet; the report has its log"
+        flaws.append(Flaw(f"the API server does not respond on {', '.join(silent)}", advice))
     return flaws
 
 

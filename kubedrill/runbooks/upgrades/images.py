@@ -25,7 +25,7 @@ from kubedrill.system import paths
 
 _REGISTRY = "registry.k8s.io"
 _KUBECTL = ("kubectl", "--namespace=kube-system")
-_PULL = 600
+_PULL_TIMEOUT = 600
 
 
 def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
@@ -44,7 +44,10 @@ def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
 
 
 def with_directories(layer: bytes) -> bytes:
-    """Return a layer that lists each of its directories. Only such a one is unpacked just once."""
+    """Return a copy of a layer with an entry for each directory.
+
+    Only such a layer is unpacked just once.
+    """
     buffer = io.BytesIO()
     listed: set[str] = {"."}
     with tarfile.open(fileobj=io.BytesIO(layer)) as old, tarfile.open(None, "w", buffer) as new:
@@ -52,7 +55,8 @@ def with_directories(layer: bytes) -> bytes:
             for parent in map(str, reversed(PurePosixPath(entry.name).parents)):
                 if parent not in listed:
                     directory = tarfile.TarInfo(parent)
-                    directory.type, directory.mode = tarfile.DIRTYPE, 0o755
+                    directory.type = tarfile.DIRTYPE
+                    directory.mode = 0o755
                     new.addfile(directory)
                     listed.add(parent)
             new.addfile(entry, old.extractfile(entry) if entry.isreg() else None)
@@ -67,19 +71,21 @@ def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> 
         The components that keep their real version, since the nodes lack the official images.
     """
     nodes = of_role(cluster.nodes, *KUBERNETES)
-    first = of_role(nodes, "control-plane")[0]
-    old_names = _list_wanted(jump_host, offer.old)
-    new_names = _list_wanted(jump_host, offer.new)
-    aliases = choose_aliases([*old_names, *new_names], list(_list_digests(first)))
+    control_plane = of_role(nodes, "control-plane")[0]
+    old_names = _list_kubeadm_images(jump_host, offer.old)
+    new_names = _list_kubeadm_images(jump_host, offer.new)
+    present_names = list(_list_digests(control_plane))
+    aliases = choose_aliases([*old_names, *new_names], present_names)
     for alias, name in aliases.items():
         _run_on_each(nodes, [*CTR_IMAGES, "tag", "--local", "--force", name, alias])
-    _serve_manifests(first, nodes, jump_host)
+    _serve_manifests(control_plane, nodes, jump_host)
 
-    kept = ["etcd"] if offer.old_store.etcd_tag else []
+    unchanged_components = ["etcd"] if offer.old_store.etcd_tag else []
     if offer.old_store.dns_tag:
-        _rename_coredns(cluster, first, next(name for name in old_names if "/coredns:" in name))
-        kept.append("CoreDNS")
-    return kept
+        coredns_image = next(name for name in old_names if "/coredns:" in name)
+        _rename_coredns(cluster, control_plane, coredns_image)
+        unchanged_components.append("CoreDNS")
+    return unchanged_components
 
 
 def choose_aliases(wanted: Sequence[str], present: Sequence[str]) -> dict[str, str]:
@@ -94,7 +100,7 @@ def choose_aliases(wanted: Sequence[str], present: Sequence[str]) -> dict[str, s
     return aliases
 
 
-def _list_wanted(jump_host: Node, version: str) -> list[str]:
+def _list_kubeadm_images(jump_host: Node, version: str) -> list[str]:
     kubeadm = f"{STORES}/v{version}/bin/kubeadm"
     command = [kubeadm, "config", "images", "list", f"--kubernetes-version={version}"]
     return jump_host.run(command, timeout=60).stdout.split()
@@ -126,7 +132,7 @@ def _serve_manifests(source: Node, nodes: Sequence[Node], jump_host: Node) -> No
 
 
 def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
-    """Run CoreDNS under the name that kubeadm would have given it. It refuses unknown versions."""
+    """Run CoreDNS under the image name that kubeadm expects: kubeadm refuses unknown versions."""
     read = [*_KUBECTL, "get", "configmap", "kubeadm-config", "--output=json"]
     data = json.loads(node.run(read, show=False).stdout)["data"]
     configuration = yaml.safe_load(data["ClusterConfiguration"])
@@ -142,4 +148,4 @@ def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
 
 def _run_on_each(nodes: Sequence[Node], command: Sequence[str]) -> None:
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda node: node.run(command, timeout=_PULL), nodes))
+        list(pool.map(lambda node: node.run(command, timeout=_PULL_TIMEOUT), nodes))

@@ -71,7 +71,8 @@ def find(
     platform: Platform, cluster: Cluster, target: str, say: Callable[[str], None]
 ) -> UpgradeOffer:
     """Build or fetch what is missing of both versions. Raise if the cluster cannot be upgraded."""
-    docker, missing = platform.docker, platform.missing
+    docker = platform.docker
+    missing = platform.missing
     require_next(cluster.spec.version(), target)
     old = build.ensure(docker, cluster.spec.kubernetes, missing, say, prefer=cluster.source)
     new, bundle = build.upgrade_bundle(docker, target, missing, say, prefer=cluster.source)
@@ -94,7 +95,12 @@ def list_warnings(version: str, texts: Iterable[str], *, cgroup: int) -> list[st
             f"kubeadm {version} refuses this host's cgroup v1; the run gets no verdict unless the "
             "runbook passes --ignore-preflight-errors=SystemVerification"
         )
-    patch = re.compile(rf"(?<![\d.]){re.escape(versions.minor_of(version))}\.\d+")
-    if others := sorted({found for text in texts for found in patch.findall(text)} - {version}):
+    minor = re.escape(versions.minor_of(version))
+    patch_version = re.compile(rf"(?<![\d.]){minor}\.\d+")
+    named_versions: set[str] = set()
+    for text in texts:
+        named_versions.update(patch_version.findall(text))
+    others = sorted(named_versions - {version})
+    if others:
         warnings.append(f"your flags name {', '.join(others)}, but apt has {version}-{REVISION}")
     return warnings

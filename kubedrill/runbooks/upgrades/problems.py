@@ -19,7 +19,8 @@ from kubedrill.runbooks.preparation import REVISION
 from kubedrill.runbooks.upgrades import repository
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 
-_KUBELET, _API_SERVER = "kubelet", "kube-apiserver"
+_KUBELET = "kubelet"
+_API_SERVER = "kube-apiserver"
 _PROGRAMS = {
     "control-plane": (
         _KUBELET,
@@ -35,7 +36,8 @@ _NO_SUCH_VERSION = re.compile(
     r"Version '([\d.*-]+)' for 'kube\w+' was not found"
     r"|installation candidate for kube\w+=([\d.*-]+)"
 )
-_IN_PRODUCTION_TOO = {
+# Errors that the runbook would get in production, too.
+_MISTAKES_BY_PATTERN = {
     r"Held packages were changed": Flaw(
         "apt refused to change a held package", "release the package first: apt-mark unhold"
     ),
@@ -73,30 +75,33 @@ class FailureCauses:
 def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> FailureCauses:
     """Return the causes that a runbook's output shows, given the nodes on which it failed."""
     excuse = excuses.find(output)
-    mistakes = [item for pattern, item in _IN_PRODUCTION_TOO.items() if re.search(pattern, output)]
+    mistakes = [
+        flaw for pattern, flaw in _MISTAKES_BY_PATTERN.items() if re.search(pattern, output)
+    ]
     if missing := _NO_SUCH_VERSION.search(output):
-        asked = missing[1] or missing[2]
-        of_apt = list(_explain_missing_version(asked, nodes, old, new))
-        if not of_apt:
-            excuse = f"it asks apt for {asked}, and apt has {new}-{REVISION} here"
-        mistakes = of_apt or mistakes
+        requested = missing[1] or missing[2]
+        apt_mistakes = list(_explain_missing_version(requested, nodes, old, new))
+        if not apt_mistakes:
+            excuse = f"it asks apt for {requested}, and apt has {new}-{REVISION} here"
+        mistakes = apt_mistakes or mistakes
     # A step that failed only here may have caused what looks like a mistake.
     return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
 
 
 def _explain_missing_version(
-    asked: str, nodes: Sequence[UpgradedNode], old: str, new: str
+    requested: str, nodes: Sequence[UpgradedNode], old: str, new: str
 ) -> Iterator[Flaw]:
-    old_source, new_source = repository.url_of(old), repository.url_of(new)
+    old_source = repository.url_of(old)
+    new_source = repository.url_of(new)
     unswitched = [node.name for node in nodes if list(node.packages.sources) == [old_source]]
-    if unswitched and old_source != new_source and asked.startswith(versions.minor_of(new)):
+    if unswitched and old_source != new_source and requested.startswith(versions.minor_of(new)):
         yield Flaw(
             f"apt's source on {', '.join(unswitched)} is still that of {versions.minor_of(old)}",
             f"before the installation, switch apt's source to {new_source}, and update apt",
         )
-    if asked.endswith("-00"):
+    if requested.endswith("-00"):
         yield Flaw(
-            f"no official package has the version {asked}",
+            f"no official package has the version {requested}",
             f"write {new}-{REVISION}, or {new}-*: the suffix -00 ended with Kubernetes 1.28",
         )
 
@@ -107,10 +112,11 @@ def list_old_programs(
     """Return the programs that do not run the new version.
 
     Returns:
-        Those whose node shows the runbook's mistake, and those for which a step may have failed.
+        The kubelets that were installed but not restarted, which is the runbook's mistake; and all
+        other old programs, for which a step may have failed.
     """
     not_restarted: dict[tuple[str, str], list[str]] = {}
-    behind: dict[str, list[str]] = {}
+    outdated: dict[str, list[str]] = {}
     for node in nodes:
         for program in _PROGRAMS.get(node.role, (_KUBELET,)):
             running = _find_running(node.history, program)
@@ -122,10 +128,13 @@ def list_old_programs(
                 moment = log.describe_moment((installed_at, installed_at))
                 not_restarted.setdefault((state, moment), []).append(node.name)
             else:
-                behind.setdefault(f"{program} {state}", []).append(node.name)
-    cure = "on every node, install kubeadm, run kubeadm upgrade, and then install the kubelet"
-    others = [Flaw(f"{state} on {', '.join(names)}", cure) for state, names in behind.items()]
-    return [_describe_missing_restart(*key, names) for key, names in not_restarted.items()], others
+                outdated.setdefault(f"{program} {state}", []).append(node.name)
+    advice = "on every node, install kubeadm, run kubeadm upgrade, and then install the kubelet"
+    others = [Flaw(f"{state} on {', '.join(names)}", advice) for state, names in outdated.items()]
+    missing_restarts = []
+    for (state, moment), names in not_restarted.items():
+        missing_restarts.append(_describe_missing_restart(state, moment, names))
+    return missing_restarts, others
 
 
 def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
@@ -143,34 +152,36 @@ def _describe_missing_restart(state: str, moment: str, nodes: Sequence[str]) -> 
 
 def list_skews(nodes: Sequence[UpgradedNode], log: TaskLog) -> list[Flaw]:
     """Return each kubelet that had a newer minor version than an API server that it used."""
-    planes = {node.address: node for node in nodes if node.role == "control-plane"}
+    control_planes = {node.address: node for node in nodes if node.role == "control-plane"}
+    advice = "upgrade each control plane before its kubelet, and all before any worker"
     flaws = []
     for node in nodes:
-        if node.role in _PROGRAMS and (skew := next(_find_skews(node, planes), None)):
-            moment, description = skew
-            flaws.append(
-                Flaw(
-                    f"{description}, {log.describe_moment((moment, moment))}",
-                    "upgrade each control plane before its kubelet, and all before any worker",
-                )
-            )
+        if node.role not in _PROGRAMS:
+            continue
+        first_skew = next(_find_skews(node, control_planes), None)
+        if first_skew:
+            time, description = first_skew
+            moment = log.describe_moment((time, time))
+            flaws.append(Flaw(f"{description}, {moment}", advice))
     return flaws
 
 
 def _find_skews(
-    node: UpgradedNode, planes: Mapping[str, UpgradedNode]
+    node: UpgradedNode, control_planes: Mapping[str, UpgradedNode]
 ) -> Iterator[tuple[float, str]]:
     for kubelet in _list_runs(node, _KUBELET):
-        # Any other address is that of a load balancer, which leads to all of them.
-        used = [planes[kubelet.server]] if kubelet.server in planes else planes.values()
-        for plane in used:
-            for server in _list_runs(plane, _API_SERVER):
-                together_from = max(kubelet.start, server.start)
-                is_together = together_from < min(kubelet.end, server.end)
-                if is_together and _minor(kubelet) > _minor(server):
+        if kubelet.server in control_planes:
+            reachable = [control_planes[kubelet.server]]
+        else:  # the address of a load balancer, which leads to all of them
+            reachable = list(control_planes.values())
+        for control_plane in reachable:
+            for server in _list_runs(control_plane, _API_SERVER):
+                overlap_start = max(kubelet.start, server.start)
+                overlaps = overlap_start < min(kubelet.end, server.end)
+                if overlaps and _minor(kubelet) > _minor(server):
                     newer = f"the kubelet on {node.name} ran {kubelet.version}"
-                    older = f"the API server on {plane.name} ran {server.version}"
-                    yield together_from, f"{newer} while {older}"
+                    older = f"the API server on {control_plane.name} ran {server.version}"
+                    yield overlap_start, f"{newer} while {older}"
 
 
 def _list_runs(node: UpgradedNode, program: str) -> list[ProgramRun]:
