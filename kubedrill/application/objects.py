@@ -1,4 +1,4 @@
-"""The one reader of `checkup`, `rehearse` and `up --apply`: objects with their file and line."""
+"""Read Kubernetes objects with their file and line, for `checkup`, `rehearse` and `up --apply`."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ class Located(dict[str, Any]):
         return f"{place}, from {self.template}" if self.template else place
 
     def like(self, content: Object) -> Located:
-        """Return other content at the same place."""
+        """Return an object with other content, and with this one's file, line and attributes."""
         other = Located(content)
         vars(other).update(vars(self))
         return other

@@ -66,8 +66,9 @@ def list_with_account(spec: Object, namespace: str) -> list[Reference]:
 
 
 def list_uses(spec: Object) -> dict[tuple[str, str], dict[str, bool]]:
-    """Return for each ConfigMap and Secret its used keys, '' for all, and whether they are fixed.
+    """Return the keys that a pod uses, by the kind and name of each ConfigMap and Secret.
 
+    The key '' stands for all keys. Each key maps to whether its value is fixed in a running pod.
     Variables, and files that are mounted with subPath, are fixed when a container starts.
     """
     uses: dict[tuple[str, str], dict[str, bool]] = {}
@@ -80,15 +81,20 @@ def list_uses(spec: Object) -> dict[tuple[str, str], dict[str, bool]]:
             for kind, name, key in _find_references(source):
                 uses.setdefault((kind, name), {})[key] = True
     for volume in spec.get("volumes", ()):
-        for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
+        projected = volume.get("projected") or {}
+        projected_sources = projected.get("sources") or ()
+        for source in (volume, *projected_sources):
             for kind, name, _ in _find_references(source):
-                of_object = uses.setdefault((kind, name), {})
-                of_object[""] = of_object.get("", False) or volume.get("name") in with_sub_path
+                used_keys = uses.setdefault((kind, name), {})
+                used_keys[""] = used_keys.get("", False) or volume.get("name") in with_sub_path
     return uses
 
 
 def _find_references(source: object) -> Iterator[tuple[str, str, str]]:
-    for field, reference in source.items() if isinstance(source, dict) else ():
+    """Yield the kind, name and key of each ConfigMap or Secret that a source names."""
+    if not isinstance(source, dict):
+        return
+    for field, reference in source.items():
         if field.startswith(("configMap", "secret")) and isinstance(reference, dict):
             kind = "Secret" if field.startswith("secret") else "ConfigMap"
             name = reference.get("name") or reference.get("secretName")

@@ -52,20 +52,20 @@ class RouteRule(NamedTuple):
 def find_rules(route: Object) -> Iterator[RouteRule]:
     """Yield a request for each host and match of each rule that leads to a Service."""
     spec = shapes.check_shape(route["spec"], _SHAPE, "spec")
-    with_certificate: list[str] = []
+    tls_hosts: list[str] = []
     for certificate in spec.get("tls", ()):
-        with_certificate += certificate.get("hosts", ())
+        tls_hosts += certificate.get("hosts", ())
     for backend in find_backends(route):
         if backend.field[1] == "defaultBackend":
             yield RouteRule("", "/", backend)
             continue
+        # The field is spec.rules[N].http.paths[M] in an Ingress, else spec.rules[N].backendRefs.
         rule = spec["rules"][backend.field[2]]
         if route["kind"] == "Ingress":
             host = rule.get("host", "")
             path = rule["http"]["paths"][backend.field[5]].get("path")
-            yield RouteRule(
-                _example_host(host), _example_path(path), backend, host in with_certificate
-            )
+            has_tls = host in tls_hosts
+            yield RouteRule(_example_host(host), _example_path(path), backend, has_tls)
             continue
         for host, match in product(spec.get("hostnames") or [""], rule.get("matches") or [{}]):
             path = match.get("path", {}).get("value")
@@ -80,8 +80,13 @@ def count_other_rules(route: Object) -> int:
         paths = rule.get("http", {}).get("paths", ()) if route["kind"] == "Ingress" else ()
         start = ("spec", "rules", number)
         places += [(*start, "http", "paths", index) for index in range(len(paths))] or [start]
-    used = [backend.field for backend in find_backends(route)]
-    return sum(all(field[: len(place)] != place for field in used) for place in places)
+    backend_fields = [backend.field for backend in find_backends(route)]
+    count = 0
+    for place in places:
+        has_backend = any(field[: len(place)] == place for field in backend_fields)
+        if not has_backend:
+            count += 1
+    return count
 
 
 def _describe_condition(match: Object) -> str:
@@ -119,9 +124,11 @@ def find_backends(route: Object) -> Iterator[Backend]:
 
 
 def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool:
-    """Return whether a route may use a Service. In another namespace, that takes a grant."""
-    source = (route["kind"], route["metadata"]["namespace"])
-    for item in items if source[1] != backend.namespace else ():
+    """Return whether a route may use a Service. In another namespace, it needs a ReferenceGrant."""
+    route_namespace = route["metadata"]["namespace"]
+    if route_namespace == backend.namespace:
+        return True
+    for item in items:
         if (item["kind"], item["metadata"]["namespace"]) != ("ReferenceGrant", backend.namespace):
             continue
         try:
@@ -130,9 +137,9 @@ def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool
             continue
         sources = [(entry.get("kind"), entry.get("namespace")) for entry in spec["from"]]
         targets = [(entry.get("kind"), entry.get("name", backend.name)) for entry in spec["to"]]
-        if source in sources and ("Service", backend.name) in targets:
+        if (route["kind"], route_namespace) in sources and ("Service", backend.name) in targets:
             return True
-    return bool(source[1] == backend.namespace)
+    return False
 
 
 def _find_ingress_backends(spec: Object) -> Iterator[tuple[Object, FieldPath]]:

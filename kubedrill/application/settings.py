@@ -56,8 +56,8 @@ def list_permissions(workload: Workload, inventory: Inventory) -> list[Object]:
     for binding in inventory.bindings_by_account.get((workload.namespace, account), ()):
         role = binding["roleRef"]
         namespace = binding["metadata"]["namespace"] if role["kind"] == "Role" else ""
-        found = inventory.others_by_key.get((role["kind"], namespace, role["name"]), {})
-        rules += filter(None, found.get("rules", ()))
+        role_object = inventory.others_by_key.get((role["kind"], namespace, role["name"]), {})
+        rules += filter(None, role_object.get("rules", ()))
     return rules
 
 

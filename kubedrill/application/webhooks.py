@@ -1,4 +1,4 @@
-"""Admission webhooks, and the requests that their own return depends on.
+"""Find admission webhooks that, once down, block the requests which would bring them back.
 
 https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
 """
@@ -20,15 +20,15 @@ RESOURCES = tuple(f"{kind.lower()}s" for kind in KINDS)
 PATHS = {kind: f"/apis/admissionregistration.k8s.io/v1/{kind.lower()}s" for kind in KINDS}
 _WITH_PODS = ("Deployment", "StatefulSet", "DaemonSet", "Pod")
 # The API gives each namespace this label.
-_NAME = "kubernetes.io/metadata.name"
+_NAMESPACE_LABEL = "kubernetes.io/metadata.name"
 # A Deployment gives each pod this label.
-_HASH = "pod-template-hash"
+_TEMPLATE_HASH_LABEL = "pod-template-hash"
 # Each is an operation, an API group and a resource, as the rules of a webhook write them.
-_OF_PODS = (("CREATE", "", "pods"), ("DELETE", "", "pods"), ("UPDATE", "", "pods/status"))
-_OF_SCHEDULING = (("CREATE", "", "pods/binding"),)
-_OF_ENDPOINTS = (("UPDATE", "discovery.k8s.io", "endpointslices"),)
-_OF_NODES = (("CREATE", "", "nodes"), ("UPDATE", "", "nodes"), ("UPDATE", "", "nodes/status"))
-_OF_LEASES = (("UPDATE", "coordination.k8s.io", "leases"),)
+_POD_REQUESTS = (("CREATE", "", "pods"), ("DELETE", "", "pods"), ("UPDATE", "", "pods/status"))
+_SCHEDULING_REQUESTS = (("CREATE", "", "pods/binding"),)
+_ENDPOINT_REQUESTS = (("UPDATE", "discovery.k8s.io", "endpointslices"),)
+_NODE_REQUESTS = (("CREATE", "", "nodes"), ("UPDATE", "", "nodes"), ("UPDATE", "", "nodes/status"))
+_LEASE_REQUESTS = (("UPDATE", "coordination.k8s.io", "leases"),)
 
 
 class VitalObjects(NamedTuple):
@@ -81,36 +81,48 @@ class Webhook:
         return self.service.partition("/")[0]
 
     def find_deadlocks(self) -> Iterator[Deadlock]:
-        """Yield what the webhook blocks while it is down, although its return needs that."""
+        """Yield the objects that the webhook blocks while it is down, but needs to come back."""
         if self.fields.get("failurePolicy", "Fail") != "Fail":
             return
-        told = set()  # the objects of one namespace have one fix
-        for vital in (
-            VitalObjects("its own pods", _OF_PODS, self.namespace, self.pod_labels),
-            VitalObjects("the scheduling of its own pods", _OF_SCHEDULING, self.namespace, {}),
-            VitalObjects("the endpoints of its own pods", _OF_ENDPOINTS, self.namespace, None),
-            VitalObjects("the nodes", _OF_NODES, "", None),
-            VitalObjects("the nodes' heartbeats", _OF_LEASES, "kube-node-lease", {}),
-            VitalObjects("the leases of kube-system", _OF_LEASES, "kube-system", {}),
-        ):
-            if vital.namespace not in told and self._selects(vital):
-                told.add(vital.namespace)
-                what = f"while the webhook {self.fields['name']} is down, it blocks {vital.title}"
-                is_own = vital.namespace == self.namespace and vital.requests is not _OF_LEASES
-                yield Deadlock(what, _describe_fix(vital), self._describe_doubt(vital), is_own)
+        reported_namespaces = set()  # the objects of one namespace have one fix
+        for vital in self._list_vital_objects():
+            if vital.namespace in reported_namespaces or not self._selects(vital):
+                continue
+            reported_namespaces.add(vital.namespace)
+            is_in_own_namespace = vital.namespace == self.namespace
+            yield Deadlock(
+                what=f"while the webhook {self.fields['name']} is down, it blocks {vital.title}",
+                fix=_describe_fix(vital),
+                unknown=self._describe_doubt(vital),
+                is_of_own_pods=is_in_own_namespace and vital.requests is not _LEASE_REQUESTS,
+            )
+
+    def _list_vital_objects(self) -> list[VitalObjects]:
+        namespace = self.namespace
+        return [
+            VitalObjects("its own pods", _POD_REQUESTS, namespace, self.pod_labels),
+            VitalObjects("the scheduling of its own pods", _SCHEDULING_REQUESTS, namespace, {}),
+            VitalObjects("the endpoints of its own pods", _ENDPOINT_REQUESTS, namespace, None),
+            VitalObjects("the nodes", _NODE_REQUESTS, "", None),
+            VitalObjects("the nodes' heartbeats", _LEASE_REQUESTS, "kube-node-lease", {}),
+            VitalObjects("the leases of kube-system", _LEASE_REQUESTS, "kube-system", {}),
+        ]
 
     def _selects(self, vital: VitalObjects) -> bool:
-        """An unknown label counts as missing, so a webhook that one must opt in to is spared."""
+        """Return whether the API sends a request for these objects to the webhook.
+
+        An unknown label counts as missing, so a webhook that one must opt in to is spared.
+        """
         rules = self.fields.get("rules", ())
         scopes = ("*", "Namespaced" if vital.namespace else "Cluster")
         in_scope = [rule for rule in rules if rule.get("scope", "*") in scopes]
         if not any(_matches(*pair) for pair in product(in_scope, vital.requests)):
             return False
-        labels = {**self.namespaces.get(vital.namespace, {}), _NAME: vital.namespace}
-        of_namespace = self.fields.get("namespaceSelector", {}) if vital.namespace else {}
-        of_object = self.fields.get("objectSelector", {})
-        selects_namespace = match_selector(of_namespace, labels)
-        return selects_namespace and match_selector(of_object, vital.labels or {})
+        labels = {**self.namespaces.get(vital.namespace, {}), _NAMESPACE_LABEL: vital.namespace}
+        namespace_selector = self.fields.get("namespaceSelector", {}) if vital.namespace else {}
+        object_selector = self.fields.get("objectSelector", {})
+        selects_namespace = match_selector(namespace_selector, labels)
+        return selects_namespace and match_selector(object_selector, vital.labels or {})
 
     def _describe_doubt(self, vital: VitalObjects) -> str:
         if self.fields.get("matchConditions"):
@@ -118,7 +130,7 @@ class Webhook:
         if self.pod_labels is None:
             return f"pods of this cluster serve {self.service}"
         is_namespace_unknown = vital.namespace and vital.namespace not in self.namespaces
-        if is_namespace_unknown and self._list_keys("namespaceSelector") - {_NAME}:
+        if is_namespace_unknown and self._list_keys("namespaceSelector") - {_NAMESPACE_LABEL}:
             return f"a label of the namespace {vital.namespace} exempts them"
         if vital.labels is None and self._list_keys("objectSelector"):
             return "their labels exempt them"
@@ -133,9 +145,9 @@ class Webhook:
 def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
     """Return the webhooks among valid objects. One that runs outside the cluster is left out."""
     services = {named(item): item for item in items if item["kind"] == "Service"}
-    spaces = [item for item in items if item["kind"] == "Namespace"]
-    namespaces = {item["metadata"]["name"]: labels_of(item) for item in spaces}
-    found = []
+    namespace_objects = [item for item in items if item["kind"] == "Namespace"]
+    namespaces = {item["metadata"]["name"]: labels_of(item) for item in namespace_objects}
+    webhooks = []
     for configuration in (item for item in items if item["kind"] in KINDS):
         for index, fields in enumerate(_drop_nulls(configuration).get("webhooks", ())):
             if "service" not in fields["clientConfig"]:
@@ -143,10 +155,10 @@ def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
             service = services.get(named({"metadata": fields["clientConfig"]["service"]}))
             if service is None or selector_of(service):
                 pod_labels = _find_pod_labels(service, items) if service else None
-                found.append(Webhook(configuration, index, fields, pod_labels, namespaces))
-    for webhook in found:  # findings name their subject by a namespace, in files as in a cluster
+                webhooks.append(Webhook(configuration, index, fields, pod_labels, namespaces))
+    for webhook in webhooks:  # findings name their subject by a namespace, in files as in a cluster
         webhook.configuration["metadata"]["namespace"] = webhook.namespace
-    return found
+    return webhooks
 
 
 def _drop_nulls(value: Any) -> Any:
@@ -163,7 +175,9 @@ def _find_pod_labels(service: Object, items: Sequence[Object]) -> Labels | None:
         if item["kind"] in _WITH_PODS and key_of(item)[1] == key_of(service)[1]:
             labels = labels_of(item["spec"].get("template", item))
             if match_labels(service["spec"]["selector"], labels):
-                return {_HASH: "", **labels} if item["kind"] == "Deployment" else labels
+                return (
+                    {_TEMPLATE_HASH_LABEL: "", **labels} if item["kind"] == "Deployment" else labels
+                )
     return None
 
 
@@ -179,12 +193,15 @@ def _matches(rule: Object, request: tuple[str, ...]) -> bool:
 
 
 def _describe_fix(vital: VitalObjects) -> str:
-    """An objectSelector would exempt less, but anybody could evade the policy with that label."""
+    """Say how to exempt the objects from the webhook.
+
+    An objectSelector would exempt less, but anybody could evade the policy with that label.
+    """
     if not vital.namespace:
         return (
             "give its rules `scope: Namespaced`, which exempts all cluster-wide objects from it; "
             "check those in a second webhook, with `failurePolicy: Ignore` for nodes"
         )
-    term = f"{{key: {_NAME}, operator: NotIn, values: [{vital.namespace}]}}"
+    term = f"{{key: {_NAMESPACE_LABEL}, operator: NotIn, values: [{vital.namespace}]}}"
     exempts = f"which exempts everything in the namespace {vital.namespace} from it"
     return f"add {term} to the matchExpressions of its namespaceSelector, {exempts}"

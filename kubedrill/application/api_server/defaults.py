@@ -11,7 +11,7 @@ from typing import Any
 from kubedrill.application import pods, shapes, webhooks, workloads
 from kubedrill.application.api_server import operators, schemas, validation
 from kubedrill.application.budgets import Budget
-from kubedrill.application.metadata import api_group, key_of, labels_of, named
+from kubedrill.application.metadata import api_group, labels_of, named
 from kubedrill.application.objects import Located
 from kubedrill.application.omissions import Omission
 from kubedrill.application.workloads import Inventory
@@ -20,8 +20,8 @@ from kubedrill.kube.objects import Object
 
 # Of each kind in one namespace. A selector may select all pods there.
 MAX_OBJECTS = 2000
-# The number of a DaemonSet's pods in a cluster that nobody has seen.
-_NODES = 3
+# Files do not say how many nodes there are, and so how many pods a DaemonSet has.
+_ASSUMED_NODES = 3
 
 
 def inventory(
@@ -39,7 +39,7 @@ def inventory(
     """
     omissions = list(omissions)
     modelled = []
-    rest = []
+    unmodelled = []
     for item in items:
         stored = _store_object(item, namespace or "default")
         if namespace not in ("", stored["metadata"]["namespace"]):
@@ -48,33 +48,34 @@ def inventory(
         elif _find_shape(stored):
             modelled.append(stored)
         else:
-            rest.append(stored)
-    _require_few(modelled)
-    related = workloads.inventory(operators.add_created_objects(modelled, rest))
+            unmodelled.append(stored)
+    _require_within_limit(modelled)
+    related = workloads.inventory(operators.add_created_objects(modelled, unmodelled))
     _fill_in_budgets(related)
-    rest += _lacking_templates(related)
-    valid = [item for item in rest if schemas.is_built_in(item) and not item.refusals]
+    unmodelled += _list_rollouts_without_template(related)
+    valid = [item for item in unmodelled if schemas.is_built_in(item) and not item.refusals]
     return replace(
         related,
         of_files=True,
-        others=tuple(filter(schemas.is_built_in, rest)),
-        custom=tuple(filter(operators.may_create_pods, rest)),
-        omissions=(*omissions, *operators.list_omissions(rest)),
+        others=tuple(filter(schemas.is_built_in, unmodelled)),
+        custom=tuple(filter(operators.may_create_pods, unmodelled)),
+        omissions=(*omissions, *operators.list_omissions(unmodelled)),
         mixed_namespaces=_find_mixed_namespaces(modelled),
-        unexamined=tuple(item for item in rest if not schemas.is_built_in(item)),
+        unexamined=tuple(item for item in unmodelled if not schemas.is_built_in(item)),
         later_hooks=tuple(_store_object(hook, namespace or "default") for hook in later_hooks),
         webhooks=tuple(webhooks.list_webhooks([*modelled, *valid])),
     )
 
 
-def _lacking_templates(related: Inventory) -> list[Any]:
+def _list_rollouts_without_template(related: Inventory) -> list[Any]:
     """Return the Rollouts whose workloadRef leads out of the files."""
     used = {id(workload.rollout) for workload in related.workloads}
     return [rollout for rollout in related.rollouts if id(rollout) not in used]
 
 
-def _require_few(items: Sequence[Located]) -> None:
-    for (kind, namespace), count in Counter(key_of(item)[:2] for item in items).items():
+def _require_within_limit(items: Sequence[Located]) -> None:
+    counts = Counter((item["kind"], item["metadata"]["namespace"]) for item in items)
+    for (kind, namespace), count in counts.items():
         if count > MAX_OBJECTS:
             limit = f"a namespace may have {MAX_OBJECTS} objects of a kind"
             raise InvalidSpec(
@@ -84,6 +85,7 @@ def _require_few(items: Sequence[Located]) -> None:
 
 
 def _find_mixed_namespaces(items: Sequence[Located]) -> tuple[str, ...]:
+    """Return the namespaces that files name, if other objects name none and so are in default."""
     assumed = {item["metadata"]["namespace"] for item in items if not item.names_namespace}
     if "default" not in assumed:
         return ()
@@ -122,7 +124,7 @@ def _fill_in_defaults(item: Located) -> None:
     kind = item["kind"]
     spec = item["spec"]
     if kind == "DaemonSet":
-        item["status"]["desiredNumberScheduled"] = _NODES
+        item["status"]["desiredNumberScheduled"] = _ASSUMED_NODES
     if kind == "DeploymentConfig":  # its selector has another form, and matches its template
         spec.pop("selector", None)
     is_controller = kind in (*workloads.CONTROLLERS, *workloads.CUSTOM_CONTROLLERS)
@@ -159,7 +161,8 @@ def _fill_in_budgets(related: Inventory) -> None:
         for budget in workload.budgets:
             workload_pods[str(budget)] += workload.fewest
     for budget in related.budgets:
-        other_pods = sum(map(operators.count_pods, related.stray_index.selected_by(budget.item)))
+        strays = related.stray_index.selected_by(budget.item)
+        other_pods = sum(operators.count_pods(pod) for pod in strays)
         status = _predict_status(budget, workload_pods[str(budget)] + other_pods)
         budget.item["status"].update(status)
 

@@ -59,7 +59,8 @@ def add_created_objects(modelled: Sequence[Located], others: Sequence[Located]) 
             target = by_key.get(target_key(canary, "targetRef"))
             # Flagger takes over a Service that exists.
             by_key.update({key_of(item): item for item in _predict_services(canary, target)})
-    return [*by_key.values(), *filter(None, map(_predict_pod, others))]
+    predicted_pods = [_predict_pod(item) for item in others]
+    return [*by_key.values(), *(pod for pod in predicted_pods if pod)]
 
 
 def count_pods(pod: Object) -> int:
@@ -83,16 +84,16 @@ def _predict_pod(item: Located) -> Located | None:
 
 def _predict_services(canary: Located, target: Object | None) -> Iterator[Located]:
     """Yield Flagger's three Services: https://docs.flagger.app/usage/how-it-works."""
-    wanted = canary["spec"]["service"]
+    service_settings = canary["spec"]["service"]
     port = {
-        "name": wanted.get("portName", "http"),
-        "port": wanted["port"],
-        "targetPort": wanted.get("targetPort", wanted["port"]),
+        "name": service_settings.get("portName", "http"),
+        "port": service_settings["port"],
+        "targetPort": service_settings.get("targetPort", service_settings["port"]),
     }
     spec: dict[str, object] = {"ports": [port]}
     if target and "template" in target["spec"]:
         spec["selector"] = labels_of(Workload(target, canary=canary).serving_pod)
-    stem = wanted.get("name", canary["spec"]["targetRef"]["name"])
+    stem = service_settings.get("name", canary["spec"]["targetRef"]["name"])
     for name in (stem, f"{stem}-primary", f"{stem}-canary"):
         service = canary.like({"apiVersion": "v1", "kind": "Service", "spec": spec})
         service["metadata"] = {**canary["metadata"], "name": name}

@@ -82,7 +82,7 @@ def check_object(item: Object) -> Iterator[Refusal]:
 
 
 def _check_value(value: Any, type_name: str, path: FieldPath) -> Iterator[Refusal]:
-    """No message has the value, which may be a secret."""
+    """Yield the refusals of a value. No message quotes the value, which may be a secret."""
     if value is None or type_name == "any":
         return
     wanted = _name_wanted_type(value, type_name)

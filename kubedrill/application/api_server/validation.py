@@ -58,7 +58,7 @@ def _check_containers(spec: Object) -> Iterator[Refusal]:
     volumes = [volume["name"] for volume in pod.get("volumes", ())]
     volumes += [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", ())]
     names = set()
-    yield from _check_unique("the volume", _list(pod, "volumes", "name"), (*_POD, "volumes"))
+    yield from _check_unique("the volume", _list_values(pod, "volumes", "name"), (*_POD, "volumes"))
     for volume in pod.get("volumes", ()):
         yield from _check_one_of(volume.keys() - {"name"}, (*_POD, "volumes"))
     for path, container in _list_containers(pod):
@@ -81,14 +81,16 @@ def _list_containers(pod: Object) -> Iterator[tuple[FieldPath, Object]]:
 def find_repeated_keys(pod: Object) -> Iterator[Refusal]:
     """Yield what only server-side apply refuses in the pod of a workload."""
     for path, container in _list_containers(pod):
-        yield from _check_unique("the variable", _list(container, "env", "name"), (*path, "env"))
+        yield from _check_unique(
+            "the variable", _list_values(container, "env", "name"), (*path, "env")
+        )
         yield from _check_unique("port", _list_ports(container, "containerPort"), (*path, "ports"))
 
 
 def _check_choices(container: Object, path: FieldPath) -> Iterator[Refusal]:
     """Find keys that stand twice, and fields that exclude each other."""
     for field, key in (("ports", "name"), ("volumeMounts", "mountPath")):
-        yield from _check_unique(f"the {key}", _list(container, field, key), (*path, field))
+        yield from _check_unique(f"the {key}", _list_values(container, field, key), (*path, field))
     for probe in _PROBES:
         yield from _check_one_of(_ACTIONS.intersection(container.get(probe, ())), (*path, probe))
     for hook in container.get("lifecycle", {}).values():
@@ -98,11 +100,13 @@ def _check_choices(container: Object, path: FieldPath) -> Iterator[Refusal]:
         yield from _check_one_of(source.keys() - {"prefix"}, (*path, "envFrom"))
     for index, variable in enumerate(container.get("env", ())):
         if isinstance(variable.get("valueFrom"), dict):
-            sources = [*variable["valueFrom"], *(["value"] if variable.get("value") else [])]
+            sources = list(variable["valueFrom"])
+            if variable.get("value"):
+                sources.append("value")
             yield from _check_one_of(sources, (*path, "env", index))
 
 
-def _list(holder: Object, field: str, key: str) -> list[str]:
+def _list_values(holder: Object, field: str, key: str) -> list[str]:
     return [str(entry[key]) for entry in holder.get(field, ()) if key in entry]
 
 
@@ -117,7 +121,8 @@ def _check_unique(title: str, keys: Iterable[str], path: FieldPath) -> Iterator[
 
 
 def _check_one_of(fields: Iterable[str], path: FieldPath) -> Iterator[Refusal]:
-    if len(names := sorted(fields)) > 1:
+    names = sorted(fields)
+    if len(names) > 1:
         yield path, f"{' and '.join(names)} exclude each other"
 
 

@@ -31,17 +31,25 @@ def of_flags(
         installed: objects that the cluster gets first. The chart sees the kinds of their CRDs.
         api_versions: further ones, as Helm's flag of that name takes them.
     """
-    flags = {"values": values, "set": settings, "api-versions": api_versions}
-    for flag, given in {**flags, "kubernetes": kubernetes, "release-name": release}.items():
-        if given and not path:
+    chart_flags = {
+        "values": values,
+        "set": settings,
+        "api-versions": api_versions,
+        "kubernetes": kubernetes,
+        "release-name": release,
+    }
+    for flag, value in chart_flags.items():
+        if value and not path:
             raise InvalidSpec(f"--{flag} needs a chart", todo=["add --chart PATH"])
     if not path:
         return []
     if release and not _RELEASE.fullmatch(release):
         todo = ["write up to 53 lowercase letters, digits, hyphens and dots"]
         raise InvalidSpec(f"--release-name: Helm takes no name '{release}'", todo=todo)
-    further = [text.strip() for listed in api_versions for text in listed.split(",")]
-    for text in further:
+    extra_versions = []
+    for flag_value in api_versions:
+        extra_versions += [text.strip() for text in flag_value.split(",")]
+    for text in extra_versions:
         if not _API_VERSION.fullmatch(text):
             todo = ["write GROUP/VERSION, or GROUP/VERSION/KIND"]
             raise InvalidSpec(f"--api-versions: '{text}' is no version of an API", todo=todo)
@@ -50,9 +58,9 @@ def of_flags(
         raise InvalidSpec(
             f"--kubernetes: '{kubernetes}' is no version", todo=["write it like 1.34"]
         )
-    served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *further]
-    exact = f"{version[1]}{version[2] or '.0'}" if version else ""
-    return [HelmChart(path, values, served, release, settings=settings, kubernetes=exact)]
+    served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *extra_versions]
+    exact_version = f"{version[1]}{version[2] or '.0'}" if version else ""
+    return [HelmChart(path, values, served, release, settings=settings, kubernetes=exact_version)]
 
 
 def list_custom_versions(items: Sequence[Object]) -> list[str]:

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from typing import Any
 
 from kubedrill.application import autoscalers
-from kubedrill.application.metadata import APPLIED, annotations_of, labels_of
+from kubedrill.application.metadata import APPLIED, annotations_of
 from kubedrill.application.objects import Installation, Located
 from kubedrill.application.omissions import Omission
 from kubedrill.kube.objects import Object
 
-_OF_THE_API = ("uid", "resourceVersion", "creationTimestamp")
+_SET_BY_API = ("uid", "resourceVersion", "creationTimestamp")
 _KEPT_METADATA = ("name", "namespace", "labels", "annotations")
 # Beginnings of the annotations and labels that controllers and tools write.
 _WRITTEN_BY_OTHERS = (
@@ -45,7 +45,7 @@ _SECRET_TYPES = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
 def is_exported(item: Located) -> bool:
     """Return whether an object was printed by the API, so that it has all defaults."""
     metadata = item.written.get("metadata") or {}
-    return any(metadata.get(key) for key in _OF_THE_API)
+    return any(metadata.get(key) for key in _SET_BY_API)
 
 
 def restore(installation: Installation) -> Installation:
@@ -69,6 +69,7 @@ def _is_created_by_others(item: Located, everything: Sequence[Located]) -> bool:
         return True
     if item["kind"] == "PersistentVolume":
         return "pv.kubernetes.io/provisioned-by" in annotations_of(item)
+    # A StatefulSet names its claims TEMPLATE-STATEFULSET-ORDINAL.
     stem = item.name.rpartition("-")[0]
     is_claim = item["kind"] == "PersistentVolumeClaim"
     return is_claim and any(stem in _list_claim_stems(other) for other in everything)
@@ -77,7 +78,7 @@ def _is_created_by_others(item: Located, everything: Sequence[Located]) -> bool:
 def _list_claim_stems(item: Located) -> list[str]:
     match item:
         case {"kind": "StatefulSet", "spec": {"volumeClaimTemplates": [*templates]}}:
-            names = [_part(template, "metadata").get("name") for template in templates]
+            names = [_read_mapping(template, "metadata").get("name") for template in templates]
             return [f"{name}-{item.name}" for name in names]
     return []
 
@@ -87,13 +88,13 @@ def _as_manifest(item: Located, everything: Sequence[Located]) -> Located:
     manifest.pop("status", None)
     metadata = manifest["metadata"]
     manifest["metadata"] = {key: metadata[key] for key in _KEPT_METADATA if key in metadata}
-    spec = _part(manifest, "spec")
+    spec = _read_mapping(manifest, "spec")
     holders: list[object] = [manifest]
     if item["kind"] == "Job":
         holders.append(spec.get("template"))
     for holder in holders:
         for key in ("annotations", "labels"):
-            entries = _part(holder, "metadata", key)
+            entries = _read_mapping(holder, "metadata", key)
             for name in [name for name in entries if name.startswith(_WRITTEN_BY_OTHERS)]:
                 del entries[name]
     for field in _ALLOCATED.get(item["kind"], ()):
@@ -108,14 +109,16 @@ def _as_manifest(item: Located, everything: Sequence[Located]) -> Located:
 def _has_own_replicas(item: Located, everything: Sequence[Located]) -> bool:
     """Return whether the number of pods is from a manifest, and not from an autoscaler."""
     try:
-        return "replicas" in _part(json.loads(annotations_of(item)[APPLIED]), "spec")
+        return "replicas" in _read_mapping(json.loads(annotations_of(item)[APPLIED]), "spec")
     except (KeyError, TypeError, ValueError):
         scalers = [other for other in everything if other["kind"] in autoscalers.FIELDS]
-        targets = [_part(scaler, "spec", "scaleTargetRef").get("name") for scaler in scalers]
+        targets = [
+            _read_mapping(scaler, "spec", "scaleTargetRef").get("name") for scaler in scalers
+        ]
         return item.name not in targets
 
 
-def _part(value: object, *keys: str) -> dict[str, Any]:
+def _read_mapping(value: object, *keys: str) -> dict[str, Any]:
     """Return the fields at a path; none if the files have something else there."""
     for key in keys:
         value = value.get(key) if isinstance(value, dict) else None
@@ -126,11 +129,11 @@ def find_release_name(objects: Sequence[Object]) -> str:
     """Return the name of the one Helm release that objects belong to; '' if that is unknown."""
     names = set()
     for item in objects:
-        labels = _part(item, "metadata", "labels") and labels_of(item)
-        names.add(_part(item, "metadata", "annotations").get("meta.helm.sh/release-name"))
+        labels = _read_mapping(item, "metadata", "labels")
+        names.add(_read_mapping(item, "metadata", "annotations").get("meta.helm.sh/release-name"))
         if "Helm" in (labels.get("app.kubernetes.io/managed-by"), labels.get("heritage")):
             names.add(labels.get("release") or labels.get("app.kubernetes.io/instance"))
-    known = [name for name in names if isinstance(name, str)]
+    release_names = [name for name in names if isinstance(name, str)]
     # Some charts append the namespace to the label.
-    shortest = min(known, key=len, default="")
-    return shortest if all(name.startswith(shortest) for name in known) else ""
+    shortest = min(release_names, key=len, default="")
+    return shortest if all(name.startswith(shortest) for name in release_names) else ""

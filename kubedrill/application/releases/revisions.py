@@ -10,6 +10,7 @@ import tempfile
 import weakref
 from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from kubedrill.application.sources import rendering
 from kubedrill.errors import CommandFailed, InvalidSpec
@@ -20,7 +21,22 @@ _AS_FILES = "give the old version as files: --from DIRECTORY"
 _LINK = "120000"
 _SUBMODULE = "160000"
 # With these settings, a temporary index would write into the repository, or lack files.
-_OFF = ("core.splitIndex", "core.sparseCheckout", "core.fsmonitor")
+_DISABLED_SETTINGS = ("core.splitIndex", "core.sparseCheckout", "core.fsmonitor")
+
+
+class _TreeEntry(NamedTuple):
+    """A line of `git ls-tree`.
+
+    Args:
+        object_id: for a submodule, its commit.
+        name: the path in the entry's own repository.
+        prefix: the path from the top repository, with a slash at its end.
+    """
+
+    mode: str
+    object_id: str
+    name: str
+    prefix: str
 
 
 class Revision:
@@ -36,22 +52,24 @@ class Revision:
         weakref.finalize(self, shutil.rmtree, directory, ignore_errors=True)
         self._copy = directory / "files"
         self._index = directory / "index"
-        neither = f"--from: '{name}' is no file, directory or git revision"
+        not_found = f"--from: '{name}' is no file, directory or git revision"
         if not shutil.which("git"):
             evidence = ["there is no command 'git' on this machine"]
-            raise InvalidSpec(neither, evidence=evidence, todo=["install git", f"or {_AS_FILES}"])
-        self._top = self._find_top(_resolve(paths[0]), neither)
-        commit = self._git(
-            self._top, "rev-parse", "--verify", "--end-of-options", f"{name}^{{commit}}"
-        )
+            raise InvalidSpec(not_found, evidence=evidence, todo=["install git", f"or {_AS_FILES}"])
+        self._top = self._find_top(_resolve(paths[0]), not_found)
+        as_commit = f"{name}^{{commit}}"
+        commit = self._git(self._top, "rev-parse", "--verify", "--end-of-options", as_commit)
         if commit.status:
             todo = [f"if your clone is shallow, as in CI, fetch it first: {_advise_fetch(name)}"]
-            raise InvalidSpec(neither, evidence=[f"repository: {self._top}"], todo=todo)
+            raise InvalidSpec(not_found, evidence=[f"repository: {self._top}"], todo=todo)
         self._commit = commit.stdout.strip()
         self.check_out(paths)
 
     def _find_top(self, path: Path, error: str) -> Path:
-        """For a path in a submodule, a revision is one of the repository that the user is in."""
+        """Return the top directory of a path's repository.
+
+        For a path in a submodule, a revision is one of the repository that the user is in.
+        """
         inner = path if path.is_dir() else path.parent
         result = self._git(inner, "rev-parse", "--show-toplevel")
         if result.status:
@@ -67,86 +85,104 @@ class Revision:
 
     def find(self, path: str) -> str:
         """Return the copy of a path; '' if the revision lacks it."""
-        inner = self._inside(path)
+        inner = self._relative_to_top(path)
         exists = inner is not None and (self._copy / inner).exists()
         return str(self._copy / str(inner)) if exists else ""
 
     def is_tracked(self, path: str) -> bool:
         """Return whether git knows a path now. It does not know rendered files, or secrets."""
-        if self._inside(path) is None:
+        if self._relative_to_top(path) is None:
             return False
-        resolved = _resolve(path)  # asked from there, since it may be in a submodule
-        start, name = (resolved, ".") if resolved.is_dir() else (resolved.parent, resolved.name)
-        return bool(self._git(start, "ls-files", "--", name).stdout)
+        # git runs beside the path, which may be in a submodule.
+        resolved = _resolve(path)
+        if resolved.is_dir():
+            listing = self._git(resolved, "ls-files", "--", ".")
+        else:
+            listing = self._git(resolved.parent, "ls-files", "--", resolved.name)
+        return bool(listing.stdout)
 
     def check_out(self, paths: Sequence[str]) -> None:
         """Copy further paths, with the submodules that they are in or have."""
-        inner = [path for path in map(self._inside, paths) if path is not None]
+        inner = [path for path in map(self._relative_to_top, paths) if path is not None]
         self._copy_tree(Path(), self._commit, inner)
 
     def _copy_tree(self, module: Path, commit: str, wanted: Sequence[Path]) -> None:
         """Copy files of the repository or one of its submodules. All paths start at the top."""
-        repository = self._top / module
-        starts = tuple(f"{path}/".removeprefix("./") for path in wanted)
-        entries = []
-        for line in self._require(repository, "ls-tree", "-r", "-z", commit).split("\0")[:-1]:
-            about, _, name = line.partition("\t")
-            entries.append((about.split(), name, f"{module}/{name}/".removeprefix("./")))
-        chosen = [entry for entry in entries if entry[2].startswith(starts)]
+        prefixes = tuple(f"{path}/".removeprefix("./") for path in wanted)
+        entries = self._list_tree(module, commit)
+        chosen = [entry for entry in entries if entry.prefix.startswith(prefixes)]
         # Links and kustomizations lead to other files of the repository.
-        has_links = any(about[0] == _LINK for about, _, _ in chosen)
-        has_bases = any(Path(name).name in rendering.KUSTOMIZATIONS for _, name, _ in chosen)
+        has_links = any(entry.mode == _LINK for entry in chosen)
+        has_bases = any(Path(entry.name).name in rendering.KUSTOMIZATIONS for entry in chosen)
         needs_all = has_links or has_bases
-        names = [name for _, name, _ in (entries if needs_all else chosen)]
-        self._require(repository, "read-tree", commit, own_index=True)
-        flags = (f"--prefix={self._copy / module}/", "--force", "-z", "--stdin")
-        stdin = "".join(f"{name}\0" for name in names)
-        self._require(repository, "checkout-index", *flags, stdin=stdin, own_index=True)
-        for (mode, _, recorded), name, path in entries:
-            if mode != _SUBMODULE:
+        self._copy_entries(module, commit, entries if needs_all else chosen)
+
+        for entry in entries:
+            if entry.mode != _SUBMODULE:
                 continue
-            is_wanted = path.startswith(starts) or any(start.startswith(path) for start in starts)
-            if self._has_commit(module / name, recorded) and (is_wanted or needs_all):
-                self._copy_tree(module / name, recorded, wanted if is_wanted else [module / name])
+            submodule = module / entry.name
+            has_wanted_path = any(prefix.startswith(entry.prefix) for prefix in prefixes)
+            is_wanted = entry.prefix.startswith(prefixes) or has_wanted_path
+            if self._has_commit(submodule, entry.object_id) and (is_wanted or needs_all):
+                self._copy_tree(submodule, entry.object_id, wanted if is_wanted else [submodule])
             elif is_wanted:
-                raise self._lacks_submodule(module / name, recorded)
+                raise self._missing_submodule_error(submodule, entry.object_id)
+
+    def _list_tree(self, module: Path, commit: str) -> list[_TreeEntry]:
+        listing = self._require_git(self._top / module, "ls-tree", "-r", "-z", commit)
+        entries = []
+        for line in listing.split("\0")[:-1]:
+            header, _, name = line.partition("\t")
+            mode, _, object_id = header.split()
+            prefix = f"{module}/{name}/".removeprefix("./")
+            entries.append(_TreeEntry(mode, object_id, name, prefix))
+        return entries
+
+    def _copy_entries(self, module: Path, commit: str, entries: Sequence[_TreeEntry]) -> None:
+        repository = self._top / module
+        self._require_git(repository, "read-tree", commit, own_index=True)
+        flags = (f"--prefix={self._copy / module}/", "--force", "-z", "--stdin")
+        names = "".join(f"{entry.name}\0" for entry in entries)
+        self._require_git(repository, "checkout-index", *flags, stdin=names, own_index=True)
 
     def _has_commit(self, module: Path, commit: str) -> bool:
-        is_there = (self._top / module / ".git").exists()
-        return is_there and not self._git(self._top / module, "cat-file", "-e", commit).status
+        is_cloned = (self._top / module / ".git").exists()
+        return is_cloned and not self._git(self._top / module, "cat-file", "-e", commit).status
 
-    def _lacks_submodule(self, module: Path, commit: str) -> InvalidSpec:
+    def _missing_submodule_error(self, module: Path, commit: str) -> InvalidSpec:
         command = ["git", "-C", str(self._top), "submodule", "update", "--init", "--recursive"]
         if (self._top / module / ".git").exists():
             command = ["git", "-C", str(self._top / module), "fetch", "origin", commit]
-        what = f"--from: the submodule {module} of {self.name} is not available"
-        return InvalidSpec(what, todo=[f"get it: {shlex.join(command)}", f"or {_AS_FILES}"])
+        message = f"--from: the submodule {module} of {self.name} is not available"
+        return InvalidSpec(message, todo=[f"get it: {shlex.join(command)}", f"or {_AS_FILES}"])
 
-    def _inside(self, path: str) -> Path | None:
+    def _relative_to_top(self, path: str) -> Path | None:
         resolved = _resolve(path)
         is_inside = path != "-" and resolved.is_relative_to(self._top)
         return resolved.relative_to(self._top) if is_inside else None
 
-    def _require(
-        self, where: Path, *arguments: str, stdin: str = "", own_index: bool = False
+    def _require_git(
+        self, directory: Path, *arguments: str, stdin: str = "", own_index: bool = False
     ) -> str:
-        result = self._git(where, *arguments, stdin=stdin, own_index=own_index)
+        result = self._git(directory, *arguments, stdin=stdin, own_index=own_index)
         if result.status:
-            what = f"--from: git cannot read the files of {self.name}"
-            raise InvalidSpec(what, evidence=result.stderr.splitlines()[-3:], todo=[_AS_FILES])
+            message = f"--from: git cannot read the files of {self.name}"
+            raise InvalidSpec(message, evidence=result.stderr.splitlines()[-3:], todo=[_AS_FILES])
         return result.stdout
 
     def _git(
-        self, where: Path, *arguments: str, stdin: str = "", own_index: bool = False
+        self, directory: Path, *arguments: str, stdin: str = "", own_index: bool = False
     ) -> shell.Result:
-        settings = [word for key in _OFF for word in ("-c", f"{key}=false")]
-        command = ["git", "--literal-pathspecs", *settings, "-C", str(where), *arguments]
+        settings = []
+        for key in _DISABLED_SETTINGS:
+            settings += ["-c", f"{key}=false"]
+        command = ["git", "--literal-pathspecs", *settings, "-C", str(directory), *arguments]
         environment = {"GIT_INDEX_FILE": str(self._index)} if own_index else {}
         try:
             return shell.run(command, env=environment, stdin=stdin, check=False, timeout=_TIMEOUT)
         except CommandFailed as error:
-            what = f"--from: git did not end within {_TIMEOUT} s"
-            raise InvalidSpec(what, todo=[_AS_FILES]) from error
+            message = f"--from: git did not end within {_TIMEOUT} s"
+            raise InvalidSpec(message, todo=[_AS_FILES]) from error
 
 
 def _resolve(path: str) -> Path:

@@ -23,8 +23,8 @@ from kubedrill.system import paths
 
 _LOCAL = "file://"
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
-_EXACT = re.compile(r"v?\d+\.\d+\.\d+([-+][\w.+-]+)?", re.ASCII)
-_DEEPEST = 10
+_EXACT_VERSION = re.compile(r"v?\d+\.\d+\.\d+([-+][\w.+-]+)?", re.ASCII)
+_MAX_DEPTH = 10
 
 
 @dataclass(frozen=True)
@@ -88,28 +88,32 @@ def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
     Args:
         chart: its place in the user's checkout, where it need not exist any more.
     """
-    then = Path(revision.find(str(chart)))
-    if not then.is_dir() or depth > _DEEPEST:
+    old_chart = Path(revision.find(str(chart)))
+    if not old_chart.is_dir() or depth > _MAX_DEPTH:
         return
-    for vendored in sorted(then.glob("charts/*/")):
+    for vendored in sorted(old_chart.glob("charts/*/")):
         if (chart / "charts" / vendored.name / "charts").is_dir():
             yield from add_to(revision, chart / "charts" / vendored.name, depth + 1)
-    for subchart in _list_subcharts(then):
-        if not subchart.repository or _is_vendored(subchart, then):
+    for subchart in _list_subcharts(old_chart):
+        if not subchart.repository or _is_vendored(subchart, old_chart):
             continue
-        (then / "charts").mkdir(exist_ok=True)
+        (old_chart / "charts").mkdir(exist_ok=True)
         if subchart.repository.startswith(_LOCAL):
             yield from _add_local(revision, chart, subchart, depth)
             continue
         version = subchart.locked or subchart.version
         archive = chart / "charts" / f"{subchart.name}-{version}.tgz"
-        todays = _list_archives(subchart, chart)
-        if not _EXACT.fullmatch(version) and todays and subchart in _list_subcharts(chart):
-            archive = todays[-1]
+        current_archives = _list_archives(subchart, chart)
+        if (
+            not _EXACT_VERSION.fullmatch(version)
+            and current_archives
+            and subchart in _list_subcharts(chart)
+        ):
+            archive = current_archives[-1]
             yield f"{revision.name} has no Chart.lock, so {archive.name} stands for both versions"
         if not archive.is_file():
             archive = _pull(subchart, revision.name)
-        shutil.copyfile(archive, then / "charts" / archive.name)
+        shutil.copyfile(archive, old_chart / "charts" / archive.name)
 
 
 def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) -> Iterator[str]:
@@ -132,29 +136,35 @@ def _list_subcharts(chart: Path) -> list[Subchart]:
     locked = _read_entries(chart, "Chart.lock", "requirements.lock")
     subcharts = []
     for name, repository, version in _read_entries(chart, "Chart.yaml", "requirements.yaml"):
-        versions = [entry[2] for entry in locked if entry[0] == name]
-        exact = version if _EXACT.fullmatch(version) else next(iter(versions), "")
+        versions = [pinned for locked_name, _, pinned in locked if locked_name == name]
+        exact = version if _EXACT_VERSION.fullmatch(version) else next(iter(versions), "")
         subcharts.append(Subchart(name, repository, version, exact))
     return subcharts
 
 
 def _read_entries(chart: Path, *files: str) -> list[tuple[str, str, str]]:
+    """Return the name, repository and version of each dependency in some files of a chart."""
     entries = []
     for file in files:
         try:
             content = yaml.load((chart / file).read_bytes(), yaml.BaseLoader)
         except (OSError, yaml.YAMLError):  # if that matters, Helm will say so
             continue
-        for entry in content.get("dependencies") or () if isinstance(content, dict) else ():
+        if not isinstance(content, dict):
+            continue
+        for entry in content.get("dependencies") or ():
             if isinstance(entry, dict) and _NAME.fullmatch(str(entry.get("name", ""))):
-                repository, version = (str(entry.get(key, "")) for key in ("repository", "version"))
+                repository = str(entry.get("repository", ""))
+                version = str(entry.get("version", ""))
                 entries.append((entry["name"], repository, version))
     return entries
 
 
 def _list_archives(subchart: Subchart, chart: Path) -> list[Path]:
     archives = sorted(chart.glob(f"charts/{subchart.name}-*.tgz"))
-    return [path for path in archives if _EXACT.fullmatch(path.stem[len(subchart.name) + 1 :])]
+    return [
+        path for path in archives if _EXACT_VERSION.fullmatch(path.stem[len(subchart.name) + 1 :])
+    ]
 
 
 def _is_vendored(subchart: Subchart, chart: Path) -> bool:
@@ -170,10 +180,13 @@ def _pull(subchart: Subchart, revision: str) -> Path:
     if archives := sorted(directory.glob("*.tgz")):
         return archives[-1]
     directory.mkdir(parents=True, exist_ok=True)
-    arguments = [f"--version={version}", f"--repo={subchart.repository}", "--", subchart.name]
-    alias = re.fullmatch(r"(?:@|alias:)(.+)|(oci://.+?)/?", subchart.repository)
-    if alias:
-        arguments[1:] = ["--", f"{alias[1] or alias[2]}/{subchart.name}"]
+    arguments = [f"--version={version}"]
+    alias_or_oci = re.fullmatch(r"(?:@|alias:)(.+)|(oci://.+?)/?", subchart.repository)
+    if alias_or_oci:
+        source = alias_or_oci[1] or alias_or_oci[2]
+        arguments += ["--", f"{source}/{subchart.name}"]
+    else:
+        arguments += [f"--repo={subchart.repository}", "--", subchart.name]
     command = shlex.join(["helm", "pull", f"--destination={directory}", *arguments])
     with tempfile.TemporaryDirectory(dir=directory) as download:
         try:

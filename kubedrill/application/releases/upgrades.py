@@ -1,4 +1,4 @@
-"""Read a chart as `helm upgrade` renders it, and find out what it makes up anew each time."""
+"""Read a chart as `helm upgrade` renders it, and find the values that are random each time."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ def read(chart: HelmChart, namespace: str, old: Installation, new: Installation)
         new: the first installation of the same version, for the objects that no upgrade renders.
     """
     upgraded = _render(chart, namespace, old.objects, revision=1)
-    before = _index(old.objects, namespace)
+    old_objects = _index(old.objects, namespace)
     for item, field in _find_random_fields(chart, namespace, upgraded.objects, revision=2):
-        earlier = before.get(_identify(item, namespace))
+        old_item = old_objects.get(_identify(item, namespace))
         # A random annotation of a pod template does restart its pods.
-        if earlier is not None and not _restarts_pods(item, field):
-            _copy_field(earlier, item, field)
+        if old_item is not None and not _restarts_pods(item, field):
+            _copy_field(old_item, item, field)
     others = [item for item in new.objects if item.is_never_upgraded or not item.is_of_chart]
     hooks = [item for item in new.later_hooks if not item.is_of_chart]
     return Installation(
@@ -67,13 +67,13 @@ def _find_random_fields(
     chart: HelmChart, namespace: str, items: Sequence[Located], revision: int
 ) -> Iterator[tuple[Located, FieldPath]]:
     """Yield each field that the next upgrade changes, and note it in its object."""
-    again = _index(_render(chart, namespace, items, revision).objects, namespace)
+    next_objects = _index(_render(chart, namespace, items, revision).objects, namespace)
     for item in items:
-        other = again.get(_identify(item, namespace))
+        next_item = next_objects.get(_identify(item, namespace))
         hooks = objects.list_hooks(item)
-        if other is None or (hooks and "upgrade" not in hooks):
+        if next_item is None or (hooks and "upgrade" not in hooks):
             continue
-        for field in list(objects.find_differences(item, other)):
+        for field in list(objects.find_differences(item, next_item)):
             if item["kind"] == "Secret" and field[0] in _DATA and len(field) == 2:
                 item.random_keys = (*item.random_keys, str(field[1]))
             item.has_random_pods |= _restarts_pods(item, field)
@@ -95,5 +95,6 @@ def _index(items: Sequence[Located], namespace: str) -> dict[_Key, Located]:
 def _copy_field(source: Any, target: Any, field: FieldPath) -> None:
     with contextlib.suppress(LookupError, TypeError):  # the field is new, and that is a change
         for step in field[:-1]:
-            source, target = source[step], target[step]
+            source = source[step]
+            target = target[step]
         target[field[-1]] = source[field[-1]]

@@ -64,13 +64,13 @@ class Versions:
 
 def read(sources: Sources) -> Versions:
     """Return the new version, and the old one if `--from` names it."""
-    found = _read_both(sources)
-    if found.chart and found.old:
-        upgraded = upgrades.read(found.chart, found.namespace, found.old, found.new)
-        return replace(found, upgraded=upgraded)
-    if found.chart:
-        upgrades.mark_random_secrets(found.chart, found.namespace, found.new)
-    return replace(found, upgraded=found.new if found.old else None)
+    versions = _read_both(sources)
+    if versions.chart and versions.old:
+        upgraded = upgrades.read(versions.chart, versions.namespace, versions.old, versions.new)
+        return replace(versions, upgraded=upgraded)
+    if versions.chart:
+        upgrades.mark_random_secrets(versions.chart, versions.namespace, versions.new)
+    return replace(versions, upgraded=versions.new if versions.old else None)
 
 
 def _read_both(sources: Sources) -> Versions:
@@ -97,7 +97,7 @@ def _read_both(sources: Sources) -> Versions:
 
 
 def _read_new(sources: Sources, release: str = "") -> Versions:
-    found = charts.of_flags(
+    flag_charts = charts.of_flags(
         sources.chart,
         sources.values,
         sources.installed,
@@ -106,37 +106,46 @@ def _read_new(sources: Sources, release: str = "") -> Versions:
         kubernetes=sources.kubernetes,
         release=sources.release,
     )
-    named = [
-        rendering.identify(replace(chart, release=chart.release or release)) for chart in found
-    ]
-    installation = objects.read(sources.filename, sources.namespace, named)
-    return Versions(installation, None, next(iter(named), None), sources.namespace)
+    identified = []
+    for chart in flag_charts:
+        with_release = replace(chart, release=chart.release or release)
+        identified.append(rendering.identify(with_release))
+    installation = objects.read(sources.filename, sources.namespace, identified)
+    new_chart = identified[0] if identified else None
+    return Versions(installation, chart=new_chart, namespace=sources.namespace)
 
 
 def _read_old(
-    sources: Sources, new_chart: HelmChart | None, shown: Mapping[str, str] | None = None
+    sources: Sources, new_chart: HelmChart | None, user_paths: Mapping[str, str] | None = None
 ) -> Versions:
-    """Return the old version as `new`. `shown` has the names of temporary paths, for errors."""
+    """Return the old version as `new`.
+
+    Args:
+        user_paths: for errors, the path that the user wrote for each temporary copy.
+    """
     try:
         old = _read_new(sources, new_chart.release if new_chart else "")
         defaults.inventory(old.new.objects, sources.namespace)  # raises if a field has a wrong type
     except InvalidSpec as error:
-        what = f"the old version: {_rename(error.what, shown or {})}"
-        evidence = [_rename(line, shown or {}) for line in error.evidence]
+        message = f"the old version: {_restore_user_paths(error.what, user_paths or {})}"
+        evidence = [_restore_user_paths(line, user_paths or {}) for line in error.evidence]
         todo = list(error.todo) or ["correct the files of --from, or leave it out"]
-        if shown:
+        if user_paths:
             todo = [
                 "if it refuses a new value, put a dummy of it into --values that git tracks",
                 "if it is broken, give --from the last revision that worked",
             ]
         if any("missing in charts/" in line for line in evidence):
             todo = ["copy the old chart, run `helm dependency build` there, and give it to --from"]
-        raise InvalidSpec(what, evidence=evidence, todo=todo) from error
+        raise InvalidSpec(message, evidence=evidence, todo=todo) from error
     return old
 
 
 def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
-    """Files from production have the names of its release and namespace. The new ones get those."""
+    """Read both versions, the old one from files.
+
+    Files from production name their release and namespace. The new version gets the same.
+    """
     printed = _read_old(Sources(files, namespace=sources.namespace), None).new
     release = exports.find_release_name(printed.objects) if sources.chart else ""
     old = exports.restore(printed)
@@ -148,12 +157,13 @@ def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
     is_from_production = release or any(map(exports.is_exported, old.objects))
     if is_from_production and not sources.namespace and len(namespaces) == 1:
         sources = replace(sources, namespace=namespaces.pop())
-        where = sources.namespace
-        notes.append(f"objects without a namespace are in {where}, as in the old version")
+        namespace = sources.namespace
+        notes.append(f"objects without a namespace are in {namespace}, as in the old version")
     return replace(_read_new(sources, release), old=old, notes=notes)
 
 
 def _read_with_revision(sources: Sources, name: str) -> Versions:
+    """Read both versions, the old one from the same paths in a git revision."""
     versions = _read_new(sources)
     paths = [path for path in (sources.chart, *sources.filename) if path not in ("", "-")]
     if not paths or "-" in sources.filename:
@@ -163,23 +173,25 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
         )
     revision = Revision(name, [*paths, *sources.values])
     if not any(map(revision.find, paths)):
-        raise InvalidSpec(
-            f"--from: {name} does not have {', '.join(paths)}",
-            todo=[
-                "for a first release, leave out --from",
-                "if it has moved, give --from a copy of the old version",
-                *([] if sources.chart else ["for rendered files, use --chart"]),
-            ],
-        )
+        todo = [
+            "for a first release, leave out --from",
+            "if it has moved, give --from a copy of the old version",
+        ]
+        if not sources.chart:
+            todo.append("for rendered files, use --chart")
+        raise InvalidSpec(f"--from: {name} does not have {', '.join(paths)}", todo=todo)
+
+    # The revision's copy of each path; '' if it has none. An untracked path is its own copy.
     copies = {path: revision.find(path) for path in (*paths, *sources.values)}
     untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
     notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
     _require_no_workload([path for path in untracked if path in sources.filename], versions.new)
-    shown = {copy: path for path, copy in copies.items() if copy}
+    user_paths = {copy: path for path, copy in copies.items() if copy}
     copies.update({path: path for path in untracked})
     notes += [f"{name} lacks {path}, so its objects are new" for path in paths if not copies[path]]
+
     chart = copies.get(sources.chart, "")
-    if chart in shown:
+    if chart in user_paths:
         subcharts.require_current(Path(sources.chart).expanduser())
         notes += subcharts.add_to(revision, Path(sources.chart).expanduser().resolve())
     filename = [copies[path] for path in sources.filename if copies[path]]
@@ -187,17 +199,20 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     old_sources = Sources(filename, namespace=sources.namespace)
     if chart:
         old_sources = replace(sources, filename=filename, chart=chart, values=values)
-    old = _read_old(old_sources, versions.chart, shown)
+    old = _read_old(old_sources, versions.chart, user_paths)
     for item in (*old.new.objects, *old.new.later_hooks):
-        item.file = _rename(item.file, shown)
-        item.source = _rename(item.source, shown)
+        item.file = _restore_user_paths(item.file, user_paths)
+        item.source = _restore_user_paths(item.source, user_paths)
         item.revision = name
     old_chart = replace(old.chart, owner=revision) if old.chart else None
     return replace(versions, old=old.new._replace(omissions=[]), old_chart=old_chart, notes=notes)
 
 
 def _require_no_workload(untracked: Sequence[str], new: Installation) -> None:
-    """A Secret may stand for both versions. A workload would be compared with itself, and pass."""
+    """Raise if a file that git does not track holds a workload.
+
+    A Secret may stand for both versions. A workload would be compared with itself, and pass.
+    """
     for item in new.objects:
         is_untracked = any(Path(item.file).is_relative_to(path) for path in untracked)
         if is_untracked and item["kind"] in CONTROLLERS:
@@ -210,7 +225,7 @@ def _require_no_workload(untracked: Sequence[str], new: Installation) -> None:
             )
 
 
-def _rename(text: str, shown: Mapping[str, str]) -> str:
-    for copy in sorted(shown, key=len, reverse=True):
-        text = text.replace(copy, shown[copy].rstrip("/"))
+def _restore_user_paths(text: str, user_paths: Mapping[str, str]) -> str:
+    for copy in sorted(user_paths, key=len, reverse=True):
+        text = text.replace(copy, user_paths[copy].rstrip("/"))
     return text

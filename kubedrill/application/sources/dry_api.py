@@ -1,4 +1,4 @@
-"""A local API for Helm's dry runs: it tells its kinds, and has the objects of the old version.
+"""A local API for Helm's dry runs: it lists its kinds, and serves the objects of the old version.
 
 Without an API, Helm claims versions that no cluster serves, finds nothing with `lookup`, and never
 gets beyond revision 1. This one only reads, and lives as long as one command of Helm.
@@ -91,15 +91,15 @@ class DryApi:
         if steps[0] == "namespaces" and len(steps) > 2:
             _, namespace, *steps = steps
         resource, *name = steps
-        found = []
+        items = []
         for item in self._stored:
-            is_there = namespace in ("", item["metadata"]["namespace"])
-            is_meant = name in ([], [item["metadata"].get("name")])
-            if item["kind"] == kinds.get(resource) and is_there and is_meant:
-                found.append(_as_stored(item))
+            is_in_namespace = namespace in ("", item["metadata"]["namespace"])
+            has_name = name in ([], [item["metadata"].get("name")])
+            if item["kind"] == kinds.get(resource) and is_in_namespace and has_name:
+                items.append(_as_stored(item))
         if name:
-            return found[0] if found else None
-        return {"apiVersion": api_version, "kind": f"{kinds.get(resource)}List", "items": found}
+            return items[0] if items else None
+        return {"apiVersion": api_version, "kind": f"{kinds.get(resource)}List", "items": items}
 
     @contextlib.contextmanager
     def serving(self) -> Iterator[str]:
@@ -111,10 +111,10 @@ class DryApi:
             def do_GET(self) -> None:
                 path = urlsplit(self.path).path
                 is_ours = secrets.compare_digest(path[: len(prefix)].encode(), prefix.encode())
-                found = respond(path[len(prefix) :]) if is_ours else None
-                body = json.dumps(found).encode() if found else b""
-                self.send_response(200 if found else 404)
-                self.send_header("Content-Type", "application/json" if found else "text/plain")
+                content = respond(path[len(prefix) :]) if is_ours else None
+                body = json.dumps(content).encode() if content else b""
+                self.send_response(200 if content else 404)
+                self.send_header("Content-Type", "application/json" if content else "text/plain")
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)
@@ -152,4 +152,6 @@ def _as_stored(item: Object) -> Object:
     data = dict(item["data"]) if isinstance(item.get("data"), dict) else {}
     for key, text in texts.items():
         data[key] = base64.b64encode(str(text or "").encode(errors="replace")).decode()
-    return {**{key: value for key, value in item.items() if key != "stringData"}, "data": data}
+    stored = {**item, "data": data}
+    del stored["stringData"]
+    return stored

@@ -29,7 +29,7 @@ OVERRIDES = (
     "HELM_KUBETOKEN",
     "HELM_DRIVER",
 )
-_ABOUT = re.compile(r"""^(name|version|appVersion): ["']?([\w.+-]+)""", re.MULTILINE)
+_CHART_FIELD = re.compile(r"""^(name|version|appVersion): ["']?([\w.+-]+)""", re.MULTILINE)
 _UNKNOWN_KIND = re.compile(r"unable to get apiresource from unstructured: (\S+), Kind=(\w+)")
 _KUBECONFIG = """\
 current-context: dry
@@ -37,7 +37,7 @@ contexts: [{{name: dry, context: {{cluster: dry}}}}]
 clusters: [{{name: dry, cluster: {{server: "{url}"}}}}]
 """
 # What Helm says of flags that the user has not given, and cannot give.
-_ABOUT_FLAGS = ("Flag --validate has been deprecated", "Use --debug flag")
+_REMARKS_ON_FLAGS = ("Flag --validate has been deprecated", "Use --debug flag")
 # Seconds. A kustomization may clone its bases.
 _TIMEOUT = 120
 _QUOTED_LINES = 10
@@ -116,26 +116,37 @@ def _dry_run(
     # Without --namespace, Helm would take that of the user's environment.
     namespace = namespace or "default"
     arguments = [*command, f"--namespace={namespace}", *list_arguments(chart)]
-    about = {"name": chart.release, "version": "0.0.0"}
-    release = {"name": chart.release, "namespace": namespace, "version": revision}
-    release |= {"info": {"status": "deployed"}, "chart": {"metadata": about}}
+    release = {
+        "name": chart.release,
+        "namespace": namespace,
+        "version": revision,
+        "info": {"status": "deployed"},
+        "chart": {"metadata": {"name": chart.release, "version": "0.0.0"}},
+    }
     version = chart.kubernetes or versions.exact(versions.newest_minor())
     api = DryApi(version, chart.api_versions, stored, unlisted)
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory, api.serving() as url:
-        kubeconfig, releases = Path(directory, "kubeconfig"), Path(directory, "releases")
+        kubeconfig = Path(directory, "kubeconfig")
+        releases = Path(directory, "releases")
         kubeconfig.touch(0o600)
         kubeconfig.write_text(_KUBECONFIG.format(url=url))
         releases.write_text(json.dumps([release] if revision else []))
-        environment = dict.fromkeys(OVERRIDES, "")
-        environment |= {"HELM_DRIVER": "memory", "HELM_MEMORY_DRIVER_DATA": str(releases)}
-        environment |= {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": directory}
-        what = f"Helm cannot render {'the upgrade to ' if revision else ''}the chart {chart.path}"
+        environment = {
+            **dict.fromkeys(OVERRIDES, ""),
+            "HELM_DRIVER": "memory",
+            "HELM_MEMORY_DRIVER_DATA": str(releases),
+            "KUBECONFIG": str(kubeconfig),
+            "KUBECACHEDIR": directory,
+        }
+        failure_message = (
+            f"Helm cannot render {'the upgrade to ' if revision else ''}the chart {chart.path}"
+        )
         try:
-            return run_helm(arguments, what, environment)
+            return run_helm(arguments, failure_message, environment)
         except InvalidSpec as error:
             # Production may have the kind that the chart looks up. Here it has no objects.
-            found = _UNKNOWN_KIND.search(" ".join(error.evidence))
-            kind = f"{found[1].lstrip('/')}/{found[2]}" if found else ""
+            unknown_kind = _UNKNOWN_KIND.search(" ".join(error.evidence))
+            kind = f"{unknown_kind[1].lstrip('/')}/{unknown_kind[2]}" if unknown_kind else ""
             if not kind or kind in unlisted:
                 raise
     return _dry_run(command, chart, namespace, stored, revision, [*unlisted, kind])
@@ -155,9 +166,9 @@ def list_arguments(chart: HelmChart) -> list[str]:
 def identify(chart: HelmChart) -> HelmChart:
     """Return a chart with its versions, and with its name as that of its release if it has none."""
     _require_chart(chart)
-    about = dict(_ABOUT.findall(_show(chart, "chart")))
-    release = chart.release or about.get("name", "release").lower()
-    numbers = [about[key] for key in ("version", "appVersion") if key in about]
+    metadata = dict(_CHART_FIELD.findall(_show(chart, "chart")))
+    release = chart.release or metadata.get("name", "release").lower()
+    numbers = [metadata[key] for key in ("version", "appVersion") if key in metadata]
     return replace(chart, release=release, versions=numbers)
 
 
@@ -232,7 +243,7 @@ def _run(
         raise InvalidSpec(what, evidence=[f"it did not end within {timeout:g} s"]) from error
     if result.status:
         lines = [line for line in result.stderr.splitlines() if line.strip()]
-        lines = [line for line in lines if not line.startswith(_ABOUT_FLAGS)]
+        lines = [line for line in lines if not line.startswith(_REMARKS_ON_FLAGS)]
         raise InvalidSpec(what, evidence=lines[-_QUOTED_LINES:])
     return result.stdout
 
