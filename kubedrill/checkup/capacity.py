@@ -23,7 +23,7 @@ def why_no_room(workload: Workload, inventory: Inventory) -> str:
 
 def _find_full_quota(workload: Workload, inventory: Inventory) -> str:
     for name, resource in _list_tight_quotas(inventory).get(workload.namespace, ()):
-        if _demand(workload, resource):
+        if _demand_per_pod(workload, resource):
             return f"the ResourceQuota {name} has little room left for {resource}"
     return ""
 
@@ -45,13 +45,13 @@ def _is_tight(quota: Object, resource: str, inventory: Inventory) -> bool:
     needed = parse_quantity(quota.get("status", {}).get("used", {}).get(resource))
     for workload in inventory.workload_index.select(quota["metadata"]["namespace"], {}):
         if inventory.of_files:
-            needed += workload.fewest * _demand(workload, resource)
+            needed += workload.fewest * _demand_per_pod(workload, resource)
         if workload.services and workload.replicas:
-            needed += 2 * _demand(workload, resource)
+            needed += 2 * _demand_per_pod(workload, resource)
     return needed > parse_quantity(quota["spec"]["hard"][resource])
 
 
-def _demand(workload: Workload, resource: str) -> float:
+def _demand_per_pod(workload: Workload, resource: str) -> float:
     """Return how much one pod takes of a quota's resource, such as limits.cpu."""
     if resource in ("pods", "count/pods"):
         return 1
@@ -68,7 +68,7 @@ def _find_full_nodes(workload: Workload, inventory: Inventory) -> str:
         return ""
     needed = 2 if workload.fewest == 1 else 1
     for resource, amount in _sum_resources(workload.template, "requests").items():
-        slots = sum(_free(node, resource, inventory) // amount for node in nodes)
+        slots = sum(_count_free(node, resource, inventory) // amount for node in nodes)
         if slots < needed:
             return f"the nodes have too little {resource} left for further pods of it"
     return ""
@@ -85,7 +85,7 @@ def _find_candidates(workload: Workload, inventory: Inventory) -> list[Object]:
     return nodes
 
 
-def _free(node: Object, resource: str, inventory: Inventory) -> float:
+def _count_free(node: Object, resource: str, inventory: Inventory) -> float:
     """Return what a node has left. Only the pods that the check-up has read count."""
     free = parse_quantity(node["status"]["allocatable"].get(resource))
     for pod in inventory.on_node(node["metadata"]["name"]):

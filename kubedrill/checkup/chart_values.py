@@ -33,11 +33,11 @@ _SWITCHES: dict[str, dict[_Path, str]] = {
 _SPREAD = "topologySpreadConstraints"
 _RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
 # A number of pods that no chart has by itself. Each value gets another one above it.
-_MARK = 100
+_FIRST_MARKER = 100
 # Each try takes a run of Helm.
 _MOST_TRIES = 30
 # A second pod brings these warnings in place of an error.
-_OF_TWO_PODS = ("no-budget", "one-node", "one-zone", "abrupt-end")
+_RULES_FOR_TWO_PODS = ("no-budget", "one-node", "one-zone", "abrupt-end")
 
 
 @dataclass(frozen=True)
@@ -61,8 +61,8 @@ class ValueFixes:
         is_conditional = any(finding.held_back for finding in self.findings)
         condition = ", on the conditions above" if is_conditional else ""
         lines = [f"these values of the chart fix {fixed}{condition}: {flags}"]
-        left = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
-        return [*lines, f"they add {left}; check again with them"] if left else lines
+        added = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
+        return [*lines, f"they add {added}; check again with them"] if added else lines
 
 
 def can_fix(finding: Finding) -> bool:
@@ -85,10 +85,18 @@ def find(
         render: returns the objects with further settings of `--set`.
     """
     leaves = dict(_list_leaves(values, ()))
-    counts = _find_counts(leaves, render)
-    current = original = _index(present)
+    replica_paths = _find_replica_paths(leaves, render)
+
+    def list_tries(findings: Sequence[Finding]) -> list[tuple[Finding, str]]:
+        pairs = []
+        for finding in findings:
+            pairs += [(finding, offer) for offer in _propose(finding, leaves, replica_paths)]
+        return pairs
+
+    original = _index(present)
+    current = original
     settings: list[str] = []
-    tries = [(item, offer) for item in wanted for offer in _propose(item, leaves, counts)]
+    tries = list_tries(wanted)
     for _ in range(_MOST_TRIES):
         tries = [(item, offer) for item, offer in tries if _identify(item) in current]
         if not tries:
@@ -99,14 +107,20 @@ def find(
         except InvalidSpec:  # the chart refuses the value
             continue
         added = [after[key] for key in after if key not in current]
-        allowed = _OF_TWO_PODS if finding.rule == "one-replica" else ()
-        is_harmless = all(it.rule in allowed and it.workload == finding.workload for it in added)
+        is_harmless = all(_comes_with_second_pod(new, finding) for new in added)
         if is_harmless and _identify(finding) not in after:
             settings.append(offer)
             current = after
-            tries[:0] = [(item, more) for item in added for more in _propose(item, leaves, counts)]
+            tries = list_tries(added) + tries
     fixed = [finding for finding in wanted if _identify(finding) not in current]
-    return ValueFixes(settings, fixed, [current[key] for key in current if key not in original])
+    remaining = [current[key] for key in current if key not in original]
+    return ValueFixes(settings, fixed, remaining)
+
+
+def _comes_with_second_pod(new: Finding, fixed: Finding) -> bool:
+    """Return whether a new finding is to be expected, since the fix adds a second pod."""
+    adds_pod = fixed.rule == "one-replica"
+    return adds_pod and new.rule in _RULES_FOR_TWO_PODS and new.workload == fixed.workload
 
 
 def _identify(finding: Finding) -> tuple[str, str]:
@@ -125,46 +139,62 @@ def _list_leaves(value: object, path: _Path) -> Iterator[tuple[_Path, object]]:
         yield path, value
 
 
-def _find_counts(
+def _find_replica_paths(
     leaves: Mapping[_Path, object], render: Callable[[Sequence[str]], Inventory]
 ) -> dict[str, _Path]:
-    """Return the value that sets the number of pods of each workload."""
+    """Return the path of the value that sets the number of pods, by workload.
+
+    Each candidate is set to a number of its own. The rendered workloads show which one they took.
+    """
     paths = [path for path, value in leaves.items() if path[-1] in _REPLICAS and value != 0]
-    marks = dict(enumerate(paths, _MARK))
-    settings = [f"{_join(path)}={mark}" for mark, path in marks.items()]
+    paths_by_marker = dict(enumerate(paths, _FIRST_MARKER))
+    settings = [f"{_join_path(path)}={marker}" for marker, path in paths_by_marker.items()]
     try:
         workloads = render(settings).workloads if settings else ()
     except InvalidSpec:  # the other values may still work
         return {}
-    return {str(item): marks[item.fewest] for item in workloads if item.fewest in marks}
+    return {
+        str(workload): paths_by_marker[workload.fewest]
+        for workload in workloads
+        if workload.fewest in paths_by_marker
+    }
 
 
 def _propose(
-    finding: Finding, leaves: Mapping[_Path, object], counts: Mapping[str, _Path]
+    finding: Finding, leaves: Mapping[_Path, object], replica_paths: Mapping[str, _Path]
 ) -> Iterator[str]:
     """Yield settings to try. A workload's values share parts of their path with its replicas."""
-    count = counts.get(finding.workload, ())
+    replica_path = replica_paths.get(finding.workload, ())
     if not can_fix(finding):
         return
     if finding.rule == "one-replica":
-        yield from [f"{_join(count)}=2"] if count else []
+        if replica_path:
+            yield f"{_join_path(replica_path)}=2"
         return
-    home = count[:-2] if count[-1:] == ("minReplicas",) else count[:-1]
+    # The section of the workload's values. minReplicas stands one level below it.
+    section = replica_path[:-2] if replica_path[-1:] == ("minReplicas",) else replica_path[:-1]
     # A chart may have its spread only as a comment.
-    free = [path for path, value in {(*home, _SPREAD): None, **leaves}.items() if not value]
-    for path in sorted(free, key=lambda path: (path not in leaves, -len(path), _SPREAD in path)):
-        name = tuple(key for key in path if key not in home)
+    candidates = {(*section, _SPREAD): None, **leaves}
+    unset_paths = [path for path, value in candidates.items() if not value]
+    # The chart's own values come first, and of these the most specific.
+    for path in sorted(
+        unset_paths, key=lambda path: (path not in leaves, -len(path), _SPREAD in path)
+    ):
+        name = tuple(key for key in path if key not in section)
         setting = _SWITCHES[finding.rule].get(name)
         if setting:
-            yield f"{_join(path)}{setting}"
+            yield f"{_join_path(path)}{setting}"
         if setting == "=true":  # a budget may have no default for its limit
-            yield f"{_join(path)}=true,{_join(path[:-1])}.maxUnavailable=1"
+            yield f"{_join_path(path)}=true,{_join_path(path[:-1])}.maxUnavailable=1"
         if finding.rule == "one-node" and name == (_SPREAD,):
-            yield ",".join(_flatten(_join(path), [_build_spread(finding)]))
+            yield ",".join(_flatten(_join_path(path), [_build_spread(finding)]))
 
 
 def _build_spread(finding: Finding) -> dict[str, object]:
-    """The user's release may have another name than the one that was rendered."""
+    """Return a spread over nodes, whose selector lacks the labels of the release.
+
+    The user's release may have another name than the one that was rendered.
+    """
     labels = finding.subject["spec"].get("selector", {}).get("matchLabels", {})
     lasting = {key: value for key, value in labels.items() if key not in _RELEASE_LABELS}
     return {
@@ -178,7 +208,7 @@ def _build_spread(finding: Finding) -> dict[str, object]:
 def _flatten(name: str, value: object) -> Iterator[str]:
     if isinstance(value, dict):
         for key, inner in value.items():
-            yield from _flatten(f"{name}.{_join((key,))}", inner)
+            yield from _flatten(f"{name}.{_join_path((key,))}", inner)
     elif isinstance(value, list):
         for number, inner in enumerate(value):
             yield from _flatten(f"{name}[{number}]", inner)
@@ -186,5 +216,5 @@ def _flatten(name: str, value: object) -> Iterator[str]:
         yield f"{name}={value}"
 
 
-def _join(path: _Path) -> str:
+def _join_path(path: _Path) -> str:
     return ".".join(re.sub(r"[.,=\[\\]", r"\\\g<0>", key) for key in path)

@@ -117,16 +117,16 @@ class CheckupRule:
         return self.name in listed_rules(item, ALLOW)
 
     def _finding(self, problem: Problem) -> Finding:
-        flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
+        allow_flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
         if problem.guess and not problem.hazard and not self.is_allowed_for(problem.item):
-            problem = replace(problem, hazard=f"{problem.guess}; if that is wrong: {flag}")
+            problem = replace(problem, hazard=f"{problem.guess}; if that is wrong: {allow_flag}")
         no_patch = problem.why_no_patch()
         needs_consent = problem.safe_if != ANY_PROGRAM and not self.is_allowed_for(problem.item)
         held_back = bool(problem.changes) and needs_consent and not no_patch
         if held_back:
             no_patch = (
                 f"{self.fix}, but only if {problem.safe_if}. "
-                f"kubedrill writes this fix for you only if you confirm that with {flag}"
+                f"kubedrill writes this fix for you only if you confirm that with {allow_flag}"
             )
         elif problem.changes and needs_consent and not problem.hazard:
             no_patch += f", but only if {problem.safe_if}"
@@ -134,9 +134,11 @@ class CheckupRule:
         disruptions = self.explains
         if patches or held_back:
             disruptions = disruptions.difference(problem.harmless_if_patchable)
-        severity, hurts = self.severity, problem.hurts
+        severity = self.severity
+        hurts = problem.hurts
         if problem.unknown:
-            severity, hurts = "warning", f"{hurts}; it is unknown whether {problem.unknown}"
+            severity = "warning"
+            hurts += f"; it is unknown whether {problem.unknown}"
         return Finding(
             rule=self.name,
             workload=named(problem.item),

@@ -113,7 +113,8 @@ class Finding:
     @property
     def place(self) -> str:
         """FILE:LINE of the subject, or of the field that a release changes; '' on a cluster."""
-        item, path = self.subject, self.path if self.before else ()
+        item = self.subject
+        path = self.path if self.before else ()
         if self.before and self.culprit:
             item, path = self.culprit
         return item.place(path) if isinstance(item, Located) else ""

@@ -76,23 +76,24 @@ class Checked:
     def count(self) -> str:
         """Return a line that counts the findings."""
         counts = Counter(finding.severity for finding in self.shown)
-        kinds = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
-        known = sum(finding.known for finding in self.findings)
+        by_severity = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
+        known_count = sum(finding.known for finding in self.findings)
         if self.is_harmless_release:
-            notes = len(self.findings) - known
-            but = f" but {several(notes, 'note')}" if notes else ""
-            return f"nothing new{but}; {several(known, 'finding')} known from the old version"
+            notes = len(self.findings) - known_count
+            summary = f"nothing new but {several(notes, 'note')}" if notes else "nothing new"
+            return f"{summary}; {several(known_count, 'finding')} known from the old version"
         if counts.keys() <= {"note"}:
             if not self.inventory.serving:
                 return "no workload behind a Service was found"
             workloads = several(len(self.inventory.serving), "workload")
-            but = f", apart from {kinds}" if kinds else ""
-            return f"nothing found in {workloads} behind a Service{but}"
+            exceptions = f", apart from {by_severity}" if by_severity else ""
+            return f"nothing found in {workloads} behind a Service{exceptions}"
         patched = sum(bool(finding.patch) for finding in self.shown)
         noun = "new finding" if self.only_new and self.inventory.previous else "finding"
-        line = f"{several(len(self.shown), noun)} ({kinds}), {patched} with a patch"
+        line = f"{several(len(self.shown), noun)} ({by_severity}), {patched} with a patch"
         if self.inventory.previous and not self.only_new:
-            line += f"; {len(self.findings) - known} new, {known} known from the old version"
+            new_count = len(self.findings) - known_count
+            line += f"; {new_count} new, {known_count} known from the old version"
         return line
 
     def scope(self) -> list[str]:
@@ -102,11 +103,11 @@ class Checked:
 
 def writer(name: str) -> Callable[[Checked], str]:
     """Return the function that writes a format. Raise InvalidSpec if there is none."""
-    known = {"text": _text, "json": _json, "sarif": _sarif, "markdown": _markdown}
-    if name not in known:
-        todo = [f"write one of: {', '.join(known)}"]
+    writers = {"text": _text, "json": _json, "sarif": _sarif, "markdown": _markdown}
+    if name not in writers:
+        todo = [f"write one of: {', '.join(writers)}"]
         raise InvalidSpec(f"there is no format '{name}'", todo=todo)
-    return known[name]
+    return writers[name]
 
 
 def _text(result: Checked) -> str:
@@ -124,9 +125,8 @@ def _list_notes(notes: Sequence[Finding]) -> list[str]:
     for first, *others in by_rule.values():
         more = f", and {len(others)} more in --format markdown" if others else ""
         name = first.subject["metadata"]["name"]
-        lines.append(
-            f"note: {name}: {first.what} ({first.rule}{more}); {first.no_patch or first.fix}"
-        )
+        advice = first.no_patch or first.fix
+        lines.append(f"note: {name}: {first.what} ({first.rule}{more}); {advice}")
     return lines
 
 
@@ -169,7 +169,7 @@ class _Legend:
 
 
 def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator[str]:
-    said = set()
+    shown_remedies = set()
     for finding in findings:
         # The heading has the first place. Objects of one name are often in several files.
         place = "" if finding.place == findings[0].place else finding.place
@@ -179,11 +179,11 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
         if not legend.take_impact(finding):
             yield _INDENT + finding.hurts
         if not legend.take_remedy(finding):
-            if finding.remedy not in said:
+            if finding.remedy not in shown_remedies:
                 yield _INDENT + finding.remedy
             elif not finding.held_back:
                 yield f"{_INDENT}no automatic fix, for a reason given above"
-            said.add(finding.remedy)
+            shown_remedies.add(finding.remedy)
         if finding.held_back:
             continue
         for change in finding.by_hand:

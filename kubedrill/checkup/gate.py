@@ -38,10 +38,10 @@ class CheckupGate:
     only_new: bool = False
 
     def __post_init__(self) -> None:
-        known = [*SEVERITIES, NEVER]
-        if self.fail_on not in known:
-            what = f"--fail-on: there is no severity '{self.fail_on}'"
-            raise InvalidSpec(what, todo=[f"write {', '.join(known)}"])
+        choices = [*SEVERITIES, NEVER]
+        if self.fail_on not in choices:
+            message = f"--fail-on: there is no severity '{self.fail_on}'"
+            raise InvalidSpec(message, todo=[f"write {', '.join(choices)}"])
         for text in self.accepted:
             _require_rule("--accept", text)
         for text in self.allowed:
@@ -67,10 +67,10 @@ class CheckupGate:
             items += inventory.previous.everything
         for text in self.accepted:
             rule, colon, name = text.partition(":")
-            meant = [item for item in items if not colon or _has_name(item, name)]
-            for item in meant:
+            matching = [item for item in items if not colon or _has_name(item, name)]
+            for item in matching:
                 _add_rule(item, ACCEPT, rule)
-            if not meant and inventory.items:
+            if not matching and inventory.items:
                 unknown.append(_describe_unknown("--accept", name, inventory.items))
         return unknown
 
@@ -92,16 +92,16 @@ def _require_rule(flag: str, text: str) -> None:
 
 def _find_workload(name: str, inventory: Inventory) -> Object:
     items = [workload.item for workload in inventory.workloads]
-    meant = [item for item in items if _has_name(item, name)]
-    if not meant:
+    matching = [item for item in items if _has_name(item, name)]
+    if not matching:
         raise InvalidSpec(_describe_unknown("--allow", name, items), todo=[_EXAMPLE])
-    if len(meant) > 1:
+    if len(matching) > 1:
         raise InvalidSpec(
             f"--allow: several workloads have the name '{name}'",
-            evidence=[f"{item['kind']} {named(item)}" for item in meant],
+            evidence=[f"{item['kind']} {named(item)}" for item in matching],
             todo=[_EXAMPLE, f"or annotate the one that you mean: {ALLOW}=RULE"],
         )
-    return meant[0]
+    return matching[0]
 
 
 def _describe_unknown(flag: str, name: str, items: Sequence[Object]) -> str:

@@ -56,7 +56,7 @@ _STRATEGIES = {
     "StatefulSet": ("updateStrategy", {"partition"}),
 }
 _COMPLETIONS = ("spec", "completions")
-_CLASS = ("spec", "loadBalancerClass")
+_LOAD_BALANCER_CLASS = ("spec", "loadBalancerClass")
 _MUTABLE_IN_PODS = frozenset(
     ("image", "activeDeadlineSeconds", "tolerations", "terminationGracePeriodSeconds")
 )
@@ -92,8 +92,9 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
         case "Job" if read(old, ("spec", "ttlSecondsAfterFinished")) is None:
             if differs(old, new, ("spec", "template")):
                 yield "spec", "template"
-            counts = [read(item, _COMPLETIONS) or 1 for item in (old, new)]
-            if counts[0] != counts[1] and read(new, ("spec", "completionMode")) != "Indexed":
+            old_count = read(old, _COMPLETIONS) or 1
+            new_count = read(new, _COMPLETIONS) or 1
+            if old_count != new_count and read(new, ("spec", "completionMode")) != "Indexed":
                 yield _COMPLETIONS
         case "Pod":
             changes = find_differences(read(old, ("spec",)), read(new, ("spec",)))
@@ -106,8 +107,12 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             if was_ordinary and read(new, ("spec", "clusterIP")) == "None":
                 yield "spec", "clusterIP"
             types = {read(item, ("spec", "type")) for item in (old, new)}
-            if types == {"LoadBalancer"} and read(new, _CLASS) and not read(old, _CLASS):
-                yield _CLASS
+            if (
+                types == {"LoadBalancer"}
+                and read(new, _LOAD_BALANCER_CLASS)
+                and not read(old, _LOAD_BALANCER_CLASS)
+            ):
+                yield _LOAD_BALANCER_CLASS
         case "PersistentVolumeClaim":
             if parse_quantity(read(new, _SIZE)) < parse_quantity(read(old, _SIZE)):
                 yield _SIZE
@@ -131,12 +136,12 @@ def find_leftover(old: Located, new: Located) -> FieldPath:
     if new["kind"] not in _STRATEGIES:
         return ()
     key, defaults = _STRATEGIES[new["kind"]]
-    before, after = (read(item, ("spec", key)) or {} for item in (old, new))
+    before = read(old, ("spec", key)) or {}
+    after = read(new, ("spec", key)) or {}
     if new["kind"] == "StatefulSet" and "type" in before:  # then it gets no defaults
         return ()
-    was_rolling, is_rolling = (
-        it.get("type", "RollingUpdate") == "RollingUpdate" for it in (before, after)
-    )
+    was_rolling = before.get("type", "RollingUpdate") == "RollingUpdate"
+    is_rolling = after.get("type", "RollingUpdate") == "RollingUpdate"
     has_defaults = defaults.isdisjoint(before.get("rollingUpdate", ()))
     return ("spec", key) if was_rolling and has_defaults and not is_rolling else ()
 
@@ -190,11 +195,12 @@ def _is_within(part: Any, whole: Any) -> bool:
 
 def read_data(item: Located) -> dict[str, str]:
     """Return the content of a ConfigMap or a Secret, by key."""
-
     data: dict[str, str] = {}
     for field in ("data", "binaryData", "stringData"):
         entries = item.get(field)
-        for key, value in entries.items() if isinstance(entries, dict) else ():
+        if not isinstance(entries, dict):
+            continue
+        for key, value in entries.items():
             data[key] = str(value or "")
             if field == "stringData":
                 data[key] = base64.b64encode(data[key].encode(errors="replace")).decode()

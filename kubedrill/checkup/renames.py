@@ -15,27 +15,32 @@ _COMPARED = 20
 
 def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]:
     """Return the new name of each renamed object, by its old kind, namespace and name."""
-    added: dict[object, list[str]] = defaultdict(list)
+    added_names: dict[object, list[str]] = defaultdict(list)
     for key, item in new.by_key.items():
         if key not in old.by_key:
-            added[_describe_essence(item)].append(key[2])
+            added_names[_fingerprint(item)].append(item["metadata"]["name"])
     new_names = {}
     for key, item in old.by_key.items():
-        heirs = [] if key in new.by_key else added[_describe_essence(item)]
-        if heirs:
-            (new_names[key],) = difflib.get_close_matches(key[2], heirs[:_COMPARED], n=1, cutoff=0)
-            heirs.remove(new_names[key])
+        if key in new.by_key:
+            continue
+        candidates = added_names[_fingerprint(item)]
+        if candidates:
+            old_name = item["metadata"]["name"]
+            closest = difflib.get_close_matches(old_name, candidates[:_COMPARED], n=1, cutoff=0)[0]
+            new_names[key] = closest
+            candidates.remove(closest)
     return new_names
 
 
-def _describe_essence(item: Object) -> tuple[object, ...]:
+def _fingerprint(item: Object) -> tuple[object, ...]:
     """Return what a renamed object keeps: a workload its programs, and a Service its ports."""
-    kind, spec = item["kind"], item["spec"]
-    essence: set[object] = set()
+    kind = item["kind"]
+    spec = item["spec"]
+    traits: set[object] = set()
     if kind == "Service":
-        essence.update(port["port"] for port in spec.get("ports", ()))
+        traits.update(port["port"] for port in spec.get("ports", ()))
     elif kind in (*CONTROLLERS, *CUSTOM_CONTROLLERS) and "template" in spec:
         for container in spec["template"]["spec"]["containers"]:
             image = re.split("[:@]", str(container.get("image")).rpartition("/")[2])[0]
-            essence.add((image, *container.get("command", ())))
-    return kind, item["metadata"]["namespace"], frozenset(essence)
+            traits.add((image, *container.get("command", ())))
+    return kind, item["metadata"]["namespace"], frozenset(traits)

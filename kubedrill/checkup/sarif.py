@@ -36,7 +36,7 @@ def build_log(findings: Sequence[Finding]) -> Object:
 
 
 def _describe_rule(rule: CheckupRule) -> Object:
-    """GitHub requires all three texts."""
+    """Return a rule's entry in the log. GitHub requires all three texts."""
     summary = (rule.check.__doc__ or rule.about).splitlines()[0]
     fix = f"The fix is {rule.fix}. " if rule.fix else ""
     return {
@@ -79,7 +79,8 @@ def _locate(finding: Finding, charts: Charts) -> Object:
     if item.template:  # the rendered file is seldom in the repository
         path, line = charts.locate(item, field)
     elif item.source:
-        path, line = Path(item.source), 1
+        path = Path(item.source)
+        line = 1
     physical = {"artifactLocation": {"uri": _as_uri(path)}, "region": {"startLine": line}}
     return {"physicalLocation": physical, **logical}
 

@@ -17,7 +17,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 
 _NOT_IN_FILES = "the running pods, "
-_NEVER = (
+_NEVER_EXAMINED = (
     "backups, what a node's loss does to its volumes, the control plane, "
     "and what the workloads depend on"
 )
@@ -32,24 +32,31 @@ def examined(inventory: Inventory) -> str:
 
 def count_common(inventory: Inventory) -> int:
     """Return the number of objects that both versions have."""
-    old = inventory.previous.everything if inventory.previous else ()
-    return len({*map(key_of, old)} & {*map(key_of, inventory.everything)})
+    if not inventory.previous:
+        return 0
+    return len(_list_keys(inventory.previous) & _list_keys(inventory))
+
+
+def _list_keys(inventory: Inventory) -> set[tuple[str, ...]]:
+    return {key_of(item) for item in inventory.everything}
 
 
 def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) -> Iterator[str]:
     """Yield a line that says what was compared, if there is an old version."""
     if inventory.previous:
         common = count_common(inventory)
-        added, removed = (
-            len({*map(key_of, it.everything)}) - common for it in (inventory, inventory.previous)
-        )
-        objects = several(common, "object") + (f" of the release {release}" if release else "")
+        added = len(_list_keys(inventory)) - common
+        removed = len(_list_keys(inventory.previous)) - common
+        objects = several(common, "object")
+        if release:
+            objects += f" of the release {release}"
         yield f"compared {objects} with {join_some(old)}; {added} added, {removed} removed"
 
 
 def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
     """Return a line for each kind of thing that was not examined, or only in part."""
-    omitted = [*inventory.omissions, *map(Omission._make, _find_omissions(inventory))]
+    omitted = list(inventory.omissions)
+    omitted += [Omission(reason, name) for reason, name in _find_omissions(inventory)]
     for finding in accepted:
         omitted.append(Omission("accepted", f"{finding.rule} of {finding.workload}"))
     lines = omissions.describe(omitted)
@@ -59,8 +66,8 @@ def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str
         lines.append(f"{mixed}; {ASK_NAMESPACE}")
     lines += _find_unknown_rules(inventory)
     lines += _find_misplaced_consent(inventory)
-    never = _NOT_IN_FILES + _NEVER if inventory.of_files else _NEVER
-    return [*lines, f"checkup cannot examine: {never}"]
+    blind_spots = _NOT_IN_FILES + _NEVER_EXAMINED if inventory.of_files else _NEVER_EXAMINED
+    return [*lines, f"checkup cannot examine: {blind_spots}"]
 
 
 def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:

@@ -53,7 +53,8 @@ _PORTS = {
     27017: "MongoDB",
     61616: "ActiveMQ",
 }
-_AROUND_STORES = _words("exporter operator proxy haproxy adapter ui client commander admin")
+# Words in the names of programs that work with a store, and hold no data themselves.
+_STORE_COMPANIONS = _words("exporter operator proxy haproxy adapter ui client commander admin")
 # An image named shop-with-jaeger only sends traces. One named shop-with-sqlite holds data.
 _MONITORED = re.compile(r"[-_]with[-_](jaeger|loki|prometheus)")
 _REPLICATING = _words(
@@ -64,7 +65,9 @@ _SCRATCH = _words("tmp temp cache run log logs shm scratch socket sockets")
 
 def holds(workload: Workload) -> str:
     """Return the strongest sign that the pods hold data; '' if there is none."""
-    return volatile(workload) or kept(workload) or _store(workload) or is_stateful(workload)
+    return (
+        volatile(workload) or kept(workload) or _find_store_sign(workload) or is_stateful(workload)
+    )
 
 
 def is_stateful(workload: Workload) -> str:
@@ -87,7 +90,7 @@ def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
 
 def volatile(workload: Workload) -> str:
     """Return the sign that the end of a pod deletes data; '' if there is none."""
-    store = _store(workload)
+    store = _find_store_sign(workload)
     mounts = volumes.written_while_running(workload.template)
     has_claims = workload.item["spec"].get("volumeClaimTemplates")
     if has_claims or any(mount.volume.keeps_data for mount in mounts):
@@ -131,17 +134,17 @@ def unreplicated(workload: Workload) -> str:
     settings = [server.get(key) for key in ("name", "image", "command", "args", "env")]
     if _words(f"{workload.name} {settings}") & _REPLICATING:
         return ""
-    return min(_program(server) & _DATABASES, default="")
+    return min(_list_program_words(server) & _DATABASES, default="")
 
 
-def _store(workload: Workload) -> str:
+def _find_store_sign(workload: Workload) -> str:
     """Return the sign that a workload is a database, a cache or a queue."""
     return _store_by_program(workload) or _store_by_port(workload) or _store_by_name(workload)
 
 
 def _store_by_program(workload: Workload) -> str:
     for container in pods.running_containers(workload.template):
-        stores = _program(container) & _STORES
+        stores = _list_program_words(container) & _STORES
         if stores:
             return f"it seems to run {min(stores)}"
         if "sqlite" in _words(f"{container.get('args')} {container.get('env')}"):
@@ -166,17 +169,17 @@ def _store_by_name(workload: Workload) -> str:
         candidates.append((container["name"], _ROLES))
     for name, signs in candidates:
         words = _words(name)
-        if words & signs and not words & _AROUND_STORES:
+        if words & signs and not words & _STORE_COMPANIONS:
             return f"'{min(words & signs)}' in its name suggests data"
     return ""
 
 
-def _program(container: Object) -> frozenset[str]:
+def _list_program_words(container: Object) -> frozenset[str]:
     """Return the words that name what a container runs; none if it only works with a store."""
     image = re.split("[:@]", str(container.get("image", "")).rpartition("/")[2])[0]
     image = _MONITORED.sub("", image)
     command = str((container.get("command") or [""])[0]).rpartition("/")[2]
-    if _words(f"{container['name']} {image} {command}") & _AROUND_STORES:
+    if _words(f"{container['name']} {image} {command}") & _STORE_COMPANIONS:
         return frozenset()
     # A container named redis-master is Redis; one named php-redis is a client.
     return _words(f"{container['name'].partition('-')[0]} {image} {command}")

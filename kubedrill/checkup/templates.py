@@ -12,7 +12,7 @@ from kubedrill.application.objects import FieldPath, Located
 
 _NAME = re.compile(r"""^name:\s*["']?([\w.-]+)""", re.MULTILINE)
 # Levels of directories below the current one in which charts are searched.
-_DEEPEST = 5
+_MAX_DEPTH = 5
 
 
 class Charts:
@@ -41,7 +41,7 @@ class Charts:
         for path, children, files in os.walk("."):
             directory = Path(path)
             visible = sorted(child for child in children if not child.startswith("."))
-            children[:] = visible if len(directory.parts) < _DEEPEST else []
+            children[:] = visible if len(directory.parts) < _MAX_DEPTH else []
             if "Chart.yaml" in files:
                 for name in _NAME.findall(_read(directory / "Chart.yaml")):
                     by_name.setdefault(name, []).append(directory)
@@ -56,19 +56,23 @@ def _read(file: Path) -> str:
 
 
 def _find_line(lines: Sequence[str], kind: str, field: FieldPath) -> int:
-    """A template is no YAML, so look for the keys one after another, each indented further."""
-    found = next((index for index, line in enumerate(lines) if line.strip() == f"kind: {kind}"), 0)
+    """Return the number of the line that most likely has a field.
+
+    A template is no YAML, so this looks for the keys one after another, each indented further.
+    """
+    kind_lines = [index for index, line in enumerate(lines) if line.strip() == f"kind: {kind}"]
+    position = kind_lines[0] if kind_lines else 0
     indent = 0
     for key in field:
         if isinstance(key, int):
             continue
         pattern = re.compile(rf"([ -]{{{indent},}}){re.escape(key)}:")
-        for index in range(found, len(lines)):
+        for index in range(position, len(lines)):
             match = pattern.match(lines[index])
             if match:
-                found = index
+                position = index
                 indent = len(match[1]) + 1
                 break
         else:
             break
-    return found + 1
+    return position + 1

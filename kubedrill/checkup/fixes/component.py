@@ -70,14 +70,16 @@ def files(findings: Sequence[Finding], inventory: Inventory) -> dict[str, str]:
         "apiVersion": "kustomize.config.k8s.io/v1alpha1",
         "kind": "Component",
         "resources": [names[key] for key in fixes.new],
-        "patches": [_refer(names[key], inventory.by_key[key]) for key in fixes.operations],
+        "patches": [
+            _build_patch_entry(names[key], inventory.by_key[key]) for key in fixes.operations
+        ],
     }
     filled = {key: value for key, value in index.items() if value}
     texts = {names[key]: to_yaml([content]) for key, content in contents.items()}
     return {"kustomization.yaml": _HEAD + to_yaml([filled]), **texts}
 
 
-def _refer(file: str, item: Any) -> Object:
+def _build_patch_entry(file: str, item: Any) -> Object:
     """Return an entry of `patches`. kustomize reads the names in a target as patterns."""
     target = {
         "group": api_group(item),
@@ -127,7 +129,8 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
     """
     try:
         writable.require_directory(directory)
-        for file in directory.iterdir() if directory.exists() else ():
+        existing_files = list(directory.iterdir()) if directory.exists() else []
+        for file in existing_files:
             if file.name not in texts or file.read_bytes() != texts[file.name].encode():
                 raise KubedrillError(
                     f"{directory} has other content; nothing was changed",
@@ -138,5 +141,5 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
         for name, text in texts.items():
             (directory / name).write_bytes(text.encode())
     except OSError as error:
-        what = f"{directory} cannot be written: {error.strerror}"
-        raise KubedrillError(what, todo=["name another one"]) from error
+        message = f"{directory} cannot be written: {error.strerror}"
+        raise KubedrillError(message, todo=["name another one"]) from error

@@ -15,7 +15,7 @@ _IN_MEMORY = re.compile(r"=(in[-_]?memory|memory|jdbc:h2:mem.*)$|in[-_]?memory\w
 _WRITING = frozenset(("*", "create", "update", "patch", "delete"))
 # Any program may create these. They change nothing in the cluster.
 _HARMLESS = frozenset(("events", "tokenreviews", "subjectaccessreviews"))
-_NONE = (0, "0%")
+_ZERO = (0, "0%")
 _OTHER_DATA = "a second pod might have other data, or write the same files"
 
 
@@ -80,7 +80,7 @@ def never_two(workload: Workload) -> str:
     strategy = workload.item["spec"].get("strategy", {})
     if strategy.get("type") == "Recreate":
         return "its strategy is Recreate"
-    if workload.fewest == 1 and strategy.get("rollingUpdate", {}).get("maxSurge") in _NONE:
+    if workload.fewest == 1 and strategy.get("rollingUpdate", {}).get("maxSurge") in _ZERO:
         return "its maxSurge is 0"
     return ""
 
@@ -121,6 +121,6 @@ def count_unavailable(workload: Workload) -> int:
     if workload.kind != "Deployment":
         return math.ceil(resolve_percent(rolling.get("maxUnavailable", 1), workload.fewest))
     unavailable = math.floor(resolve_percent(rolling.get("maxUnavailable", "25%"), workload.fewest))
-    if rolling.get("maxSurge") in _NONE:  # the update could not begin otherwise
+    if rolling.get("maxSurge") in _ZERO:  # the update could not begin otherwise
         return max(unavailable, 1)
     return unavailable

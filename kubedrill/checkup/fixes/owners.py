@@ -29,21 +29,21 @@ def first_owner(items: Iterable[Object | None]) -> str:
 
 
 def _describe_owner(item: Object) -> str:
-    what = f"the {item['kind']} {item['metadata']['name']}"
+    title = f"the {item['kind']} {item['metadata']['name']}"
     for owner in item["metadata"].get("ownerReferences") or ():
-        return f"the operator of the {owner['kind']} {owner['name']} owns {what}: change it there"
+        return f"the operator of the {owner['kind']} {owner['name']} owns {title}: change it there"
     if isinstance(item, Located):  # a patch of a file changes the source, which these tools read
         if item.refusals or item.replaces:
-            return f"correct the definition of {what} first"
+            return f"correct the definition of {title} first"
         return ""
     marks = {**labels_of(item), **annotations_of(item)}
     release = marks.get("meta.helm.sh/release-name")
     if release:
-        return f"Helm owns {what} (release {release}): change the chart or its values"
+        return f"Helm owns {title} (release {release}): change the chart or its values"
     if marks.get(_MANAGED_BY, "").lower() == "helm":
-        return f"Helm owns {what}: change the chart or its values"
+        return f"Helm owns {title}: change the chart or its values"
     tool = _find_tool(item, marks)
-    return f"{tool} owns {what}: change it at its source" if tool else ""
+    return f"{tool} owns {title}: change it at its source" if tool else ""
 
 
 def _find_tool(item: Object, marks: Mapping[str, str]) -> str:

@@ -67,19 +67,19 @@ def write(file: Path, content: str) -> Path | None:
     try:
         writable.require_file(file)
         dry_run.stop_before_change()
-        kept = _keep(file, content)
+        backup = _back_up(file, content)
         with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:
             if stat.S_ISREG(os.fstat(sink.fileno()).st_mode):
                 os.fchmod(sink.fileno(), 0o600)
                 sink.truncate()
             sink.write(content)
     except OSError as error:
-        what = f"{file} cannot be written: {error.strerror}"
-        raise KubedrillError(what, todo=["name another file"]) from error
-    return kept
+        message = f"{file} cannot be written: {error.strerror}"
+        raise KubedrillError(message, todo=["name another file"]) from error
+    return backup
 
 
-def _keep(file: Path, content: str) -> Path | None:
+def _back_up(file: Path, content: str) -> Path | None:
     """Copy what would be lost: `--patch shop.yaml` may name a manifest, or an edited patch."""
     if not file.is_file() or file.read_bytes() in (b"", content.encode()):
         return None

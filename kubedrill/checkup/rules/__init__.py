@@ -44,21 +44,24 @@ def findings_of(inventory: Inventory) -> list[Finding]:
 def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> Iterator[Finding]:
     """Mark the findings that the old version has, too, and that have not got worse."""
     new_names = renames.find_new_names(old, new)
-    changing = {*new_names.values(), *(name for _, _, name in new_names)}
+    renamed = {*new_names.values(), *(name for _, _, name in new_names)}
 
     def identify(finding: Finding) -> tuple[str, ...]:
         """Return what stays the same when a finding moves to another file, line or name."""
-        what = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
-        words = [word for word in re.findall(r"[\w.-]+", what) if word not in changing]
+        message = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
+        words = [word for word in re.findall(r"[\w.-]+", message) if word not in renamed]
         key = key_of(finding.subject)
-        return finding.rule, *key[:2], new_names.get(key, key[2]), *words
+        kind, namespace, name = key
+        return finding.rule, kind, namespace, new_names.get(key, name), *words
 
-    known = {(identify(finding), finding.severity) for finding in findings_of(old)}
+    old_findings = {(identify(finding), finding.severity) for finding in findings_of(old)}
     for finding in findings:
-        as_bad = SEVERITIES[: SEVERITIES.index(finding.severity) + 1]
-        was_there = any((identify(finding), severity) in known for severity in as_bad)
+        at_least_as_bad = SEVERITIES[: SEVERITIES.index(finding.severity) + 1]
+        is_known = any(
+            (identify(finding), severity) in old_findings for severity in at_least_as_bad
+        )
         # A finding about the step between both versions is new, even if each step has it.
-        yield replace(finding, known=was_there and not finding.before)
+        yield replace(finding, known=is_known and not finding.before)
 
 
 # Released names that have moved to other modules.

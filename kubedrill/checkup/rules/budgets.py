@@ -19,8 +19,10 @@ from kubedrill.checkup.rules.pods import gets_second_pod
 from kubedrill.checkup.teams import Team, speaks_for_team, team_of, with_clients
 from kubedrill.kube.objects import Object
 
-_DRAIN_WAITS = "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
-_ALL_END = "a drain may evict all of the workload's pods at once"
+_DRAIN_BLOCKS = (
+    "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
+)
+_ALL_EVICTED = "a drain may evict all of the workload's pods at once"
 # Fewer members of a store have no quorum without one of them.
 _QUORUM = 3
 # A name may have 253 characters. This leaves room for a number.
@@ -43,7 +45,7 @@ def two_budgets(inventory: Inventory) -> Iterator[Problem]:
     advice = "only you know which one is meant; delete the others, or narrow their selectors"
     for workload in filter(_is_drained, inventory.workloads):
         if len(workload.budgets) > 1:
-            what = f"its pods have several PodDisruptionBudgets: {_names(workload.budgets)}"
+            what = f"its pods have several PodDisruptionBudgets: {_join_names(workload.budgets)}"
             yield Problem(workload, what, hurts, hazard=advice, field=_LABELS)
     budgets_of: dict[int, list[Budget]] = {}
     for budget in inventory.budgets:
@@ -52,14 +54,14 @@ def two_budgets(inventory: Inventory) -> Iterator[Problem]:
     reported = set()
     for pod in inventory.strays:
         budgets = budgets_of.get(id(pod), [])
-        names = _names(budgets)
+        names = _join_names(budgets)
         if len(budgets) > 1 and names not in reported:
             reported.add(names)
             what = f"the pod {pod['metadata']['name']} has several PodDisruptionBudgets: {names}"
             yield Problem(budgets[0].item, what, hurts, hazard=advice)
 
 
-def _names(budgets: Sequence[Budget]) -> str:
+def _join_names(budgets: Sequence[Budget]) -> str:
     return ", ".join(str(budget) for budget in budgets)
 
 
@@ -88,7 +90,7 @@ def never_evicted(inventory: Inventory) -> Iterator[Problem]:
             yield Problem(
                 budget.item,
                 what="this PodDisruptionBudget allows no eviction",
-                hurts=_DRAIN_WAITS,
+                hurts=_DRAIN_BLOCKS,
                 field=("spec",),
                 hazard=(
                     "its pods belong to no Deployment or StatefulSet, "
@@ -105,24 +107,24 @@ def _blocked_workloads(
     if not budget.hopeless and not _blocks_when_scaled_down(budget, covered):
         return
     spec = budget.item["spec"]
-    doubled = len(covered) == 1 and gets_second_pod(covered[0], inventory)
-    if doubled and spec.get("minAvailable") == 1:
+    gets_two_pods = len(covered) == 1 and gets_second_pod(covered[0], inventory)
+    if gets_two_pods and spec.get("minAvailable") == 1:
         return  # the second pod fixes this, too
-    pods = 2 if doubled else _fewest_pods(budget, covered)
+    pod_count = 2 if gets_two_pods else _fewest_pods(budget, covered)
     what = f"its PodDisruptionBudget {budget} allows no eviction"
     if not budget.hopeless:
-        what += f" with {pods} pods"
-    fix = {"maxUnavailable": 1} if "maxUnavailable" in spec else {"minAvailable": pods - 1}
+        what += f" with {pod_count} pods"
+    fix = {"maxUnavailable": 1} if "maxUnavailable" in spec else {"minAvailable": pod_count - 1}
     if fix.items() <= spec.items():
         changes = []
         hazard = "Kubernetes cannot count the pods that it selects; see its events"
     else:
         changes = [change_spec(budget.item, fix)]
-        hazard = _eviction_hazard(covered, pods)
+        hazard = _eviction_hazard(covered, pod_count)
     yield Problem(
         covered[0],
         what,
-        _DRAIN_WAITS,
+        _DRAIN_BLOCKS,
         changes,
         hazard,
         touches=budget.item,
@@ -177,22 +179,24 @@ def _eviction_hazard(covered: Sequence[Workload], pods: int) -> str:
 def no_budget(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose pods a drain may end all at once."""
     # A proposed budget counts for later workloads, so that no pod and no name gets two.
-    names = {str(budget) for budget in inventory.budgets}
+    taken_names = {str(budget) for budget in inventory.budgets}
     covered = {id(workload) for workload in inventory.workloads if workload.budgets}
     elsewhere = _find_budgets_elsewhere(inventory)
     for workload in with_clients(inventory):
         yield from _find_useless_budgets(workload)
         if not _needs_budget(workload, inventory, covered):
             continue
-        members = [id(member) for member in team_of(workload, inventory).members]
-        problem = _missing_budget(workload, inventory, names)
-        other = next(filter(None, map(elsewhere.get, members)), None)
-        if other:
-            hazard = f"the PodDisruptionBudget {other} would select its pods; {ASK_NAMESPACE}"
+        member_ids = [id(member) for member in team_of(workload, inventory).members]
+        problem = _missing_budget(workload, inventory, taken_names)
+        other_budget = next((elsewhere[key] for key in member_ids if key in elsewhere), None)
+        if other_budget:
+            hazard = (
+                f"the PodDisruptionBudget {other_budget} would select its pods; {ASK_NAMESPACE}"
+            )
             problem = replace(problem, changes=(), hazard=hazard, note=True)
         if problem.changes and not no_budget.is_accepted_for(workload):
-            names.update(map(named, problem.changes))
-            covered.update(members)
+            taken_names.update(map(named, problem.changes))
+            covered.update(member_ids)
         yield problem
 
 
@@ -202,7 +206,7 @@ def _find_useless_budgets(workload: Workload) -> Iterator[Problem]:
             yield Problem(
                 workload,
                 what=f"its PodDisruptionBudget {budget} lets all of its pods be evicted",
-                hurts=_ALL_END,
+                hurts=_ALL_EVICTED,
                 hazard="unless that is meant, give the budget maxUnavailable 1",
                 field=("spec", "replicas"),
                 culprit=(budget.item, ("spec",)),
@@ -242,13 +246,13 @@ def _missing_budget(workload: Workload, inventory: Inventory, taken: set[str]) -
         labels = labels_of(workload.serving_pod)
         keys = labels.keys() & selector.get("matchLabels", labels)
         selector = {"matchLabels": {key: labels[key] for key in sorted(keys)}}
-    problem = Problem(workload, what, _ALL_END, field=("spec", "replicas"))
+    problem = Problem(workload, what, _ALL_EVICTED, field=("spec", "replicas"))
     namespaces = (workload.namespace, *inventory.other_homes(workload.item))
     for namespace in namespaces:
-        stranger = _find_stranger(namespace, selector, team, inventory)
-        if stranger:
+        other_match = _find_other_match(namespace, selector, team, inventory)
+        if other_match:
             advice = "give its pods a label of their own first"
-            return replace(problem, hazard=f"its selector also covers the {stranger}; {advice}")
+            return replace(problem, hazard=f"its selector also covers the {other_match}; {advice}")
     # The budget belongs to whoever owns the pods, or adds the second one.
     sources: list[Object | None] = [member.item for member in team.members]
     if workload.fewest == 1:
@@ -262,7 +266,7 @@ def _missing_budget(workload: Workload, inventory: Inventory, taken: set[str]) -
     )
 
 
-def _find_stranger(namespace: str, selector: Object, team: Team, inventory: Inventory) -> str:
+def _find_other_match(namespace: str, selector: Object, team: Team, inventory: Inventory) -> str:
     """Return the kind and name of something else whose pods a new budget would select; or ''.
 
     Such pods could get two budgets, or keep Kubernetes from counting the pods of the new one.

@@ -21,24 +21,25 @@ _CERTIFICATE = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.I
 _SALTED = re.compile(rb"\$2[abxy]\$\d\d\$[./A-Za-z0-9]{53}")
 _CHART_LABELS = ("helm.sh/chart", "chart")
 _CHART_VERSION = re.compile(r"-(v?\d+\.\d+\.\d+.*)")
-_NEEDED = "anything still needs the old value"
+_OLD_VALUE_NEEDED = "anything still needs the old value"
 _HOOK = ("metadata", "annotations", "helm.sh/hook")
 
 
 def _list_written(inventory: Inventory | None) -> list[Located]:
+    """Return the objects that stand in the files, without those that a controller would add."""
     items = inventory.everything if inventory else ()
     return [item for item in items if isinstance(item, Located) and not item.is_derived]
 
 
-def _list_needs(item: Located) -> list[references.Reference]:
+def _list_dependencies(item: Located) -> list[references.Reference]:
     spec = {} if item.refusals else references.find_pod_spec(item)
     return references.list_with_account(spec, item["metadata"]["namespace"])
 
 
-def _find_user(item: Located, inventory: Inventory) -> Workload | None:
+def _find_dependent_workload(item: Located, inventory: Inventory) -> Workload | None:
     for workload in inventory.workloads:
         assert isinstance(workload.item, Located), "hooks are known only from files"
-        if not list_hooks(workload.item) and key_of(item) in _list_needs(workload.item):
+        if not list_hooks(workload.item) and key_of(item) in _list_dependencies(workload.item):
             return workload
     return None
 
@@ -57,23 +58,28 @@ def deleted_by_helm(inventory: Inventory) -> Iterator[Problem]:
     written = _list_written(inventory)
     ordinary = {key_of(item) for item in written if not list_hooks(item)}
     old = {key_of(item): item for item in _list_written(inventory.previous) if not list_hooks(item)}
-    for hook in (item for item in (*written, *inventory.later_hooks) if list_hooks(item)):
-        user = _find_user(hook, inventory)
-        needed = f"the pods of {user} cannot start without it" if user else "its clients lose it"
+    hooks = [item for item in (*written, *inventory.later_hooks) if list_hooks(item)]
+    for hook in hooks:
+        user = _find_dependent_workload(hook, inventory)
+        hurts = f"the pods of {user} cannot start without it" if user else "its clients lose it"
         advice = "keep it an ordinary object, and give the hook a copy under another name"
         policy = annotations_of(hook).get("helm.sh/hook-delete-policy", "")
-        before = old.get(key_of(hook))
+        old_item = old.get(key_of(hook))
         if key_of(hook) in ordinary:
             continue
         if user and "hook-succeeded" in policy:
             what = f"Helm deletes this {hook['kind']} once the hooks have succeeded"
-            yield Problem(hook, what, needed, hazard=advice, field=_HOOK)
-        elif before and (user or hook["kind"] in _SERVING) and _goes_in_upgrade(before, hook):
+            yield Problem(hook, what, hurts, hazard=advice, field=_HOOK)
+        elif (
+            old_item
+            and (user or hook["kind"] in _SERVING)
+            and _is_deleted_in_upgrade(old_item, hook)
+        ):
             what = f"this {hook['kind']} becomes a hook, so the upgrade deletes it"
-            yield Problem(hook, what, needed, hazard=advice, field=_HOOK, before=(before, ()))
+            yield Problem(hook, what, hurts, hazard=advice, field=_HOOK, before=(old_item, ()))
 
 
-def _goes_in_upgrade(old: Located, hook: Located) -> bool:
+def _is_deleted_in_upgrade(old: Located, hook: Located) -> bool:
     is_kept = annotations_of(old).get("helm.sh/resource-policy") == "keep"
     return not is_kept and "post-upgrade" not in list_hooks(hook)
 
@@ -93,15 +99,15 @@ def not_owned(inventory: Inventory) -> Iterator[Problem]:
     old = [*_list_written(previous), *(previous.later_hooks if previous else ())]
     owned = {key_of(item) for item in old if _is_ordinary(item) or _names_its_release(item)}
     new = {key_of(item): item for item in _list_written(inventory) if _is_ordinary(item)}
-    for before in old:
-        item = new.get(key_of(before))
-        policy = annotations_of(before).get("helm.sh/hook-delete-policy", "")
-        expires = immutable.read(before, ("spec", "ttlSecondsAfterFinished")) is not None
-        is_crd = before["kind"] == "CustomResourceDefinition"
+    for old_item in old:
+        item = new.get(key_of(old_item))
+        policy = annotations_of(old_item).get("helm.sh/hook-delete-policy", "")
+        expires = immutable.read(old_item, ("spec", "ttlSecondsAfterFinished")) is not None
+        is_crd = old_item["kind"] == "CustomResourceDefinition"
         is_gone = ("hook-succeeded" in policy or expires) and not is_crd
         if item is None or not item.template or key_of(item) in owned or is_gone:
             continue
-        hooks = list_hooks(before)
+        hooks = list_hooks(old_item)
         origin = "a hook" if hooks else "in crds"
         yield Problem(
             item,
@@ -111,7 +117,7 @@ def not_owned(inventory: Inventory) -> Iterator[Problem]:
                 "leave it as it was, or upgrade with --take-ownership, "
                 "after which `helm uninstall` deletes it"
             ),
-            before=(before, ()),
+            before=(old_item, ()),
             unknown="that hook has ever run" if hooks and "install" not in hooks else "",
         )
 
@@ -136,24 +142,35 @@ def _names_its_release(item: Located) -> bool:
 def early_hook(inventory: Inventory) -> Iterator[Problem]:
     """Find hooks whose pod names a Secret, ConfigMap, claim or account that comes later."""
     written = [*_list_written(inventory), *inventory.later_hooks]
-    moments: dict[str, set[tuple[str, ...]]] = {"pre-install": set()}
+    # By Helm's event: the objects that exist before it.
+    existing: dict[str, set[tuple[str, ...]]] = {"pre-install": set()}
     if inventory.previous:
-        moments["pre-upgrade"] = set(map(key_of, _list_written(inventory.previous)))
+        existing["pre-upgrade"] = {key_of(item) for item in _list_written(inventory.previous)}
     for hook in written:
-        for key in dict.fromkeys(_list_needs(hook) if list_hooks(hook) else ()):
-            sources = [item for item in written if key_of(item) == key]
-            for moment, existing in moments.items():
-                is_lacking = sources and key not in existing and moment in list_hooks(hook)
-                if is_lacking and all(_comes_later(item, hook, moment) for item in sources):
-                    yield Problem(
-                        hook,
-                        what=f"this {moment} hook needs the {key[0]} {key[2]}, which comes later",
-                        hurts=f"its pod cannot start, so helm {moment[4:]} fails",
-                        hazard=f"give it a {key[0]} that is a hook with a lower weight",
-                        field=_HOOK,
-                    )
+        if not list_hooks(hook):
+            continue
+        yield from _find_late_objects(hook, written, existing)
         if "pre-upgrade" in list_hooks(hook) and not hook.refusals:
             yield from _find_new_keys(hook, written, inventory)
+
+
+def _find_late_objects(
+    hook: Located, written: list[Located], existing: dict[str, set[tuple[str, ...]]]
+) -> Iterator[Problem]:
+    """Yield a problem for each object that a hook needs, and that Helm creates after it."""
+    for key in dict.fromkeys(_list_dependencies(hook)):
+        kind, _, name = key
+        sources = [item for item in written if key_of(item) == key]
+        for event, existing_keys in existing.items():
+            is_lacking = sources and key not in existing_keys and event in list_hooks(hook)
+            if is_lacking and all(_comes_later(item, hook, event) for item in sources):
+                yield Problem(
+                    hook,
+                    what=f"this {event} hook needs the {kind} {name}, which comes later",
+                    hurts=f"its pod cannot start, so helm {event.removeprefix('pre-')} fails",
+                    hazard=f"give it a {kind} that is a hook with a lower weight",
+                    field=_HOOK,
+                )
 
 
 def _find_new_keys(
@@ -164,7 +181,9 @@ def _find_new_keys(
     spec = references.find_pod_spec(hook)
     for reference, keys in references.list_required_keys(spec, hook["metadata"]["namespace"]):
         sources = [item for item in written if key_of(item) == reference]
-        if reference not in old or not all(_comes_later(it, hook, "pre-upgrade") for it in sources):
+        if reference not in old:
+            continue
+        if not all(_comes_later(item, hook, "pre-upgrade") for item in sources):
             continue
         added = {key for item in sources for key in immutable.read_data(item)}
         added -= immutable.read_data(old[reference]).keys()
@@ -180,9 +199,9 @@ def _find_new_keys(
             return
 
 
-def _comes_later(item: Located, hook: Located, moment: str) -> bool:
+def _comes_later(item: Located, hook: Located, event: str) -> bool:
     """Helm sorts hooks by their weight and then by their name."""
-    if moment not in list_hooks(item):
+    if event not in list_hooks(item):
         # A file beside a chart is there before Helm begins.
         return item.is_of_chart or not hook.is_of_chart
     return (_read_weight(item), item.name) > (_read_weight(hook), hook.name)
@@ -206,26 +225,28 @@ def _read_weight(hook: Located) -> int:
 )
 def stale_crd(inventory: Inventory) -> Iterator[Problem]:
     """Find what is new or changed in a chart's directory crds, which no upgrade reads."""
+    if not inventory.previous:
+        return
     old = {key_of(item): item for item in _list_written(inventory.previous)}
-    for crd in _list_written(inventory) if inventory.previous else ():
+    for crd in _list_written(inventory):
         before = old.get(key_of(crd))
         if not crd.is_never_upgraded or (before and not immutable.differs(before, crd, ("spec",))):
             continue
         kind = immutable.read(crd, ("spec", "names", "kind"))
         group = immutable.read(crd, ("spec", "group"))
-        users = [item for item in inventory.unexamined if api_group(item) == group]
-        users = [item for item in users if item["kind"] == kind]
-        stops = bool(users) and before is None
+        instances = [item for item in inventory.unexamined if api_group(item) == group]
+        instances = [item for item in instances if item["kind"] == kind]
+        fails_upgrade = bool(instances) and before is None
         hurts = "the program runs without it"
-        if stops:
-            hurts = f"the API does not know the {kind} {named(users[0])}, so the upgrade fails"
+        if fails_upgrade:
+            hurts = f"the API does not know the {kind} {named(instances[0])}, so the upgrade fails"
         yield Problem(
             crd,
             what=f"this CRD is {'changed' if before else 'new'} in crds, which no upgrade installs",
             hurts=hurts,
             hazard="apply it with kubectl before the upgrade",
-            note=not stops,
-            unknown="somebody has applied it already" if stops else "",
+            note=not fails_upgrade,
+            unknown="somebody has applied it already" if fails_upgrade else "",
             before=(before, ()) if before else None,
         )
 
@@ -258,7 +279,7 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
             hurts=harm or "whoever has the old value loses access",
             hazard="keep the old value with `lookup`, or give it as a value",
             note=not harm,
-            unknown=_NEEDED if harm and not secret.get("immutable") else "",
+            unknown=_OLD_VALUE_NEEDED if harm and not secret.get("immutable") else "",
             field=("data",),
             before=(before, ("data",)) if before else None,
         )
@@ -287,7 +308,7 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
                     secret,
                     what=f"this Secret replaces {old_secret.name}, with another {variable}",
                     hurts=f"the data of {workload} outlasts the old value",
-                    unknown=_NEEDED,
+                    unknown=_OLD_VALUE_NEEDED,
                     hazard="keep the old name, or take the value from the old Secret",
                     field=("data",),
                     before=(old_secret, ("data",)),
@@ -305,9 +326,11 @@ def _read_passwords(workload: Workload, inventory: Inventory) -> dict[str, tuple
             sources.append((entry["name"], (entry.get("valueFrom") or {}).get("secretKeyRef")))
         for variable, source in sources:
             secret = secrets.get(("Secret", workload.namespace, (source or {}).get("name", "")))
-            for key, value in immutable.read_data(secret).items() if secret else ():
+            if not secret:
+                continue
+            for key, value in immutable.read_data(secret).items():
                 name = variable or key
-                if secret and key == source.get("key", key) and references.is_password(name):
+                if key == source.get("key", key) and references.is_password(name):
                     passwords[name] = secret, value
     return passwords
 
@@ -316,8 +339,8 @@ def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
     if secret.get("immutable"):
         return "the Secret is immutable, so the API refuses the upgrade"
     for workload in inventory.workloads:
-        is_beside = workload.namespace == secret["metadata"]["namespace"]
-        if not is_beside or not _uses_password(workload.template, secret, keys):
+        is_in_namespace = workload.namespace == secret["metadata"]["namespace"]
+        if not is_in_namespace or not _uses_password(workload.template, secret, keys):
             continue
         if state.kept(workload):
             return f"the data of {workload} outlasts the old value"
@@ -325,7 +348,7 @@ def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
             return f"the pods of {workload} keep the old value, and later ones get the new one"
     for hook in (*_list_written(inventory), *_list_written(inventory.previous)):
         runs_once = "install" in list_hooks(hook) and "upgrade" not in list_hooks(hook)
-        is_user = runs_once and key_of(secret) in _list_needs(hook)
+        is_user = runs_once and key_of(secret) in _list_dependencies(hook)
         if is_user and _uses_password(references.find_pod_spec(hook), secret, keys):
             return f"the hook {hook.name} has set up the old value, and runs in no upgrade"
     return ""
@@ -353,7 +376,8 @@ def versioned_field(inventory: Inventory) -> Iterator[Problem]:
     """Find selectors and claim templates with a label that the next release will change."""
     for service in (item for item in inventory.services if isinstance(item, Located)):
         selector = service["spec"].get("selector", {})
-        for key in (key for key, value in selector.items() if _is_version(value, service)):
+        version_keys = [key for key, value in selector.items() if _is_version(value, service)]
+        for key in version_keys:
             yield Problem(
                 service,
                 what=f"this Service selects a version, by {key}",

@@ -38,7 +38,9 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
                 hazard=advice,
                 field=field,
             )
-    for workload in inventory.workloads if inventory.of_files else ():
+    if not inventory.of_files:
+        return
+    for workload in inventory.workloads:
         for field, why in validation.find_repeated_keys(workload.template):
             yield Problem(
                 workload,

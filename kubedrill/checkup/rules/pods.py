@@ -21,7 +21,7 @@ from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
 # Seconds after which a pod that is not ready no longer counts as starting.
-_STARTING = 60
+_STARTUP_SECONDS = 60
 # The type and status of conditions with which a controller reports that it cannot get its pods.
 _FAILING = (("Progressing", "False"), ("ReplicaFailure", "True"))
 _REPLICAS = ("spec", "replicas")
@@ -69,7 +69,7 @@ def _unready_pods(workload: Workload) -> list[Object]:
 
 
 def _stuck_pods(workload: Workload) -> list[Object]:
-    return [pod for pod in _unready_pods(workload) if _seconds_unready(pod) > _STARTING]
+    return [pod for pod in _unready_pods(workload) if _seconds_unready(pod) > _STARTUP_SECONDS]
 
 
 def _seconds_unready(pod: Object) -> float:

@@ -51,7 +51,7 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
     key = ("Service", backend.namespace, backend.name)
     service = inventory.by_key.get(key)
     if service is None:
-        return _missing(route, key, backend.field, hurts, inventory)
+        return _missing_object(route, key, backend.field, hurts, inventory)
     if inventory.of_files and not routes.is_granted(route, backend, inventory.unexamined):
         what = f"these files have no ReferenceGrant that lets it use {named(service)}"
         advice = f"add one to the namespace {backend.namespace}"
@@ -69,12 +69,12 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
 
 
 def _missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
-    known = (*CONTROLLERS, *CUSTOM_CONTROLLERS) if inventory.of_files else CONTROLLERS
+    examined_kinds = (*CONTROLLERS, *CUSTOM_CONTROLLERS) if inventory.of_files else CONTROLLERS
     field = ("spec", "scaleTargetRef")
     for autoscaler in inventory.autoscalers:
         key = target_key(autoscaler, "scaleTargetRef")
-        if key[0] in known and key not in inventory.by_key:
-            yield _missing(autoscaler, key, field, "nothing is scaled under load", inventory)
+        if key[0] in examined_kinds and key not in inventory.by_key:
+            yield _missing_object(autoscaler, key, field, "nothing is scaled under load", inventory)
 
 
 def _missing_headless_services(inventory: Inventory) -> Iterator[Problem]:
@@ -85,14 +85,14 @@ def _missing_headless_services(inventory: Inventory) -> Iterator[Problem]:
         key = ("Service", workload.namespace, name)
         service = inventory.by_key.get(key)
         if name and service is None:
-            yield replace(_missing(workload.item, key, field, hurts, inventory), note=True)
+            yield replace(_missing_object(workload.item, key, field, hurts, inventory), note=True)
         elif service and not ports.is_headless(service):
             what = f"its serviceName {name} is a Service that is not headless"
             advice = "that matters only if the pods are addressed one by one"
             yield Problem(workload.item, what, hurts, hazard=advice, note=True, field=field)
 
 
-def _missing(
+def _missing_object(
     item: Object,
     key: tuple[str, ...],
     field: FieldPath,
@@ -117,9 +117,9 @@ def _why_it_may_exist(item: Object, key: tuple[str, ...], inventory: Inventory) 
     kind, namespace, name = key
     if namespace != item["metadata"]["namespace"]:
         return f"it may belong to another application, in the namespace {namespace}"
-    for home in inventory.other_homes(item):
-        if (kind, home, name) in inventory.by_key:
-            return f"there is {home}/{name}; {ASK_NAMESPACE}"
+    for other_namespace in inventory.other_homes(item):
+        if (kind, other_namespace, name) in inventory.by_key:
+            return f"there is {other_namespace}/{name}; {ASK_NAMESPACE}"
     if inventory.custom:
         return "an operator may create it for one of the custom objects"
     return ""

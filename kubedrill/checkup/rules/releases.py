@@ -20,14 +20,16 @@ from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 
 _LONGEST_VALUE = 80
-_CALLED = "old pods or other clients still call it"
+_STILL_CALLED = "old pods or other clients still call it"
 _REPLICAS = ("spec", "replicas")
 
 
-def _by_key(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
-    """Return the objects that last. Hooks are created anew for each release."""
+def _index_lasting(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
+    """Return the objects that outlast a release, by `key_of`. Hooks are created anew each time."""
+    if inventory is None:
+        return {}
     lasting = {}
-    for item in inventory.everything if inventory else ():
+    for item in inventory.everything:
         if not isinstance(item, Located) or item.is_derived:
             continue
         is_hook = any(key.endswith("/hook") for key in annotations_of(item))
@@ -36,30 +38,36 @@ def _by_key(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
     return lasting
 
 
-def _pairs(inventory: Inventory) -> Iterator[tuple[Located, Located]]:
-    old = _by_key(inventory.previous)
-    for key, new in _by_key(inventory if old else None).items():
+def _pair_objects(inventory: Inventory) -> Iterator[tuple[Located, Located]]:
+    """Yield the old and the new version of each object that both versions have."""
+    old = _index_lasting(inventory.previous)
+    if not old:
+        return
+    for key, new in _index_lasting(inventory).items():
         if key in old:
             yield old[key], new
 
 
-def _removed(inventory: Inventory) -> list[Located]:
+def _list_removed(inventory: Inventory) -> list[Located]:
     """Return the objects that a release deletes. Helm also deletes those that move to crds."""
-    new = _by_key(inventory)
+    new = _index_lasting(inventory)
     removed = []
-    for key, old in _by_key(inventory.previous).items():
+    for key, old in _index_lasting(inventory.previous).items():
         if key not in new or (new[key].is_never_upgraded and "/templates/" in old.template):
             removed.append(old)
     return removed
 
 
 def _doubt_removal(inventory: Inventory) -> str:
-    """Helm deletes what a release lacks. kubectl does so only with --prune."""
-    is_helm = any(item.template for item in _by_key(inventory).values())
+    """Return the `unknown` of a problem that depends on the deletion of a removed object.
+
+    Helm deletes what a release lacks. kubectl does so only with --prune.
+    """
+    is_helm = any(item.template for item in _index_lasting(inventory).values())
     return "" if is_helm else "your tool deletes what the files no longer have"
 
 
-def _workload_pairs(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]:
+def _pair_workloads(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]:
     previous = inventory.previous.workloads if inventory.previous else ()
     old = {key_of(workload.item): workload for workload in previous}
     for new in inventory.workloads:
@@ -78,7 +86,7 @@ def _workload_pairs(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]
 )
 def immutable_field(inventory: Inventory) -> Iterator[Problem]:
     """Find changes of selectors, volume templates and other fields that must stay as they are."""
-    for old, new in _pairs(inventory):
+    for old, new in _pair_objects(inventory):
         if new.is_never_upgraded or immutable.is_replaced(new):
             continue
         for field in immutable.find_refused_changes(old, new):
@@ -106,10 +114,11 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _find_changed_parts(old: object, new: object) -> Iterator[FieldPath]:
-    """Of labels that only one version has, name each."""
+    """Yield the fields that differ. If only one version has labels, yield each label."""
     for part in find_differences(old, new):
         if part[-1:] in (("labels",), ("annotations",)):
-            before, after = (immutable.read(value, part) or {} for value in (old, new))
+            before = immutable.read(old, part) or {}
+            after = immutable.read(new, part) or {}
             yield from find_differences(before, after, part)
         else:
             yield part
@@ -117,21 +126,34 @@ def _find_changed_parts(old: object, new: object) -> Iterator[FieldPath]:
 
 def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
     """Name the first part of a field that differs, with both values unless they may be secret."""
-    values = [immutable.read_compared(item, field) for item in (old, new)]
-    parts = [] if field == ("data",) else list(_find_changed_parts(*values))
+    old_value = immutable.read_compared(old, field)
+    new_value = immutable.read_compared(new, field)
+    parts = [] if field == ("data",) else list(_find_changed_parts(old_value, new_value))
     if field == ("spec", "template") and exports.is_exported(old):  # it has defaults, too
-        parts = [part for part in parts if immutable.read(values[1], part) is not None]
+        parts = [part for part in parts if immutable.read(new_value, part) is not None]
     if not parts:
         return f"{dotted(field)} of this {new['kind']} changes"
-    text = f"{dotted((*field, *parts[0]))} of this {new['kind']} changes"
-    quotes = [json.dumps(immutable.read(value, parts[0])) for value in values]
-    may_be_secret = not {"env", "args", "command", "containers"}.isdisjoint(parts[0][-3:])
-    if max(map(len, quotes)) <= _LONGEST_VALUE and (
-        parts[0][-1:] == ("image",) or not may_be_secret
-    ):
-        before, after = ("nothing" if quote == "null" else quote for quote in quotes)
+
+    first_part, *other_parts = parts
+    text = f"{dotted((*field, *first_part))} of this {new['kind']} changes"
+    before = _quote(immutable.read(old_value, first_part))
+    after = _quote(immutable.read(new_value, first_part))
+    are_short = max(len(before), len(after)) <= _LONGEST_VALUE
+    if are_short and not _may_be_secret(first_part):
         text += f" from {before} to {after}"
-    return f"{text}, and {several(len(parts) - 1, 'other part')}" if parts[1:] else text
+    if other_parts:
+        text += f", and {several(len(other_parts), 'other part')}"
+    return text
+
+
+def _quote(value: object) -> str:
+    return "nothing" if value is None else json.dumps(value)
+
+
+def _may_be_secret(path: FieldPath) -> bool:
+    if path[-1:] == ("image",):
+        return False
+    return any(key in ("env", "args", "command", "containers") for key in path[-3:])
 
 
 @rule(
@@ -145,25 +167,25 @@ def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
 )
 def lost_data(inventory: Inventory) -> Iterator[Problem]:
     """Find claims, StatefulSets, CRDs and namespaces that the new version removes or renames."""
-    old_keys = _by_key(inventory.previous).keys()
-    added = [item for key, item in _by_key(inventory).items() if key not in old_keys]
+    old_keys = _index_lasting(inventory.previous).keys()
+    added = [item for key, item in _index_lasting(inventory).items() if key not in old_keys]
     used: set[tuple[str, ...]] = set()
     for workload in inventory.workloads:
         used.update(references.list_required(workload.template, workload.namespace))
-    for old in _removed(inventory):
+    for old in _list_removed(inventory):
         fate, is_deleted = _describe_fate(old)
         if not fate or (not is_deleted and key_of(old) in used):
             continue
         unknown = _doubt_removal(inventory) if is_deleted else "the data is still needed"
-        if moved := _by_key(inventory).get(key_of(old)):
+        if moved := _index_lasting(inventory).get(key_of(old)):
             what = f"this {old['kind']} moves from templates to crds, so Helm deletes it"
             advice = "first release it with the annotation helm.sh/resource-policy: keep"
             yield Problem(moved, what, fate, hazard=advice, before=(old, ()))
             continue
-        heirs = [item for item in added if key_of(item)[:2] == key_of(old)[:2]]
-        if len(heirs) == 1 and old["kind"] != "CustomResourceDefinition":
+        successors = [item for item in added if key_of(item)[:2] == key_of(old)[:2]]
+        if len(successors) == 1 and old["kind"] != "CustomResourceDefinition":
             yield Problem(
-                heirs[0],
+                successors[0],
                 what=f"this {old['kind']} replaces {old.name}, and starts without its data",
                 hurts=fate,
                 hazard="keep the old name, or move the data first",
@@ -215,13 +237,13 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
     previous = inventory.previous
     if previous is None:
         return
-    staying = [old for old, _ in _workload_pairs(inventory) if old.replicas]
-    for old, new in _pairs(inventory):
+    staying = [old for old, _ in _pair_workloads(inventory) if old.replicas]
+    for old, new in _pair_objects(inventory):
         if new["kind"] == "Service" and (serving := _list_serving(old, previous)):
             yield from _find_service_changes(old, new, serving, staying, inventory)
         elif new["kind"] in routes.KINDS:
             yield from _find_route_changes(old, new, inventory, previous)
-    for old in _removed(inventory):
+    for old in _list_removed(inventory):
         if old["kind"] == "Service" and _list_serving(old, previous):
             has_pods = any(sends_to(old, workload.serving_pod) for workload in staying)
             remark = ", but still has its pods" if has_pods else ""
@@ -229,14 +251,15 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
                 old,
                 what=f"the new version lacks this Service{remark}",
                 hurts="its name is gone at once",
-                unknown=_CALLED,
+                unknown=_STILL_CALLED,
                 hazard="keep it for one release, until its clients have moved",
             )
 
 
 def _list_serving(service: Object, inventory: Inventory) -> list[Workload]:
     """Return the workloads that serve the clients of a Service, over any protocol."""
-    serving, entries = [], service["spec"].get("ports", ())
+    serving = []
+    entries = service["spec"].get("ports", ())
     for workload in inventory.workload_index.selected_by(service):
         ports = [Port(service, entry, workload.template) for entry in entries]
         if workload.replicas and any(port.for_clients for port in ports):
@@ -269,15 +292,19 @@ def _find_service_changes(
         )
         return
     if not remaining:
-        what, advice = _describe_selector(
-            new["spec"]["selector"], labels_of(serving[0].serving_pod)
-        )
+        old_labels = labels_of(serving[0].serving_pod)
+        what, advice = _describe_selector(new["spec"]["selector"], old_labels)
         yield Problem(new, what, until_ready, hazard=advice, field=selector, before=(old, selector))
         return
-    pod = remaining[0].template
+    yield from _find_port_changes(old, new, remaining[0].template)
+
+
+def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Problem]:
+    """Yield the ports of a Service that no longer reach the old pods, whose spec is `pod`."""
     entries = {_name_port(entry): entry for entry in new["spec"].get("ports", ())}
     for number, entry in enumerate(old["spec"]["ports"]):
-        port, name = Port(old, entry, pod), _name_port(entry)
+        port = Port(old, entry, pod)
+        name = _name_port(entry)
         if port.for_operations:
             continue
         before = (old, ("spec", "ports", number))
@@ -289,7 +316,7 @@ def _find_service_changes(
                 hazard="keep it for one release, until its clients have moved",
                 field=("spec", "ports"),
                 before=before,
-                unknown=_CALLED,
+                unknown=_STILL_CALLED,
             )
             continue
         changed = Port(new, entries[name], pod)
@@ -323,20 +350,26 @@ def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -
 def _find_route_changes(
     old: Located, new: Located, inventory: Inventory, previous: Inventory
 ) -> Iterator[Problem]:
-    old_backends = {(found.host, found.path): found.backend for found in routes.find_rules(old)}
-    told = set()
-    for found in routes.find_rules(new):
-        before = old_backends.get((found.host, found.path))
-        backend = found.backend
+    old_backends = {
+        (route_rule.host, route_rule.path): route_rule.backend
+        for route_rule in routes.find_rules(old)
+    }
+    reported = set()
+    for route_rule in routes.find_rules(new):
+        before = old_backends.get((route_rule.host, route_rule.path))
+        backend = route_rule.backend
         service = inventory.by_key.get(("Service", backend.namespace, backend.name))
-        if before is None or service is None or before[:2] == backend[:2] or backend in told:
+        if before is None or service is None or backend in reported:
             continue
+        if (before.namespace, before.name) == (backend.namespace, backend.name):
+            continue
+        url = f"{route_rule.host}{route_rule.path}"
         has_old_pods = any(sends_to(service, workload.serving_pod) for workload in previous.serving)
         if inventory.behind(service) and not has_old_pods:
-            told.add(backend)
+            reported.add(backend)
             yield Problem(
                 new,
-                what=f"{found.host}{found.path} moves to {named(service)}, which has only new pods",
+                what=f"{url} moves to {named(service)}, which has only new pods",
                 hurts="requests fail until the first new pod is ready",
                 hazard="take two releases: first the new pods and their Service, then the route",
                 field=backend.field,
@@ -355,23 +388,30 @@ def _find_route_changes(
 )
 def fewer_pods(inventory: Inventory) -> Iterator[Problem]:
     """Find `replicas` that a release removes, or sets beside an autoscaler."""
-    for old, new in _workload_pairs(inventory):
-        had = old.item["spec"].get("replicas")
-        has = new.item["spec"].get("replicas")
-        if has is None and had and had > 1:
-            what = f"replicas: {had} is removed, so the API sets it to 1"
+    for old, new in _pair_workloads(inventory):
+        old_count = old.item["spec"].get("replicas")
+        new_count = new.item["spec"].get("replicas")
+        if new_count is None and old_count and old_count > 1:
+            what = f"replicas: {old_count} is removed, so the API sets it to 1"
             advice = "keep the field"
             if new.autoscaler:
                 advice = "first take it out of the last release: kubectl apply edit-last-applied"
-        elif has is not None and old.autoscaler and (had is None or has < min(had, old.fewest)):
-            what = f"replicas: {has} replaces the number that its autoscaler has chosen"
+        elif new_count is not None and _overrides_autoscaler(old, new_count):
+            what = f"replicas: {new_count} replaces the number that its autoscaler has chosen"
             advice = "leave the field out"
         else:
             continue
         hurts = "pods end at once, and the others take all requests"
-        yield Problem(
-            new, what, hurts, hazard=advice, field=_REPLICAS, before=(old.item, _REPLICAS)
-        )
+        before = (old.item, _REPLICAS)
+        yield Problem(new, what, hurts, hazard=advice, field=_REPLICAS, before=before)
+
+
+def _overrides_autoscaler(old: Workload, new_count: int) -> bool:
+    """Return whether a new value of `replicas` takes away pods that an autoscaler has added."""
+    if not old.autoscaler:
+        return False
+    old_count = old.item["spec"].get("replicas")
+    return old_count is None or new_count < min(old_count, old.fewest)
 
 
 @rule(
@@ -385,8 +425,8 @@ def fewer_pods(inventory: Inventory) -> Iterator[Problem]:
 )
 def lost_config(inventory: Inventory) -> Iterator[Problem]:
     """Find what pods name in the new version, and only the old version has."""
-    old = _by_key(inventory.previous)
-    new = _by_key(inventory)
+    old = _index_lasting(inventory.previous)
+    new = _index_lasting(inventory)
     written = {key_of(item) for item in (*inventory.everything, *inventory.later_hooks)}
     for workload in inventory.workloads:
         for reference, keys in references.list_required_keys(workload.template, workload.namespace):
@@ -396,14 +436,14 @@ def lost_config(inventory: Inventory) -> Iterator[Problem]:
             before = old[reference]
             if reference in new:
                 lost = immutable.read_data(before).keys() - immutable.read_data(new[reference])
-                what = [f"the key {key} of the {kind} {name}" for key in keys if key in lost]
+                removals = [f"the key {key} of the {kind} {name}" for key in keys if key in lost]
             else:
                 is_kept = annotations_of(before).get("helm.sh/resource-policy") == "keep"
-                what = [] if is_kept or reference in written else [f"the {kind} {name}"]
-            if what:
+                removals = [] if is_kept or reference in written else [f"the {kind} {name}"]
+            if removals:
                 yield Problem(
                     workload,
-                    what=f"the release removes {what[0]}, which its pods still need",
+                    what=f"the release removes {removals[0]}, which its pods still need",
                     hurts="no new pod can start without it",
                     unknown="" if reference in new else "something else provides it",
                     hazard="keep it until no pod names it",
@@ -434,11 +474,13 @@ def _may_create(inventory: Inventory, name: str) -> bool:
 def stale_config(inventory: Inventory) -> Iterator[Problem]:
     """Find changed settings that running pods do not get, since their template stays the same."""
     changed = {}
-    for old, new in _pairs(inventory):
+    for old, new in _pair_objects(inventory):
         is_config = new["kind"] in ("ConfigMap", "Secret")
         if is_config and immutable.read_data(old) != immutable.read_data(new):
             changed[key_of(new)] = old, new
-    for before, workload in _workload_pairs(inventory) if changed else ():
+    if not changed:
+        return
+    for before, workload in _pair_workloads(inventory):
         assert isinstance(before.item, Located), "both versions are from files"
         assert isinstance(workload.item, Located), "both versions are from files"
         restarts = immutable.differs(before.item, workload.item, ("spec", "template"))

@@ -91,19 +91,19 @@ def _no_pods(service: Object, inventory: Inventory) -> Problem:
 
 def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
     """Return why a cluster may have pods for a Service although the files have none."""
-    wanted = service["spec"]["selector"]
+    selector = service["spec"]["selector"]
     for namespace in inventory.other_homes(service):
-        for workload in _select(wanted, namespace, inventory):
+        for workload in _select(selector, namespace, inventory):
             return f"it would select the pods of {workload}; {ASK_NAMESPACE}"
-    for key in wanted:
-        others = {name: value for name, value in wanted.items() if name != key}
+    for key in selector:
+        other_labels = {name: value for name, value in selector.items() if name != key}
         if key in (_POD_NAME, _POD_INDEX):
             continue
-        workloads = _select(others, service["metadata"]["namespace"], inventory)
-        if any(_has_label_like(workload, key, wanted) for workload in workloads):
+        workloads = _select(other_labels, service["metadata"]["namespace"], inventory)
+        if any(_has_label_like(workload, key, selector) for workload in workloads):
             continue
         for workload in workloads:
-            if others or settings.may_label_pods(workload, inventory):
+            if other_labels or settings.may_label_pods(workload, inventory):
                 return f"the program of {workload.name} may set the label {key} itself"
     if inventory.custom:
         return "an operator may create them for one of the custom objects"
@@ -148,8 +148,8 @@ def _list_ports(workload: Workload) -> Iterator[Object]:
 def _may_get_sidecar(workload: Workload) -> bool:
     template = workload.item["spec"]["template"]
     marks = {**labels_of(template), **annotations_of(template)}
-    wishes = {value for key, value in marks.items() if "inject" in key}
-    return bool(wishes - {"false", "disabled"}) and not workload.pods
+    injection_settings = {value for key, value in marks.items() if "inject" in key}
+    return bool(injection_settings - {"false", "disabled"}) and not workload.pods
 
 
 @rule(
@@ -207,7 +207,7 @@ def _find_unused_port(workload: Workload) -> Port | None:
 
 def _mentions(workload: Workload, port: Port, inventory: Inventory) -> bool:
     """Return whether the number of a port stands in a pod's ports, probes, settings or files."""
-    own = Port(port.service, port.port, workload.template)
+    workload_port = Port(port.service, port.port, workload.template)
     texts = [str(declared["containerPort"]) for declared in _list_ports(workload)]
     texts += settings.list_settings_and_files(workload, inventory)
-    return own.probed or any(re.search(rf"\b{port.target}\b", text) for text in texts)
+    return workload_port.probed or any(re.search(rf"\b{port.target}\b", text) for text in texts)

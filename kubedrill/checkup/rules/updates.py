@@ -72,8 +72,8 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
 def _stays_on_one_node(workload: Workload) -> bool:
     affinity = workload.template.get("affinity", {}).get("podAffinity", {})
     terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ())
-    is_drawn = any(term.get("topologyKey") == placement.HOST for term in terms)
-    return is_drawn or placement.is_confined(workload, placement.HOST)
+    has_host_affinity = any(term.get("topologyKey") == placement.HOST for term in terms)
+    return has_host_affinity or placement.is_confined(workload, placement.HOST)
 
 
 @rule(
@@ -105,14 +105,18 @@ def _strategy_problem(workload: Workload, inventory: Inventory) -> Problem | Non
             return None
         return _ends_all_pods(workload, {"updateStrategy": _rolling(unavailable=1, surge=0)})
     sign = hazards.never_two(workload) or state.is_stateful(workload)
-    crowded = capacity.why_no_room(workload, inventory)
-    if workload.fewest == 1 and (sign or crowded):
+    no_room_reason = capacity.why_no_room(workload, inventory)
+    if workload.fewest == 1 and (sign or no_room_reason):
         return None  # the finding about its only pod says so
-    strategy = _rolling(unavailable=1, surge=0) if crowded else _rolling(unavailable=0, surge=1)
-    apart = "so perhaps an old and a new pod must never run together"
-    problem = _ends_all_pods(workload, {"strategy": strategy}, sign and f"{sign}, {apart}")
-    guess = state.holds(workload)
-    return replace(problem, guess=guess and f"{guess}, {apart}")
+    strategy = (
+        _rolling(unavailable=1, surge=0) if no_room_reason else _rolling(unavailable=0, surge=1)
+    )
+    conclusion = "so perhaps an old and a new pod must never run together"
+    hazard = f"{sign}, {conclusion}" if sign else ""
+    problem = _ends_all_pods(workload, {"strategy": strategy}, hazard)
+    data_sign = state.holds(workload)
+    guess = f"{data_sign}, {conclusion}" if data_sign else ""
+    return replace(problem, guess=guess)
 
 
 def _ends_all_pods(workload: Workload, fix: Object, hazard: str = "") -> Problem:
@@ -135,9 +139,11 @@ def _rolling(*, unavailable: int, surge: int) -> Object:
 def template_hazard(workload: Workload, inventory: Inventory) -> str:
     """Return why a new pod template might hurt, given the fix of the strategy that comes along."""
     problem = _strategy_problem(workload, inventory)
-    wanted = all_at_once.is_allowed_for(workload.item) and not all_at_once.is_accepted_for(workload)
-    fixed = wanted and problem is not None and not problem.hazard
-    return hazards.new_template(workload, inventory, strategy_is_fixed=fixed)
+    is_fix_wanted = all_at_once.is_allowed_for(workload.item) and not all_at_once.is_accepted_for(
+        workload
+    )
+    is_fixed = is_fix_wanted and problem is not None and not problem.hazard
+    return hazards.new_template(workload, inventory, strategy_is_fixed=is_fixed)
 
 
 @rule(
@@ -322,12 +328,12 @@ def same_probes(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _has_same_probes(container: Object) -> bool:
-    readiness = _checked_by(container.get("readinessProbe", {}))
-    liveness = _checked_by(container.get("livenessProbe", {}))
+    readiness = _read_probe_action(container.get("readinessProbe", {}))
+    liveness = _read_probe_action(container.get("livenessProbe", {}))
     return bool(readiness) and readiness == liveness
 
 
-def _checked_by(probe: Object) -> Object:
+def _read_probe_action(probe: Object) -> Object:
     """Return what a probe checks, without its timing and headers."""
     for handler in ("httpGet", "tcpSocket", "grpc", "exec"):
         if handler in probe:
