@@ -1,4 +1,8 @@
-"""Name only those causes that can explain how and when the requests of a cell failed. Pure."""
+"""Name the causes that can explain how and when the requests of a cell failed. Pure.
+
+Failed requests are grouped into bursts. Each burst has symptoms (how its requests failed) and
+moments (what the pods were doing). A cause is named only if it fits both.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,8 @@ from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow
 from kubedrill.results.run import Sample
 
 UNKNOWN = "no cause is known; the timeline shows what happened at the first failed request"
-# Failed requests that are at most so many seconds apart have one cause.
-_APART = 1.5
+# Failed requests that are at most this many seconds apart belong to one burst, with one cause.
+_BURST_GAP = 1.5
 # Seconds for which a pod that got ready in an event may still be starting.
 _WARM_UP = 15
 # What a StatefulSet or a Deployment appends to its name for a pod.
@@ -46,21 +50,22 @@ class Moment(Flag):
 
 ABSENT, CUT, ERROR, REJECTED = RequestSymptom
 NO_POD, STOPPING, NEW_POD, CALM = Moment
-_ANY = ~Moment(0)
+_ANY_MOMENT = ~Moment(0)
+# For each group of a check-up's rules: the symptoms and the moments that they can explain.
 _RULES = {
     ("one-replica", "no-budget", "all-at-once"): (ABSENT, NO_POD),
     ("one-node", "one-zone", "wrong-spread"): (ABSENT, NO_POD),
     ("not-owned", "early-hook", "stale-crd"): (ABSENT, NO_POD),
-    ("early-switch", "immutable-field", "fewer-pods", "deleted-by-helm"): (ABSENT, _ANY),
-    ("lost-data", "new-password"): (ERROR | REJECTED, _ANY),
-    ("shared-volume",): (ABSENT | ERROR, _ANY),
+    ("early-switch", "immutable-field", "fewer-pods", "deleted-by-helm"): (ABSENT, _ANY_MOMENT),
+    ("lost-data", "new-password"): (ERROR | REJECTED, _ANY_MOMENT),
+    ("shared-volume",): (ABSENT | ERROR, _ANY_MOMENT),
     ("no-readiness",): (ABSENT | ERROR, NEW_POD),
     ("abrupt-end",): (ABSENT, STOPPING),
 }
-# What each rule of a check-up can explain.
+# The same table, by single rule.
 EXPLAINS = {rule: explained for rules, explained in _RULES.items() for rule in rules}
 # An ingress controller gives these statuses in place of its backend.
-_OF_ROUTES = {"502": ABSENT | CUT, "503": ABSENT | ERROR, "504": ABSENT | ERROR}
+_ROUTE_SYMPTOMS = {"502": ABSENT | CUT, "503": ABSENT | ERROR, "504": ABSENT | ERROR}
 _UNFINISHED = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "
     "{program} complete its open requests or jobs before it exits"
@@ -69,7 +74,7 @@ _STOPS_EARLY = (
     "a stopping pod still got requests, but no longer served them; fix: let the {program} "
     "serve {time}, as with a preStop sleep"
 )
-_EITHER = (
+_UNFINISHED_OR_TOO_EARLY = (
     "a stopping pod did not finish the work that it had taken, or a new pod was ready before it "
     "could work; your client's results do not tell which"
 )
@@ -101,10 +106,13 @@ class Burst:
 
     def is_explained_by(self, advice: Advice) -> bool:
         """Return whether a finding can have caused the burst."""
-        return self.fits(*EXPLAINS[advice.rule]) and (self.is_outage or not advice.is_for_outages)
+        symptoms, moments = EXPLAINS[advice.rule]
+        if advice.is_for_outages and not self.is_outage:
+            return False
+        return self.fits(symptoms, moments)
 
     def fits(self, symptoms: RequestSymptom, moments: Moment) -> bool:
-        """Return whether the burst has one of some symptoms at one of some moments."""
+        """Return whether the burst has any of these symptoms, and any of these moments."""
         return bool(self.symptoms & symptoms and self.moments & moments)
 
 
@@ -130,24 +138,27 @@ class FailedRequests:
     """The failed requests of a row during an event. There must be at least one."""
 
     def __init__(self, measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]) -> None:
-        self._measured, self._event = measured, event
-        self._row, self._pods = measured.row, measured.pods
+        self._measured = measured
+        self._event = event
+        self._row = measured.row
+        self._pods = measured.pods
         self._is_client = measured.row.kind is RowKind.CLIENT
-        # A client tells of a failure only when it gives up.
+        # The user's client reports a failure only when it gives up.
         self._patience = CLIENT_PATIENCE if self._is_client else 0
         self._bursts = list(self._find_bursts(failed))
 
     def match_advice(self, advice: Sequence[Advice]) -> list[Advice]:
         """Return the findings of the check-up that can have caused some of the failures."""
-        names, disruption = {self._row.service, self._row.controller}, self._event.kind.disruption
-        if self._is_client:  # it may name the broker of its workers
+        names = {self._row.service, self._row.controller}
+        disruption = self._event.kind.disruption
+        if self._is_client:  # a client may name a broker, and measure the workers behind it
             names |= {re.sub(_POD_SUFFIX, "", pod.name) for pod in self._pods}
-        about_row = [item for item in advice if names & set(item.services)]
-        possible = select_advice(about_row, disruption)
-        if disruption is Disruption.RELEASE:  # it may harm any row, and is a rollout, too
-            of_rollout = select_advice(about_row, Disruption.ROLLOUT)
-            possible = select_advice(advice, disruption) + of_rollout
-        return [item for item in possible if self._can_cause(item)]
+        row_advice = [item for item in advice if names & set(item.services)]
+        candidates = select_advice(row_advice, disruption)
+        if disruption is Disruption.RELEASE:  # a release may harm any row, and is a rollout, too
+            rollout_advice = select_advice(row_advice, Disruption.ROLLOUT)
+            candidates = select_advice(advice, disruption) + rollout_advice
+        return [item for item in candidates if self._can_cause(item)]
 
     def explain(self, advice: Sequence[Advice], needed: Sequence[str]) -> list[str]:
         """Return the causes, given `match_advice`, and the failing Services that the row needs."""
@@ -155,26 +166,35 @@ class FailedRequests:
         causes += containers.describe(self._list_fatal_ends())
         causes += [*self._describe_release(), *(item.text for item in advice)]
         if advice or not causes:
-            others = [item for item in self._bursts if not any(map(item.is_explained_by, advice))]
-            causes += self._describe_moments(others)
-        if _EITHER in causes and any(item.rule == "no-readiness" for item in advice):
-            causes[causes.index(_EITHER)] = _OR_UNFINISHED.format(program="program")
+            unexplained = []
+            for burst in self._bursts:
+                if not any(burst.is_explained_by(item) for item in advice):
+                    unexplained.append(burst)
+            causes += self._describe_moments(unexplained)
+        if _UNFINISHED_OR_TOO_EARLY in causes and any(
+            item.rule == "no-readiness" for item in advice
+        ):
+            causes[causes.index(_UNFINISHED_OR_TOO_EARLY)] = _OR_UNFINISHED.format(
+                program="program"
+            )
         return causes or [UNKNOWN]
 
     def _can_cause(self, advice: Advice) -> bool:
-        if advice.rule == "no-readiness" and _EITHER in map(self._choose_sentence, self._bursts):
-            return True  # of two possible causes, the manifest shows this one
+        if advice.rule == "no-readiness":
+            sentences = map(self._choose_sentence, self._bursts)
+            if _UNFINISHED_OR_TOO_EARLY in sentences:
+                return True  # of two possible causes, the manifest shows this one
         return any(burst.is_explained_by(advice) for burst in self._bursts)
 
     def _find_bursts(self, failed: Sequence[Sample]) -> Iterator[Burst]:
         pauses = [later.start - earlier.end for earlier, later in pairwise(failed)]
-        cuts = [number for number, pause in enumerate(pauses, 1) if pause > _APART]
+        cuts = [number for number, pause in enumerate(pauses, 1) if pause > _BURST_GAP]
         warm_up = None
         for first, last in pairwise([0, *cuts, len(failed)]):
             burst = self._read_burst(failed[first:last])
             # Old pods get their SIGTERM while new ones warm up. The same errors have one cause.
             if warm_up and burst.symptoms in warm_up.symptoms and self._has_young_pod(burst.start):
-                burst = replace(burst, moments=burst.moments & NO_POD | NEW_POD)
+                burst = replace(burst, moments=(burst.moments & NO_POD) | NEW_POD)
             elif burst.moments == NEW_POD:
                 warm_up = burst
             yield burst
@@ -183,17 +203,20 @@ class FailedRequests:
         symptoms = RequestSymptom(0)
         for sample in failed:
             symptoms |= self._read_symptom(sample.failure)
-        start, end = failed[0].start, max(sample.end for sample in failed)
+        start = failed[0].start
+        end = max(sample.end for sample in failed)
         moments = self._read_moments(failed)
         if moments == CALM and self._has_young_pod(start):
             moments = NEW_POD
-        if moments == STOPPING | NEW_POD and end - start >= LAG and self._fails_only_if_kept(end):
+        is_ambiguous = moments == (STOPPING | NEW_POD)
+        if is_ambiguous and end - start >= LAG and self._fails_only_if_kept(end):
             moments = STOPPING
         # A dropped job makes a client wait. Quick failures in a row show that none is taken.
-        quick = sum(item.end - item.start for item in failed if item.failure == failures.OPERATION)
-        sent = self._measured.sent_in((start, end))
-        is_long = quick >= LAG or end - start > 3 * CLIENT_PATIENCE
-        is_outage = is_long and count_failed(sent) == len(sent)
+        quick_failures = [sample for sample in failed if sample.failure == failures.OPERATION]
+        quick_seconds = sum(sample.end - sample.start for sample in quick_failures)
+        requests = self._measured.sent_in((start, end))
+        is_long = quick_seconds >= LAG or end - start > 3 * CLIENT_PATIENCE
+        is_outage = is_long and count_failed(requests) == len(requests)
         if is_outage and self._is_client:
             symptoms &= ~CUT
         signalled = self._list_signalled(failed[0])
@@ -204,7 +227,10 @@ class FailedRequests:
         return any(since <= pod.ready[0][0] <= time for pod in self._pods if pod.ready)
 
     def _fails_only_if_kept(self, end: float) -> bool:
-        """New connections reach a new pod, and soon only kept ones reach a pod that is stopping."""
+        """Return whether only kept connections still failed at the end of a burst.
+
+        That points to a stopping pod: new connections would reach a new pod, too.
+        """
         new, *kept = (series.select((end - LAG, end)) for series in self._measured.series)
         return bool(new) and not count_failed(new) and any(map(count_failed, kept))
 
@@ -212,10 +238,16 @@ class FailedRequests:
         """Return the containers that had got SIGTERM when a request failed; '' in older runs."""
         names = set()
         for pod in self._pods:
-            if pod.stopping and failed.start - self._patience <= pod.stopping[1] + LAG:
-                for name, sleep in (pod.sleeps or {"": pod.pre_stop or 0}).items():
-                    if pod.stopping[0] + sleep - LAG / 2 <= failed.end:
-                        names.add(name)
+            if not pod.stopping:
+                continue
+            deleted_at, gone_at = pod.stopping
+            if failed.start - self._patience > gone_at + LAG:
+                continue
+            # A container gets SIGTERM when its preStop hook has slept.
+            sleeps = pod.sleeps or {"": pod.pre_stop or 0}
+            for name, sleep in sleeps.items():
+                if deleted_at + sleep - LAG / 2 <= failed.end:
+                    names.add(name)
         return tuple(sorted(names))
 
     def _read_symptom(self, failure: str) -> RequestSymptom:
@@ -225,38 +257,51 @@ class FailedRequests:
             return CUT
         if failure in (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.NO_POD):
             return ABSENT
-        if self._row.kind is RowKind.ROUTE and failure in _OF_ROUTES:
-            return _OF_ROUTES[failure]
+        if self._row.kind is RowKind.ROUTE and failure in _ROUTE_SYMPTOMS:
+            return _ROUTE_SYMPTOMS[failure]
         return ERROR if failures.is_server_error(failure) else REJECTED
 
     def _read_moments(self, burst: Sequence[Sample]) -> Moment:
-        if not self._pods:  # older runs do not tell
-            return _ANY
-        first, last = burst[0], burst[-1]
+        """Return what the row's pods were doing during a burst of failed requests."""
+        if not self._pods:  # older runs have no record of pods
+            return _ANY_MOMENT
+        first = burst[0]
+        last = burst[-1]
         if self._event.kind.nature is EventCategory.CRASH:  # the API knows nothing of a lost node
-            wiping = [part for part in self._event.parts or () if self._row.name in part.wiped]
-            if any(part.start <= last.start and first.start < part.end for part in wiping):
+            parts_without_pods = [
+                part for part in self._event.parts or () if self._row.name in part.wiped
+            ]
+            if any(
+                part.start <= last.start and first.start < part.end for part in parts_without_pods
+            ):
                 return NO_POD
         moments = STOPPING if self._list_signalled(first) else Moment(0)
-        ready = [window for pod in self._pods for window in pod.ready]
+        ready_times = [window for pod in self._pods for window in pod.ready]
         for sample in burst:  # nodes learn late of a ready pod
-            if not is_within(sample.start, ready) or not is_within(sample.start - LAG / 2, ready):
+            if not is_within(sample.start, ready_times) or not is_within(
+                sample.start - LAG / 2, ready_times
+            ):
                 moments |= NO_POD
-        for start, _ in ready:  # a pod that gets ready during an outage should have ended it
-            begins_then = first.start - self._patience - LAG <= start <= first.end + LAG / 2
-            if begins_then or first.start <= start <= last.start - LAG:
+        for ready_at, _ in ready_times:
+            earliest = first.start - self._patience - LAG
+            got_ready_at_start = earliest <= ready_at <= first.end + LAG / 2
+            # A pod that gets ready during an outage should have ended it.
+            got_ready_in_vain = first.start <= ready_at <= last.start - LAG
+            if got_ready_at_start or got_ready_in_vain:
                 moments |= NEW_POD
         return moments or CALM
 
     def _list_fatal_ends(self) -> list[containers.FailedContainer]:
-        """Return the containers that failed when requests did. The kubelet tells of that late."""
+        """Return the containers that failed when requests did. The kubelet reports them late."""
         bursts = [burst for burst in self._bursts if burst.symptoms & (ABSENT | CUT)]
         times = [(burst.start - (self._patience or LAG), burst.end + 2 * LAG) for burst in bursts]
         failed = containers.list_failed(self._pods, self._event)
         return [container for container in failed if is_within(container.end.time, times)]
 
     def _describe_release(self) -> Iterator[str]:
-        event, first, last = self._event, self._bursts[0], self._bursts[-1]
+        event = self._event
+        first = self._bursts[0]
+        last = self._bursts[-1]
         if event.kind.disruption is not Disruption.RELEASE:
             return
         if first.start <= event.window[0] + LAG / 4 and event.kind.name == "rollback":
@@ -264,31 +309,39 @@ class FailedRequests:
         elif last.symptoms & REJECTED and last.end >= event.window[1] - LAG:
             yield _REJECTS
         if any(burst.symptoms & (ERROR | CUT) for burst in self._bursts):
-            yield from filter(
-                None, (part.evidence.get(self._row.name) for part in event.parts or ())
-            )
+            for part in event.parts or ():
+                logged_error = part.evidence.get(self._row.name)
+                if logged_error:
+                    yield logged_error
 
     def _describe_moments(self, bursts: Sequence[Burst]) -> Iterator[str]:
         """Yield what the timing alone shows, if it leaves only one explanation."""
-        first_signalled: dict[str, tuple[str, ...]] = {}  # later, more containers have got SIGTERM
-        for burst in bursts if self._pods else ():
+        if not self._pods:
+            return
+        # The first burst of a sentence counts: later, more containers have got SIGTERM.
+        signalled_by_sentence: dict[str, tuple[str, ...]] = {}
+        for burst in bursts:
             if sentence := self._choose_sentence(burst):
-                first_signalled.setdefault(sentence, burst.signalled)
-        for sentence, signalled in first_signalled.items():
+                signalled_by_sentence.setdefault(sentence, burst.signalled)
+        all_containers = {name for pod in self._pods for name in pod.sleeps}
+        for sentence, signalled in signalled_by_sentence.items():
             names = " or ".join(signalled)
-            others = sorted({name for pod in self._pods for name in pod.sleeps} - {*signalled})
+            program = f"container {names}" if names else "program"
+            still_running = sorted(all_containers - set(signalled))
             time = "for some seconds after the pod is deleted"
-            if others:
-                time = f"for as long as {' and '.join(others)} may call it"
-            yield sentence.format(program=f"container {names}" if names else "program", time=time)
+            if still_running:
+                time = f"for as long as {' and '.join(still_running)} may call it"
+            yield sentence.format(program=program, time=time)
 
     def _choose_sentence(self, burst: Burst) -> str:
+        """Return the template of a burst's cause; '' if its timing shows none."""
         if burst.fits(ABSENT, NO_POD):
             return "none of its pods was ready"
         if self._event.kind.nature is EventCategory.CRASH:
             return ""
         if burst.fits(CUT, STOPPING):
-            return _EITHER if self._is_client and NEW_POD in burst.moments else _UNFINISHED
+            is_ambiguous = self._is_client and NEW_POD in burst.moments
+            return _UNFINISHED_OR_TOO_EARLY if is_ambiguous else _UNFINISHED
         if burst.fits(ABSENT | ERROR, NEW_POD) and STOPPING not in burst.moments:
             return _TOO_EARLY
         # A client's outage may as well be the election that follows the end of a leader.

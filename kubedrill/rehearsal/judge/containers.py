@@ -19,28 +19,34 @@ class FailedContainer(NamedTuple):
 
 
 def list_failed(pods: Sequence[PodLife], event: PlayedEvent) -> list[FailedContainer]:
-    """Return the containers that failed during an event, except those that it took away."""
+    """Return the containers that failed during an event, unless the event itself killed them."""
     kills_pods = event.kind.nature is EventCategory.OUTAGE
     start, end = event.window
-    found = []
+    containers = []
     for pod in pods:
-        for failed in pod.ends:
-            # A node tells of its containers when it is back, which may be in a later part.
-            earlier = [part for part in event.parts or () if part.start <= failed.time]
-            is_lost = any(pod.node in part.lost_nodes for part in earlier)
-            is_killed_on_purpose = kills_pods and failed.failure == failures.KILLED
-            if start <= failed.time <= end and not (is_lost or is_killed_on_purpose):
-                found.append(FailedContainer(pod, failed))
-    return found
+        for container_end in pod.ends:
+            # A node reports its containers when it is back, which may be in a later part.
+            earlier_parts = [part for part in event.parts or () if part.start <= container_end.time]
+            is_lost = any(pod.node in part.lost_nodes for part in earlier_parts)
+            is_killed_on_purpose = kills_pods and container_end.failure == failures.KILLED
+            if start <= container_end.time <= end and not (is_lost or is_killed_on_purpose):
+                containers.append(FailedContainer(pod, container_end))
+    return containers
 
 
 def has_unseen_end(pods: Sequence[PodLife], event: PlayedEvent) -> bool:
-    """Return whether an event has deleted a pod that outlived it, on a node that it left alone."""
+    """Return whether a pod that was deleted in an event was still stopping after it.
+
+    Pods on the nodes that the event took down do not count.
+    """
     start, end = event.window
-    lost = {node for part in event.parts or () for node in part.lost_nodes}
+    lost_nodes = {node for part in event.parts or () for node in part.lost_nodes}
     for pod in pods:
-        is_deleted = pod.stopping and start <= pod.stopping[0] <= end and pod.node not in lost
-        if pod.stopping and is_deleted and (not pod.is_gone or pod.stopping[1] > end + LAG):
+        if not pod.stopping or pod.node in lost_nodes:
+            continue
+        deleted_at, gone_at = pod.stopping
+        has_outlived_event = not pod.is_gone or gone_at > end + LAG
+        if start <= deleted_at <= end and has_outlived_event:
             return True
     return False
 

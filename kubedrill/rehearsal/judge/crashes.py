@@ -21,28 +21,36 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> tuple[flo
             continue
         for series in measured.series:
             requests = series.select((part.start, part.eviction.not_ready))
-            if failed := select_failed(requests):  # the fault takes a moment to begin
-                since = failed[0].start
-                share = 100 * len(failed) / sum(request.start >= since for request in requests)
-                worst = max(worst, (round(share, 1), round(part.eviction.not_ready - since, 1)))
+            failed = select_failed(requests)
+            if not failed:
+                continue
+            # The fault takes a moment to begin, so the count starts at the first failure.
+            first_failure = failed[0].start
+            sent = sum(request.start >= first_failure for request in requests)
+            percent = round(100 * len(failed) / sent, 1)
+            seconds = round(part.eviction.not_ready - first_failure, 1)
+            worst = max(worst, (percent, seconds))
     return worst
 
 
 def describe_defaults(row: str, outages: Sequence[Gap], parts: Sequence[EventPart]) -> list[str]:
     """Say how long an outage would last if Kubernetes took its usual time to evict pods."""
     estimates = []
-    for eviction in filter(None, (part.eviction for part in parts)):
+    evictions = [part.eviction for part in parts if part.eviction]
+    for eviction in evictions:
         for outage in outages:
             waited_for_eviction = outage.start + 1 < eviction.time < outage.end
             if not waited_for_eviction:
                 continue
             if row in eviction.stuck:
                 return [_STUCK]
-            lasted = min(outage.end, eviction.nodes_returned) - outage.start
-            cut_short = outage.end >= eviction.nodes_returned
-            estimates.append((lasted + eviction.default_delays[row], cut_short))
+            duration = min(outage.end, eviction.nodes_returned) - outage.start
+            was_cut_short = outage.end >= eviction.nodes_returned
+            estimates.append((duration + eviction.default_delays[row], was_cut_short))
     if not estimates:
         return []
-    seconds, cut_short = max(estimates)
-    about = "at least" if cut_short else "about"
-    return [f"with Kubernetes' defaults it would be down for {about} {seconds / 60:.0f} minutes"]
+    seconds, was_cut_short = max(estimates)
+    qualifier = "at least" if was_cut_short else "about"
+    return [
+        f"with Kubernetes' defaults it would be down for {qualifier} {seconds / 60:.0f} minutes"
+    ]

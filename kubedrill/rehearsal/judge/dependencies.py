@@ -21,7 +21,8 @@ def find_impacts(measured: MeasuredRow, event: PlayedEvent) -> Iterator[tuple[De
         requests = measured.sent_in(part.held)
         if part.dependency is None or not requests:
             continue
-        failed, delay = count_failed(requests), part.dependency.delay
+        failed = count_failed(requests)
+        delay = part.dependency.delay
         latencies = [request.end - request.start for request in requests]
         # A busy host loses some requests too, and delays many. It does not delay the fastest.
         if 3 * failed > len(requests):

@@ -18,8 +18,11 @@ _MARGINS = {DOWNTIME: 3.0, RECOVERY_TIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
 _CRASH_MARGIN = 10.0
 
 # A pod that is gone fails a request in any of these ways, by chance.
-_GONE = (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.CUT_OFF)
-_GONE_BY_KIND = {RowKind.ROUTE: ("502", "503", "504"), RowKind.CLIENT: (failures.OPERATION,)}
+_GONE_POD_FAILURES = (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.CUT_OFF)
+_GONE_POD_FAILURES_BY_ROW = {
+    RowKind.ROUTE: ("502", "503", "504"),
+    RowKind.CLIENT: (failures.OPERATION,),
+}
 
 
 def list_given(limits: UserLimits, row: str, event: str) -> dict[str, float]:
@@ -41,7 +44,7 @@ def list_wanted(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str
     wanted = list_users(limits, row.name, event)
     if row.kind is RowKind.SLOW:
         return {FAILURES: 0} | wanted
-    # Whether anybody notices a workload without a ready pod, only its user knows.
+    # Only the user knows whether it matters that a workload has no ready pod.
     if event.default_limit is None or row.kind is RowKind.PODS or judges_failures(wanted):
         return wanted
     wanted[DOWNTIME] = event.default_limit
@@ -58,7 +61,7 @@ def judges_failures(limits: Mapping[str, float]) -> bool:
 def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None:
     """Return the same cell of the baseline, if it has missed a limit for certain."""
     for cell in limits.baseline:
-        # Reports of e010544 list undecided limits as missed.
+        # Reports of the old release e010544 list undecided limits as missed.
         if (cell.service, cell.event) == (row, event.name) and cell.state in ("failed", "known"):
             return cell
     return None
@@ -78,26 +81,38 @@ def has_failed_alike(before: Cell, row: TableRow, kinds: Collection[str]) -> boo
     """Return whether requests of the baseline failed in all these ways."""
     if not before.failures:  # older reports do not tell
         return bool(before.failed) or not kinds
-    known, gone = set(before.failures), {*_GONE, *_GONE_BY_KIND.get(row.kind, ())}
-    return (known | gone if known & gone else known).issuperset(kinds)
+    known_failures = set(before.failures)
+    interchangeable = {*_GONE_POD_FAILURES, *_GONE_POD_FAILURES_BY_ROW.get(row.kind, ())}
+    if known_failures & interchangeable:
+        known_failures |= interchangeable
+    return known_failures.issuperset(kinds)
 
 
 def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
-    """Return a limit with room for what the baseline has missed."""
+    """Return the limit `wanted`, raised if the baseline's cell `before` has missed it."""
     if kind == RECOVERY:
         return _widen_recovery(before, wanted)
-    of_new = (before.failed - before.kept_failed) / max(before.requests - before.kept_requests, 1)
-    share = 100 * max(of_new, before.kept_failed / max(before.kept_requests, 1))
     figures = {DOWNTIME: before.downtime, LATENCY: before.p99, RECOVERY_TIME: before.recovery}
-    figure = figures.get(kind, share) or 0
-    is_exceeded = before.failed > 0 if (kind, wanted) == (DOWNTIME, 0) else figure > wanted
+    figure = figures.get(kind, _percent_failed(before)) or 0
+    allows_no_failure = kind == DOWNTIME and wanted == 0
+    is_exceeded = before.failed > 0 if allows_no_failure else figure > wanted
     if kind not in before.missed or not is_exceeded:
         return wanted
     if kind == RECOVERY_TIME and not before.has_recovered:
         return NEVER
     waits_for_node = event.nature is EventCategory.CRASH and kind in (DOWNTIME, RECOVERY_TIME)
     margin = _CRASH_MARGIN if waits_for_node else _MARGINS[kind]
-    return round(_FACTOR * (before.at_most if kind == DOWNTIME else figure) + margin, 2)
+    upper_bound = before.at_most if kind == DOWNTIME else figure
+    return round(_FACTOR * upper_bound + margin, 2)
+
+
+def _percent_failed(cell: Cell) -> float:
+    """Return the percentage of failed requests on new or on kept connections, if that is higher."""
+    new_failed = cell.failed - cell.kept_failed
+    new_requests = cell.requests - cell.kept_requests
+    new_share = new_failed / max(new_requests, 1)
+    kept_share = cell.kept_failed / max(cell.kept_requests, 1)
+    return 100 * max(new_share, kept_share)
 
 
 def _widen_recovery(before: Cell, wanted: float) -> float:
@@ -105,5 +120,5 @@ def _widen_recovery(before: Cell, wanted: float) -> float:
         return NEVER
     if DOWNTIME not in before.missed:
         return wanted
-    # Reports of e010544 show a missing recovery only as an outage.
+    # Reports of the old release e010544 show a missing recovery only as an outage.
     return wanted + _CRASH_MARGIN if before.limits else NEVER

@@ -64,26 +64,31 @@ def measure_rows(
     run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence
 ) -> Iterator[MeasuredRow]:
     """Yield each row of a run with its evidence. A probe without samples has no requests."""
-    played, probes = evidence.played, {probe.name: probe for probe in run.lanes}
-    begin = min((event.window[0] for event in played.events if event.parts), default=0)
+    played = evidence.played
+    probes = {probe.name: probe for probe in run.lanes}
+    first_event_start = min((event.window[0] for event in played.events if event.parts), default=0)
     periods = recoveries.list_periods(run.faults, run.steps, run.phases)
     faults = [period for period in periods if period.after == "fault"]
     api_stalls = list_api_stalls(samples, played.conditions.load)
     for row in evidence.rows:
         pods = [pod for pod in played.pods if row.name in pod.rows]
-        has_kept = row.kept_lane and played.conditions.kept_connections
+        has_kept_connections = row.kept_lane and played.conditions.kept_connections
         series = []
-        for name in [row.lane, row.kept_lane] if has_kept else [row.lane]:
+        probe_names = [row.lane, row.kept_lane] if has_kept_connections else [row.lane]
+        for name in probe_names:
             probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")
-            requests = list(_prepare(row, samples.get(name, ()), pods))
+            requests = list(_classify_failures(row, samples.get(name, ()), pods))
             series.append(RequestSeries(probe, requests, row.kind is RowKind.SLOW))
-        usual = outages.list_latencies(item for item in series[0].samples if item.end < begin)
-        yield MeasuredRow(
-            row, series, pods, outages.percentile(usual or [0], 50), faults, api_stalls
-        )
+        before_events = [sample for sample in series[0].samples if sample.end < first_event_start]
+        latencies = outages.list_latencies(before_events)
+        usual_latency = outages.percentile(latencies or [0], 50)
+        yield MeasuredRow(row, series, pods, usual_latency, faults, api_stalls)
 
 
-def _prepare(row: TableRow, samples: Sequence[Sample], pods: Sequence[PodLife]) -> Iterator[Sample]:
+def _classify_failures(
+    row: TableRow, samples: Sequence[Sample], pods: Sequence[PodLife]
+) -> Iterator[Sample]:
+    """Yield the samples that count for a row, in order. Each failed one gets its kind."""
     stopping = [(pod.stopping[0] - LAG, pod.stopping[1] + LAG) for pod in pods if pod.stopping]
     for sample in outages.in_order(samples):
         if sample.outcome != "ok":

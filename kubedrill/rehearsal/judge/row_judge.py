@@ -1,4 +1,8 @@
-"""Tell the judge of limits when and how a row was measured during an event. Pure."""
+"""Judge the requests of one row during one event. Pure.
+
+`kubedrill.judge.limits` checks samples against a limit. This module chooses the samples and the
+time windows for that, and applies the baseline.
+"""
 
 from __future__ import annotations
 
@@ -40,20 +44,26 @@ class LimitWindow(NamedTuple):
 
 
 class RowJudge:
-    """Has the requests of one row during one event judged."""
+    """Makes the claims about the requests of one row during one event."""
 
     def __init__(self, measured: MeasuredRow, event: PlayedEvent, evidence: Evidence) -> None:
-        self.measured, self.row, self._event = measured, measured.row, event
+        self.measured = measured
+        self.row = measured.row
+        self._event = event
         self.parts = dependencies.list_parts_for(self.row.name, event)
         self._conditions = evidence.played.conditions
         self._users_limits = limits.list_users(evidence.limits, self.row.name, event.kind)
-        self._before = limits.find_baseline(evidence.limits, self.row.name, event.kind)
+        self._baseline = limits.find_baseline(evidence.limits, self.row.name, event.kind)
         # After a crash, requests go to dead and living pods by chance until the dead are evicted.
         self._by_chance: list[Window] = []
         self._without_pod = list(self._conditions.nodes_down.get(self.row.name, ()))
-        for part in self.parts if event.kind.nature is EventCategory.CRASH else ():
-            window = (part.start, part.eviction.time if part.eviction else part.end)
-            (self._without_pod if self.row.name in part.wiped else self._by_chance).append(window)
+        if event.kind.nature is EventCategory.CRASH:
+            for part in self.parts:
+                end = part.eviction.time if part.eviction else part.end
+                if self.row.name in part.wiped:
+                    self._without_pod.append((part.start, end))
+                else:
+                    self._by_chance.append((part.start, end))
 
     def claim(self, wanted: Mapping[str, float]) -> Iterator[Claim]:
         """Yield a claim for each limit, each window in which it holds, and each series."""
@@ -79,7 +89,7 @@ class RowJudge:
         """Return the outages of all series."""
         gaps: list[Gap] = []
         for span, series in product(self.list_windows(DOWNTIME), self.measured.series):
-            gaps += judge.find_gaps(series.select(span.window), self._describe(series, span))
+            gaps += judge.find_gaps(series.select(span.window), self._build_sampling(series, span))
         return [gap for gap in gaps if gap.bad]
 
     def list_recoveries(self) -> Iterator[Recovery]:
@@ -91,7 +101,7 @@ class RowJudge:
     def is_excused(self, sample: Sample) -> bool:
         """Return whether a request timed out while its pod, if there was one, waited for a core."""
         span = LimitWindow((sample.start, sample.start))
-        return judge.is_excused(sample, self._describe(self.measured.series[0], span))
+        return judge.is_excused(sample, self._build_sampling(self.measured.series[0], span))
 
     def _list_periods(self, part: EventPart) -> list[Period]:
         """Return the times in which requests must stop failing."""
@@ -108,7 +118,7 @@ class RowJudge:
         # Such a part lasts until all requests were seen to succeed, unless the event broke off.
         return [Period(start, part.end, start, is_settled=not self._event.problem)]
 
-    def _describe(self, series: RequestSeries, span: LimitWindow) -> judge.Sampling:
+    def _build_sampling(self, series: RequestSeries, span: LimitWindow) -> judge.Sampling:
         others = [other for other in self.measured.series if other is not series]
         return judge.Sampling(
             series.probe,
@@ -130,23 +140,27 @@ class RowJudge:
     def _claim_series(
         self, kind: str, wanted: float, span: LimitWindow, series: RequestSeries
     ) -> Claim:
-        seen, sampling = series.select(span.window), self._describe(series, span)
-        if kind == DOWNTIME and kind not in self._users_limits and sampling.patience:
-            seen = self._without_unavoidable(seen)
+        samples = series.select(span.window)
+        sampling = self._build_sampling(series, span)
+        is_client = bool(sampling.patience)
+        if kind == DOWNTIME and kind not in self._users_limits and is_client:
+            samples = self._without_unavoidable(samples)
         in_place = span.period.in_place if span.period and span.period.after == "fault" else None
 
-        def hold(at_most: float) -> judge.LimitResult:
+        def judge_with(at_most: float) -> judge.LimitResult:
             limit = RequestLimit(kind, at_most, span.window, in_place)
-            return judge.judge_limit(limit, seen, sampling)
+            return judge.judge_limit(limit, samples, sampling)
 
-        strict = self._allow(kind, wanted, seen)
-        result = hold(strict)
-        if result.state == "not met" and self._before:
+        strict_limit = self._widen_limit(kind, wanted, samples)
+        result = judge_with(strict_limit)
+        if result.state == "not met" and self._baseline:
             # Timeouts that a wait explains may be all that sets this run apart from the baseline.
-            lenient = self._allow(kind, wanted, judge.without_waits(seen, sampling))
-            if lenient > strict and hold(lenient).state != "not met":
-                result = judge.excuse_result(result, 0, self._conditions.load.blame([span.window]))
-        is_known = result.state == "met" and strict > wanted and hold(wanted).state != "met"
+            lenient_limit = self._widen_limit(kind, wanted, judge.without_waits(samples, sampling))
+            if lenient_limit > strict_limit and judge_with(lenient_limit).state != "not met":
+                excuse = self._conditions.load.blame([span.window])
+                result = judge.excuse_result(result, 0, excuse)
+        is_met_when_widened = result.state == "met" and strict_limit > wanted
+        is_known = is_met_when_widened and judge_with(wanted).state != "met"
         return Claim(kind, self._as_requirement(result, series, span), is_known)
 
     def _as_requirement(
@@ -157,22 +171,27 @@ class RowJudge:
         requirement = limit_words.as_requirement(result, series.probe, when, {EVENT: event})
         if result.doubt is not Doubt.LATE:
             return requirement
-        if why := self._conditions.unsampled.get(self.row.name):
-            excuse = f"no request was sent for {result.unseen:.1f} s: {why}"
+        if reason := self._conditions.unsampled.get(self.row.name):
+            excuse = f"no request was sent for {result.unseen:.1f} s: {reason}"
             return replace(requirement, undecided="other", excuse=excuse)
         # Requests after the window show that the probe has not died.
-        goes_on = series.samples and series.samples[-1].start >= span.window[1] - result.unseen / 2
-        return replace(requirement, undecided="busy" if goes_on else "other")
+        is_probe_alive = (
+            series.samples and series.samples[-1].start >= span.window[1] - result.unseen / 2
+        )
+        return replace(requirement, undecided="busy" if is_probe_alive else "other")
 
-    def _allow(self, kind: str, wanted: float, samples: Sequence[Sample]) -> float:
+    def _widen_limit(self, kind: str, wanted: float, samples: Sequence[Sample]) -> float:
         """Return a limit, widened if the baseline has missed it in the same way."""
-        before = self._before
-        if before and limits.has_failed_alike(before, self.row, count_failures(samples)):
-            return limits.widen(before, self._event.kind, kind, wanted)
+        baseline = self._baseline
+        if baseline and limits.has_failed_alike(baseline, self.row, count_failures(samples)):
+            return limits.widen(baseline, self._event.kind, kind, wanted)
         return wanted
 
     def _without_unavoidable(self, samples: Sequence[Sample]) -> list[Sample]:
-        """A client has one operation open, so a single wait for a dead pod looks like an outage."""
+        """Count requests as good until a lost node is NotReady, if the row had other pods.
+
+        A client has one operation open, so a single wait for a dead pod looks like an outage.
+        """
         spared = [part for part in self.parts if self.row.name not in part.wiped]
         times = [(part.start, part.eviction.not_ready) for part in spared if part.eviction]
         return [

@@ -30,7 +30,7 @@ SHALLOW = (
 )
 _ONLY_PLANNED = "slow requests need only survive planned events, such as a rollout or a drain"
 # Seconds at the end of an event whose requests show why it did not complete.
-_LAST = 5
+_LAST_SECONDS = 5
 
 
 class JudgedCell(NamedTuple):
@@ -46,7 +46,8 @@ def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[Jud
     for event in evidence.played.events:
         judge = _EventJudge(event, rows, evidence)
         yield from map(judge.judge_row, judge.rows)
-        yield from (*judge.judge_missing_rows(), *judge.judge_checks())
+        yield from judge.judge_missing_rows()
+        yield from judge.judge_checks()
 
 
 def is_of_a_cell(requirement: Requirement) -> bool:
@@ -54,7 +55,7 @@ def is_of_a_cell(requirement: Requirement) -> bool:
     return EVENT in requirement.rule
 
 
-def _decide(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
+def _decide_state(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
     """Give a cell the state of its worst claim. It keeps its own if all are met."""
     missed = [claim.kind for claim in claims if claim.requirement.state == "not met"]
     doubts = [claim.requirement.excuse for claim in claims if claim.requirement.undecided]
@@ -72,84 +73,106 @@ class _EventJudge:
 
     def __init__(self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence) -> None:
         self.rows = [RowJudge(measured, event, evidence) for measured in rows]
-        self._event, self._kind = event, event.kind
-        self._evidence, self._limits = evidence, evidence.limits
+        self._event = event
+        self._kind = event.kind
+        self._evidence = evidence
+        self._limits = evidence.limits
         self._conditions = evidence.played.conditions
         self._is_dependency = event.kind.nature is EventCategory.DEPENDENCY
 
     def judge_row(self, judge: RowJudge) -> JudgedCell:
         """Return what the clients and the pods of a row went through, judged and explained."""
-        row, measured = judge.row, judge.measured
+        row = judge.row
+        measured = judge.measured
         cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
         if self._event.parts is None:
-            why = tuple(filter(None, [self._event.problem]))
-            return JudgedCell(replace(cell, state="not played", notes=why, causes=why))
+            reasons = (self._event.problem,) if self._event.problem else ()
+            return JudgedCell(replace(cell, state="not played", notes=reasons, causes=reasons))
         if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
             return self._leave_unmeasured(cell, _ONLY_PLANNED)
 
         cell, failed = _add_figures(cell, judge)
-        ended = containers.list_failed(measured.pods, self._event)
+        failed_containers = containers.list_failed(measured.pods, self._event)
         impacts = [note for _, note in dependencies.find_impacts(measured, self._event)]
         is_hit = any(row.name in part.hit for part in judge.parts)
+        # A mere connection or a health check cannot show that the row needs another Service.
         is_blind = row.is_shallow and self._is_dependency
         services = {other.row.service for other in self.rows if other.row.kind is not RowKind.PODS}
         if is_blind and not (failed or impacts) and (is_hit or len(services) > 1):
-            return self._leave_unmeasured(_add_warnings(cell, ended), SHALLOW)
+            return self._leave_unmeasured(_add_warnings(cell, failed_containers), SHALLOW)
 
-        wanted = limits.list_wanted(self._limits, row, self._kind)
-        claims = list(judge.claim(wanted))
+        cell_limits = limits.list_wanted(self._limits, row, self._kind)
+        claims = list(judge.claim(cell_limits))
         kills_containers = self._kind.nature in (EventCategory.DRILL, EventCategory.OUTAGE)
         if row.kind is RowKind.PODS and not kills_containers:
-            wanted[CONTAINERS] = 0
-            claims += self._claim_containers(measured, ended)
-        if not (is_hit or failed or ended):  # a row that was not watched may have been harmed
+            cell_limits[CONTAINERS] = 0
+            claims += self._claim_containers(measured, failed_containers)
+        if not (
+            is_hit or failed or failed_containers
+        ):  # a row that was not watched may have been harmed
             open_claims = [claim for claim in claims if not claim.requirement.ok]
-            return _decide(replace(cell, state="not hit"), open_claims)
+            return _decide_state(replace(cell, state="not hit"), open_claims)
         if not (cell.requests or claims or row.kind is RowKind.PODS):
             claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
 
         # A few failed requests beside a failing dependency are judged: they blame nobody.
-        is_judged = limits.judges_failures(wanted) or self._is_dependency
+        is_judged = limits.judges_failures(cell_limits) or self._is_dependency
         state: CellState = "no limit" if failed and not is_judged else "ok"
-        cell = replace(cell, limits=wanted, allowed=cell_sentences.describe_limits(wanted))
-        cell = _decide(replace(cell, state="suffers" if impacts else state), claims).cell
-        cell = _add_notes(self._add_causes(cell, measured, failed, impacts), judge, impacts, ended)
-        return JudgedCell(_add_warnings(cell, ended), claims, is_tested=is_hit and not is_blind)
+        cell = replace(
+            cell, limits=cell_limits, allowed=cell_sentences.describe_limits(cell_limits)
+        )
+        if impacts:
+            state = "suffers"
+        cell = _decide_state(replace(cell, state=state), claims).cell
+        cell = self._add_causes(cell, measured, failed, impacts)
+        cell = _add_notes(cell, judge, impacts, failed_containers)
+        return JudgedCell(
+            _add_warnings(cell, failed_containers), claims, is_tested=is_hit and not is_blind
+        )
 
     def _leave_unmeasured(self, cell: Cell, why: str) -> JudgedCell:
         is_wanted = limits.list_given(self._limits, cell.service, self._kind.name)
         claims = [self._claim_measured(cell.service)] if is_wanted else []
-        return _decide(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
+        return _decide_state(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
 
     def _claim_containers(
-        self, measured: MeasuredRow, ended: Sequence[containers.FailedContainer]
+        self, measured: MeasuredRow, failed_containers: Sequence[containers.FailedContainer]
     ) -> Iterator[Claim]:
-        """Nothing else shows whether a workload without requests has lost work."""
-        name, (start, end) = measured.row.name, self._event.window
-        before = limits.find_baseline(self._limits, name, self._kind)
-        is_unwatched = any(since < end and start < to for since, to in self._conditions.unwatched)
+        """Yield the claims that no container is killed or crashes.
+
+        Nothing else shows whether a workload without requests has lost work.
+        """
+        name = measured.row.name
+        start, end = self._event.window
+        baseline = limits.find_baseline(self._limits, name, self._kind)
+        is_unwatched = any(
+            since < end and start < until for since, until in self._conditions.unwatched
+        )
         is_unseen = containers.has_unseen_end(measured.pods, self._event)
         for failure in (failures.KILLED, failures.CRASHED):
             if (failure, name) in self._limits.accepted:
                 continue
-            count = sum(item.end.failure == failure for item in ended)
-            is_known = bool(before and CONTAINERS in before.missed and failure in before.failures)
+            count = sum(item.end.failure == failure for item in failed_containers)
+            is_known = False
+            if baseline and CONTAINERS in baseline.missed:
+                is_known = failure in baseline.failures
             doubt = Doubt.SLOW_NODES if count and self._conditions.slowdown > 1 else None
             if not count and is_unwatched:
                 doubt = Doubt.UNWATCHED
             elif not count and is_unseen and failure == failures.KILLED:
                 doubt = Doubt.STOPPING
-            saw = failures.describe({failure: count}) if count else ""
-            wanted = f"no container is {failure}" if failure == failures.KILLED else "none crashes"
-            claim = self._claim(CONTAINERS, name, wanted, saw, doubt)
-            yield _accept(claim, has_failed=count > 0) if is_known else claim
+            problem = failures.describe({failure: count}) if count else ""
+            demand = f"no container is {failure}" if failure == failures.KILLED else "none crashes"
+            claim = self._claim(CONTAINERS, name, demand, problem, doubt)
+            yield _accept_as_known(claim, has_failed=count > 0) if is_known else claim
 
     def _claim_measured(self, name: str) -> Claim:
         return self._claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
 
     def _claim(self, kind: str, row: str, wanted: str, problem: str, doubt: Doubt | None) -> Claim:
         """Return a claim that is met if there is neither a problem nor a doubt."""
-        text, rule = f"{row}: {wanted} ({self._kind.name})", {EVENT: self._kind.name}
+        text = f"{row}: {wanted} ({self._kind.name})"
+        rule = {EVENT: self._kind.name}
         requirement = Requirement(text, problem or "yes", not (problem or doubt), rule)
         if doubt is Doubt.BUSY:
             excuse = self._conditions.load.blame([self._event.window])
@@ -167,13 +190,14 @@ class _EventJudge:
             return replace(cell, causes=tuple(impacts))
         if cell.missed == (CONTAINERS,):
             return cell
-        failing = [judge.row.service for judge in self.rows if self._list_failed(judge)]
+        failing_services = [judge.row.service for judge in self.rows if self._list_failed(judge)]
         needed = dependencies.list_needed(measured, self._evidence.played.events)
         requests = causes.FailedRequests(measured, self._event, failed)
         advice = requests.match_advice(self._evidence.advice)
-        found = requests.explain(advice, [service for service in needed if service in failing])
+        failing_dependencies = [service for service in needed if service in failing_services]
+        sentences = requests.explain(advice, failing_dependencies)
         rules = dict.fromkeys(item.rule for item in advice)
-        return replace(cell, causes=tuple(found), rules=tuple(rules))
+        return replace(cell, causes=tuple(sentences), rules=tuple(rules))
 
     def judge_missing_rows(self) -> Iterator[JudgedCell]:
         """Yield a cell for each limit whose row was planned, but could not be measured."""
@@ -182,32 +206,40 @@ class _EventJudge:
             if name not in present and limits.list_users(self._limits, name, self._kind):
                 claim = self._claim_measured(name)
                 cell = Cell(name, self._kind.name, "ok", notes=(claim.requirement.excuse,))
-                yield _decide(cell, [claim])
+                yield _decide_state(cell, [claim])
 
     def judge_checks(self) -> Iterator[JudgedCell]:
         """Yield a cell for an event that did not complete, and one for `--verify`."""
-        event, advice = self._event, self._evidence.advice
+        event = self._event
+        advice = self._evidence.advice
         if event.problem and event.parts is not None:
-            found = [*self._describe_last_failures(), *causes.explain_event_failure(event, advice)]
+            explanations = [
+                *self._describe_last_failures(),
+                *causes.explain_event_failure(event, advice),
+            ]
             harms = event.harms
             if event.setback is EventFailure.STILL_FAILING:
                 harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
             cell = Cell(COMPLETES, self._kind.name, "ok", problem=str(event.setback), harms=harms)
-            yield self._check(cell, event.problem, found, self._doubt_event_failure())
+            yield self._judge_check(cell, event.problem, explanations, self._doubt_event_failure())
         if event.verify_problem is not None:
             cell = Cell(VERIFY, self._kind.name, "ok", problem=event.verify_failure)
             is_release = self._kind.disruption is Disruption.RELEASE
-            found = [item.text for item in causes.select_advice(advice, Disruption.RELEASE)]
-            yield self._check(cell, event.verify_problem, found if is_release else (), None)
+            release_advice = causes.select_advice(advice, Disruption.RELEASE)
+            explanations = [item.text for item in release_advice] if is_release else []
+            yield self._judge_check(cell, event.verify_problem, explanations, None)
 
-    def _check(
-        self, cell: Cell, problem: str, found: Sequence[str], doubt: Doubt | None
+    def _judge_check(
+        self, cell: Cell, problem: str, explanations: Sequence[str], doubt: Doubt | None
     ) -> JudgedCell:
         claim = self._claim(CHECK, cell.service, "it passes", problem, doubt)
-        if limits.excuses_check(limits.find_baseline(self._limits, cell.service, self._kind), cell):
-            claim = _accept(claim, has_failed=bool(problem))
-        notes = tuple(filter(None, [problem, claim.requirement.excuse, *found])) if problem else ()
-        return _decide(replace(cell, kind=CHECK, notes=notes, causes=notes), [claim])
+        baseline = limits.find_baseline(self._limits, cell.service, self._kind)
+        if limits.excuses_check(baseline, cell):
+            claim = _accept_as_known(claim, has_failed=bool(problem))
+        notes: tuple[str, ...] = ()
+        if problem:
+            notes = tuple(filter(None, [problem, claim.requirement.excuse, *explanations]))
+        return _decide_state(replace(cell, kind=CHECK, notes=notes, causes=notes), [claim])
 
     def _list_failed(self, judge: RowJudge, last: float = float("inf")) -> list[Sample]:
         """Return the failed requests of a row in the event, or in its last seconds."""
@@ -216,28 +248,33 @@ class _EventJudge:
 
     def _describe_last_failures(self) -> Iterator[str]:
         for judge in self.rows:
-            counts = count_failures(self._list_failed(judge, _LAST))
+            counts = count_failures(self._list_failed(judge, _LAST_SECONDS))
             if counts and judge.row.name in self._event.failing_rows:
-                yield f"{judge.row.name} in the last {_LAST} s: {failures.describe(counts)}"
+                yield f"{judge.row.name} in the last {_LAST_SECONDS} s: {failures.describe(counts)}"
 
     def _doubt_event_failure(self) -> Doubt | None:
         """Return why the application may not be to blame if the time of an event ran out."""
-        setback, (start, end) = self._event.setback, self._event.window
+        setback = self._event.setback
+        start, end = self._event.window
+        if setback is EventFailure.NO_ROOM:
+            return Doubt.NO_ROOM
         if setback not in (EventFailure.NOT_READY, EventFailure.STILL_FAILING):
-            return Doubt.NO_ROOM if setback is EventFailure.NO_ROOM else None
+            return None
         if self._conditions.slowdown > 1:
             return Doubt.SLOW_NODES
         if containers.list_failed(self._evidence.played.pods, self._event):
             return None
         for judge in self.rows:
-            is_failing = judge.row.name in self._event.failing_rows
-            if is_failing and not all(map(judge.is_excused, self._list_failed(judge, _LAST))):
+            if judge.row.name not in self._event.failing_rows:
+                continue
+            last_failures = self._list_failed(judge, _LAST_SECONDS)
+            if not all(map(judge.is_excused, last_failures)):
                 return None
-        since = start if setback is EventFailure.NOT_READY else end - _LAST
+        since = start if setback is EventFailure.NOT_READY else end - _LAST_SECONDS
         return Doubt.BUSY if self._conditions.load.explains((since, end)) else None
 
 
-def _accept(claim: Claim, *, has_failed: bool) -> Claim:
+def _accept_as_known(claim: Claim, *, has_failed: bool) -> Claim:
     """Return a claim as met, since the baseline has missed it, too."""
     requirement = replace(claim.requirement, ok=True, undecided="", excuse="", found={})
     return Claim(claim.kind, requirement, is_known=has_failed)
@@ -245,12 +282,14 @@ def _accept(claim: Claim, *, has_failed: bool) -> Claim:
 
 def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
     """Return a cell with its figures, and the requests that failed."""
-    measured, is_slow = judge.measured, judge.row.kind is RowKind.SLOW
+    measured = judge.measured
+    is_slow = judge.row.kind is RowKind.SLOW
     windows = [span.window for span in judge.list_windows(FAILURES)]
     requests = measured.sent_in(*windows)
-    kept = replace(measured, series=measured.series[1:]).sent_in(*windows)
-    latencies, failed = outages.list_latencies(requests), outages.select_failed(requests)
-    longest = outages.measure_longest(() if is_slow else judge.list_outages())
+    kept_requests = replace(measured, series=measured.series[1:]).sent_in(*windows)
+    latencies = outages.list_latencies(requests)
+    failed = outages.select_failed(requests)
+    longest_outage = outages.measure_longest(() if is_slow else judge.list_outages())
     recovery = recoveries.find_longest(() if is_slow else judge.list_recoveries())
     cell = replace(
         cell,
@@ -260,38 +299,45 @@ def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
         requests=len(requests),
         failed=len(failed),
         failures=count_failures(failed),
-        kept_requests=len(kept),
-        kept_failed=outages.count_failed(kept),
-        downtime=round(longest.value, 2),
-        at_least=round(longest.at_least, 2),
-        at_most=round(longest.at_most, 2),
+        kept_requests=len(kept_requests),
+        kept_failed=outages.count_failed(kept_requests),
+        downtime=round(longest_outage.value, 2),
+        at_least=round(longest_outage.at_least, 2),
+        at_most=round(longest_outage.at_most, 2),
         p99=round(outages.percentile(latencies, 99), 4) if latencies else None,
     )
     return cell, failed
 
 
 def _add_notes(
-    cell: Cell, judge: RowJudge, impacts: Sequence[str], ended: Sequence[containers.FailedContainer]
+    cell: Cell,
+    judge: RowJudge,
+    impacts: Sequence[str],
+    failed_containers: Sequence[containers.FailedContainer],
 ) -> Cell:
     """Add how requests and containers failed, the causes, and what the figures do not tell."""
-    found, remarks = list(cell.causes), list(impacts)
+    all_causes = list(cell.causes)
+    remarks = list(impacts)
     if CONTAINERS in cell.missed:
-        counts = Counter(item.end.failure for item in ended)
+        counts = Counter(item.end.failure for item in failed_containers)
         cell = replace(cell, failures={**cell.failures, **counts})
-        found = containers.describe(ended) + found
+        all_causes = containers.describe(failed_containers) + all_causes
         flags = " ".join(f"--accept {failure}:{judge.row.service}" for failure in counts)
         remarks.append(f"if that loses no work, add {flags}")
     remarks += crashes.describe_defaults(cell.service, judge.list_outages(), judge.parts)
     share, seconds = crashes.measure_loss(judge.measured, judge.parts)
     if share and cell.state == "ok":
         remarks.append(crashes.UNAVOIDABLE)
-    how = failures.describe(cell.failures) if cell.state in ("failed", "undecided", "known") else ""
-    notes = tuple(dict.fromkeys(filter(None, [how, cell.doubt, *found, *remarks])))
-    cell = replace(cell, causes=tuple(dict.fromkeys(found)), notes=notes)
+    failure_summary = ""
+    if cell.state in ("failed", "undecided", "known"):
+        failure_summary = failures.describe(cell.failures)
+    notes = tuple(dict.fromkeys(filter(None, [failure_summary, cell.doubt, *all_causes, *remarks])))
+    cell = replace(cell, causes=tuple(dict.fromkeys(all_causes)), notes=notes)
     return replace(cell, crash_share=share, crash_seconds=seconds)
 
 
-def _add_warnings(cell: Cell, ended: Sequence[containers.FailedContainer]) -> Cell:
+def _add_warnings(cell: Cell, failed_containers: Sequence[containers.FailedContainer]) -> Cell:
     """Name the failed containers that are no cause of the cell's state."""
-    warnings = tuple(text for text in containers.describe(ended) if text not in cell.causes)
+    sentences = containers.describe(failed_containers)
+    warnings = tuple(text for text in sentences if text not in cell.causes)
     return replace(cell, warnings=warnings, notes=(*cell.notes, *warnings))

@@ -21,34 +21,35 @@ from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
 # A route may only pass on the health check of its Service.
-_REAL = (RowKind.REQUEST, RowKind.SLOW, RowKind.CLIENT)
+_REAL_REQUEST_KINDS = (RowKind.REQUEST, RowKind.SLOW, RowKind.CLIENT)
 # Seconds. Quicker requests mostly wait for each other, and take little of a core.
-_SLOW = 0.05
+_SLOW_LATENCY = 0.05
 # The share of the wanted requests below which the result says so.
-_FEWER = 0.8
+_MIN_REQUEST_SHARE = 0.8
 # Seconds before the first event that show the load at rest.
-_REST = 3
+_REST_SECONDS = 3
 _OVERLOAD = "the probes' requests are slow even at rest, and may overload this host"
 
 
 def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence) -> Run:
     """Return a run with a new table, and with the worst verdict of it and of its later runs."""
     rows = list(measure_rows(run, samples, evidence))
-    judged = list(table.judge_table(rows, evidence))
-    of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
-    requirements = (*of_drill, *(claim.requirement for cell in judged for claim in cell.claims))
-    own = _judge_run(judged, of_drill, evidence)
-    if evidence.limits.real_requests and own.verdict == "passed":
-        own = _demand_real_requests(own, of_drill, evidence)
-    cells = tuple(_show_controller(cell, of_drill, evidence) for cell in own.cells)
+    judged_cells = list(table.judge_table(rows, evidence))
+    drill_requirements = [item for item in run.requirements if not table.is_of_a_cell(item)]
+    cell_requirements = [claim.requirement for cell in judged_cells for claim in cell.claims]
+    requirements = (*drill_requirements, *cell_requirements)
+    this_run = _judge_run(judged_cells, drill_requirements, evidence)
+    if evidence.limits.real_requests and this_run.verdict == "passed":
+        this_run = _demand_real_requests(this_run, drill_requirements, evidence)
+    cells = tuple(_show_controller(cell, drill_requirements, evidence) for cell in this_run.cells)
     left_out = dict(evidence.played.left_out)
     later_controllers: dict[str, tuple[Requirement, ...]] = {}
     for outcome in evidence.later_runs:
         cells += outcome.cells
         later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
-    worst = min([own, *evidence.later_runs], key=_rank)
-    reason = _count(cells) if worst.by_cells else worst.reason
+    worst = min([this_run, *evidence.later_runs], key=_rank)
+    reason = _count_states(cells) if worst.by_cells else worst.reason
     run = replace(
         notes.drop_failed_requests(run),
         verdict=worst.verdict,
@@ -60,7 +61,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         requirements=requirements,
         cells=cells,
         by_cells=worst.by_cells,
-        by_requirements=worst is own and own.by_requirements,
+        by_requirements=worst is this_run and this_run.by_requirements,
         left_out=left_out,
         later_controllers=later_controllers,
     )
@@ -79,26 +80,40 @@ def _rank(outcome: RunOutcome) -> int:
 
 
 def _demand_real_requests(
-    passed: RunOutcome, of_drill: Sequence[Requirement], evidence: Evidence
+    passed: RunOutcome, drill_requirements: Sequence[Requirement], evidence: Evidence
 ) -> RunOutcome:
-    """A controller has its own verdict, and needs no requests."""
-    real = {row.service for row in evidence.rows if row.kind in _REAL}
-    shallow = [row for row in evidence.rows if row.kind in SHALLOW and row.service not in real]
-    if controllers.read(of_drill):
-        shallow = [row for row in shallow if row.kind is not RowKind.PODS]
-    names = ", ".join(f"{row.name} (only {SHALLOW[row.kind]})" for row in shallow)
+    """Make a pass inconclusive if no real request has measured a Service or a worker.
+
+    A controller has its own verdict, and needs no requests.
+    """
+    measured_services = {row.service for row in evidence.rows if row.kind in _REAL_REQUEST_KINDS}
+    shallow_rows = [
+        row for row in evidence.rows if row.kind in SHALLOW and row.service not in measured_services
+    ]
+    if controllers.read(drill_requirements):
+        shallow_rows = [row for row in shallow_rows if row.kind is not RowKind.PODS]
+    names = ", ".join(f"{row.name} (only {SHALLOW[row.kind]})" for row in shallow_rows)
     reason = f"no real request has measured {names}; add --service, or a client"
-    return RunOutcome("inconclusive", "other", reason, passed.cells) if shallow else passed
+    return RunOutcome("inconclusive", "other", reason, passed.cells) if shallow_rows else passed
 
 
-def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evidence) -> Cell:
-    """Give a cell the verdict on its workload as a controller. A deaf pod is ready and healthy."""
+def _show_controller(
+    cell: Cell, drill_requirements: Sequence[Requirement], evidence: Evidence
+) -> Cell:
+    """Give a cell the verdict on its workload as a controller.
+
+    A controller that no longer watches the API is still ready, and passes its health check.
+    """
     if cell.kind not in SHALLOW or cell.state not in ("ok", "no limit"):
         return cell
     names = [row.service for row in evidence.rows if row.name == cell.service]
-    own = controllers.list_verdicts(item for item in of_drill if item.rule.get("name") in names)
-    for state in ("failed", "undecided", "known", "not measured"):
-        for text in (item.describe() for item, its_state in own if its_state == state):
+    requirements = [item for item in drill_requirements if item.rule.get("name") in names]
+    verdicts = controllers.list_verdicts(requirements)
+    for state in ("failed", "undecided", "known", "not measured"):  # the worst comes first
+        for finding, finding_state in verdicts:
+            if finding_state != state:
+                continue
+            text = finding.describe()
             missed = (CONTROLLER,) if state in ("failed", "known") else ()
             doubt = text if state == "undecided" else ""
             return replace(cell, state=state, missed=missed, doubt=doubt, notes=(text, *cell.notes))
@@ -106,19 +121,24 @@ def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evid
 
 
 def _judge_run(
-    judged: Sequence[table.JudgedCell], of_drill: Sequence[Requirement], evidence: Evidence
+    judged: Sequence[table.JudgedCell],
+    drill_requirements: Sequence[Requirement],
+    evidence: Evidence,
 ) -> RunOutcome:
     """Return the worse of what the table says, and what a drill or the run itself says."""
-    by_table, ending = _judge_table(judged, has_drill=bool(of_drill)), evidence.ending
-    if not (of_drill or ending.error or evidence.doubts):
-        return by_table
-    rest = run_verdict.judge(ending, of_drill, evidence.doubts)
-    by_rest = RunOutcome(rest.verdict, rest.cause, rest.reason, by_table.cells)
-    has_slept = any(requirement.kind == AWAKE for requirement in of_drill)
+    table_outcome = _judge_table(judged, has_drill=bool(drill_requirements))
+    ending = evidence.ending
+    if not (drill_requirements or ending.error or evidence.doubts):
+        return table_outcome
+    drill_verdict = run_verdict.judge(ending, drill_requirements, evidence.doubts)
+    drill_outcome = RunOutcome(
+        drill_verdict.verdict, drill_verdict.cause, drill_verdict.reason, table_outcome.cells
+    )
+    has_slept = any(requirement.kind == AWAKE for requirement in drill_requirements)
     is_void = ending.untrustworthy or ending.error or evidence.doubts or has_slept or not judged
-    if is_void or _rank(by_rest) < _rank(by_table):
-        return replace(by_rest, by_requirements=rest.by_requirements)
-    return by_table
+    if is_void or _rank(drill_outcome) < _rank(table_outcome):
+        return replace(drill_outcome, by_requirements=drill_verdict.by_requirements)
+    return table_outcome
 
 
 def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunOutcome:
@@ -136,7 +156,7 @@ def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunO
     return RunOutcome("inconclusive", "other", reason, cells)
 
 
-def _count(cells: Sequence[Cell]) -> str:
+def _count_states(cells: Sequence[Cell]) -> str:
     states = Counter(cell.state for cell in cells)
     counts = ", ".join(f"{count} {state}" for state, count in states.most_common())
     return f"{counts} of {len(cells)} cells"
@@ -144,20 +164,28 @@ def _count(cells: Sequence[Cell]) -> str:
 
 def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[str]:
     """Yield a note if the probes sent fewer requests than wanted, or should have."""
-    others = (RowKind.CLIENT, RowKind.PODS, RowKind.SLOW)
-    probed = [measured for measured in rows if measured.row.kind not in others]
+    unpaced_kinds = (RowKind.CLIENT, RowKind.PODS, RowKind.SLOW)
+    probed = [measured for measured in rows if measured.row.kind not in unpaced_kinds]
     windows = [event.window for event in evidence.played.events if event.parts]
     seconds = sum(end - start for start, end in windows)
     if not probed or not seconds:
         return
-    new, conditions, begin = probed[0].series[0], evidence.played.conditions, windows[0][0]
-    rate, wanted = sum(len(new.select(window)) for window in windows) / seconds, conditions.interval
-    if wanted and min(1 / new.probe.interval, rate / _FEWER) < _FEWER / wanted:
-        fewer = f"{rate:.1f} new requests a second instead of {1 / wanted:.3g}"
-        yield f"to spare the host, each row got {fewer}, so a short outage may have gone unseen"
-    slow = [measured.usual_latency for measured in probed if measured.usual_latency > _SLOW]
-    # A handler that waits for something takes no core.
-    if sum(slow) > new.probe.interval and conditions.load.explains((begin - _REST, begin)):
+    series = probed[0].series[0]
+    conditions = evidence.played.conditions
+    rate = sum(len(series.select(window)) for window in windows) / seconds
+    if conditions.interval:
+        lowest_usual_rate = _MIN_REQUEST_SHARE / conditions.interval
+        probe_rate = 1 / series.probe.interval
+        # The measured rate may fall short by the same share once more.
+        if min(probe_rate, rate / _MIN_REQUEST_SHARE) < lowest_usual_rate:
+            pace = f"{rate:.1f} new requests a second instead of {1 / conditions.interval:.3g}"
+            yield f"to spare the host, each row got {pace}, so a short outage may have gone unseen"
+    latencies = [measured.usual_latency for measured in probed]
+    slow_seconds = sum(latency for latency in latencies if latency > _SLOW_LATENCY)
+    first_event_start = windows[0][0]
+    rest_window = (first_event_start - _REST_SECONDS, first_event_start)
+    # Slow requests alone prove no overload: a handler that waits for something takes no core.
+    if slow_seconds > series.probe.interval and conditions.load.explains(rest_window):
         yield f"{_OVERLOAD}; to send fewer: --interval"
 
 
