@@ -10,8 +10,9 @@ from kubedrill.scenario.controllers.demands import WITHIN
 from kubedrill.scenario.measure import duration
 
 MAX_REACTIONS = 10
-# Seconds.
-_SHORTEST, _LONGEST = 5, 3600
+# The range of `within`, in seconds.
+_SHORTEST = 5
+_LONGEST = 3600
 _REACTION_KEYS = ("name", "change", "effect")
 
 
@@ -47,7 +48,8 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     if not _SHORTEST <= within <= _LONGEST:
         problem = f"{where}: within must be from 5s to 1h, not '{texts['within']}'"
         raise InvalidSpec(problem, todo=[example])
-    return ControllerLimits(within, None if restarts is None else int(restarts), "within" in texts)
+    max_restarts = None if restarts is None else int(restarts)
+    return ControllerLimits(within, max_restarts, is_firm="within" in texts)
 
 
 def read_reactions(entries: object, where: str) -> tuple[UserReaction, ...]:

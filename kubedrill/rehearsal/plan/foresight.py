@@ -1,4 +1,4 @@
-"""What the files alone show to end a rehearsal before its events. Pure."""
+"""Find problems that would stop a rehearsal, from the files alone: for `rehearse --dry`. Pure."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 
 _IN_EACH_NAMESPACE = "kube-root-ca.crt"
 # Findings that no installation gets past.
-_FATAL = ("early-hook", "deleted-by-helm")
+_FATAL_RULES = ("early-hook", "deleted-by-helm")
 
 
 def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str]:
@@ -28,7 +28,7 @@ def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str
         if isinstance(item, Located):
             for _, why in item.refusals:
                 yield f"the API would refuse the {item['kind']} {item.name}: {why}"
-    yield from (advice.text for advice in plan.advice if advice.rule in _FATAL)
+    yield from (advice.text for advice in plan.advice if advice.rule in _FATAL_RULES)
     for (kind, _, name), user, may_appear in _list_missing(plan):
         if not may_appear:
             yield f"your files have no {kind} {name}, which {user} needs; add it with --needs PATH"
@@ -51,10 +51,10 @@ def list_expected(plan: RehearsalPlan) -> Iterator[str]:
 def _list_missing(plan: RehearsalPlan) -> Iterator[tuple[Reference, str, bool]]:
     """Yield each object that the files lack, who needs it, and whether it may appear."""
     everything = [*plan.needs.placed, *plan.manifests.placed]
-    known = set(map(key_of, everything))
+    known_keys = set(map(key_of, everything))
     for reference, user in _list_needed(plan):
-        if reference not in known and reference[2] != _IN_EACH_NAMESPACE:
-            known.add(reference)
+        if reference not in known_keys and reference[2] != _IN_EACH_NAMESPACE:
+            known_keys.add(reference)
             yield reference, user, any(_may_create(item, reference) for item in everything)
 
 
@@ -70,44 +70,63 @@ def _list_needed(plan: RehearsalPlan) -> Iterator[tuple[Reference, str]]:
 
 
 def _may_create(item: Located, reference: Reference) -> bool:
-    """A role may allow that, or a Job or a custom object may name the object."""
+    """Return whether an object of the files suggests that the missing one is created later.
+
+    A role may allow its creation, or a Job or a custom object may name it.
+    """
     kind, _, name = reference
     if item["kind"] in ("Role", "ClusterRole"):
         for rule in filter(None, item.get("rules") or ()):
-            creates = {"create", "*"}.intersection(rule.get("verbs") or ())
-            if creates and {f"{kind.lower()}s", "*"}.intersection(rule.get("resources") or ()):
+            verbs = {"create", "*"}.intersection(rule.get("verbs") or ())
+            resources = {f"{kind.lower()}s", "*"}
+            if verbs and resources.intersection(rule.get("resources") or ()):
                 return True
     if item["kind"] == "Job":
         containers = pods.all_containers(references.find_pod_spec(item))
-        return any(name in f"{each.get('command')} {each.get('args')}" for each in containers)
+        return any(
+            name in f"{container.get('command')} {container.get('args')}"
+            for container in containers
+        )
     return not schemas.is_built_in(item) and name in str(item)
 
 
 def _list_lacks(workload: Workload, plan: RehearsalPlan) -> Iterator[str]:
     """Yield what a workload needs, and a rehearsal's cluster does not have."""
-    others = plan.manifests.inventory.others_by_key
+    yield from _list_shared_volumes(workload, plan)
+    yield from _list_extended_resources(workload)
+    yield from _list_missing_workers(workload, int(plan.settings.workers))
+
+
+def _list_shared_volumes(workload: Workload, plan: RehearsalPlan) -> Iterator[str]:
+    objects_by_key = plan.manifests.inventory.others_by_key
     claims = list(workload.item["spec"].get("volumeClaimTemplates", ()))
-    claims += filter(
-        None, map(others.get, references.list_required(workload.template, workload.namespace))
-    )
-    has_volumes = any(item["kind"] == "PersistentVolume" for item in plan.manifests.objects)
+    required = references.list_required(workload.template, workload.namespace)
+    claims += filter(None, map(objects_by_key.get, required))
+    if any(item["kind"] == "PersistentVolume" for item in plan.manifests.objects):
+        return
     for claim in claims:
         modes = (claim.get("spec") or {}).get("accessModes") or ()
-        for mode in modes if not has_volumes else ():
+        for mode in modes:
             if mode.endswith("Many"):
                 yield f"{workload} needs a {mode} volume, and nodes have only their own directories"
+
+
+def _list_extended_resources(workload: Workload) -> Iterator[str]:
     for container in pods.all_containers(workload.template):
         for amounts in container.get("resources", {}).values():
-            for resource, amount in amounts.items() if isinstance(amounts, dict) else ():
+            if not isinstance(amounts, dict):
+                continue
+            for resource, amount in amounts.items():
                 if "/" in resource and str(amount) != "0":
                     yield f"{workload} needs {resource}, which no node has"
-    workers = int(plan.settings.workers)
+
+
+def _list_missing_workers(workload: Workload, workers: int) -> Iterator[str]:
     affinity = workload.template.get("affinity", {}).get("podAntiAffinity", {})
     for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ()):
-        is_own = term.get("topologyKey") == placement.HOST and placement.selects_own_pods(
-            term, workload
-        )
-        if is_own and workload.fewest > workers:
+        is_per_node = term.get("topologyKey") == placement.HOST
+        separates_own_pods = is_per_node and placement.selects_own_pods(term, workload)
+        if separates_own_pods and workload.fewest > workers:
             yield (
                 f"the anti-affinity of {workload} needs {workload.fewest} nodes, and there are "
                 f"{workers} workers; to get more: --workers {workload.fewest}"

@@ -39,7 +39,7 @@ def parse_within(
     Args:
         more_rows: whether Services may still appear, so that an unknown one is no mistake.
     """
-    given = []
+    limits = []
     for text in texts:
         words = text.split()
         event = words.pop(0) if words and words[0] in events else ""
@@ -47,18 +47,18 @@ def parse_within(
         rows = rows_by_name.get(name, ())
         if name not in rows_by_name and not (more_rows and "/" in name):
             # A longer name may have a token in its path.
-            known = [row for row in rows_by_name if ":" not in row]
-            guess = nearest(name, [*known, *events])
+            safe_names = [row for row in rows_by_name if ":" not in row]
+            guess = nearest(name, [*safe_names, *events])
             raise InvalidSpec(
                 f"--within: there is no Service or event '{name}'{guess}",
                 todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],
             )
         # `Limit` reads the name of a probe first, and every run has `api`.
         limit = Limit.within(" ".join(["api", *words]))
-        shown = name.partition(":")[0]
+        shown_name = name.partition(":")[0]
         for row in rows or [""]:
-            given.append(GivenLimit(event, row, limit.kind or DOWNTIME, limit.seconds, shown))
-    return tuple(given)
+            limits.append(GivenLimit(event, row, limit.kind or DOWNTIME, limit.seconds, shown_name))
+    return tuple(limits)
 
 
 def parse_accept(
@@ -97,9 +97,8 @@ def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
         drills = TypeAdapter(dict[str, list[Requirement]]).validate_python(stored)
         for drill, requirements in drills.items():
             # A busy host's figure must not become the limit.
-            for item in controllers.read(
-                requirement for requirement in requirements if not requirement.undecided
-            ):
+            decided = [requirement for requirement in requirements if not requirement.undecided]
+            for item in controllers.read(decided):
                 if isinstance(item, ControllerRow | ReactionTime) and item.after:
                     times.setdefault(drill, {})[item.name] = item.after
     return times
@@ -112,7 +111,7 @@ def _open_report(path: Path) -> Iterator[dict[str, Any]]:
     try:
         yield json.loads(file.read_bytes())
     except OSError as error:
-        what = f"cannot read the baseline {path}: {error.strerror}"
-        raise InvalidSpec(what, todo=todo) from error
+        problem = f"cannot read the baseline {path}: {error.strerror}"
+        raise InvalidSpec(problem, todo=todo) from error
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise InvalidSpec(f"{path} has no table of a rehearsal", todo=todo) from error

@@ -73,7 +73,10 @@ class Upgrade:
         return narrowed
 
     def _is_removed(self, row: TableRow, old: Inventory) -> bool:
-        """A Service that is only renamed keeps its row: its old clients would notice."""
+        """Return whether the new version lacks all workloads behind a row.
+
+        A Service that is only renamed keeps its row: its old clients would notice.
+        """
         new = self.manifests.inventory
         if row.kind is RowKind.PODS:
             workloads = [workload for workload in old.workloads if str(workload) == row.service]
@@ -95,17 +98,17 @@ class Upgrade:
 
 
 def _list_ports(inventory: Inventory) -> set[tuple[str, int]]:
-    found = set()
+    service_ports = set()
     for service in inventory.services:
-        found |= {(named(service), port["port"]) for port in ports.tcp(service["spec"])}
-    return found
+        service_ports |= {(named(service), port["port"]) for port in ports.tcp(service["spec"])}
+    return service_ports
 
 
 def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Settings:
     """Return the settings without requests to Services and ports that only the new version has."""
     added = _list_ports(new) - _list_ports(old)
 
-    def of_old(texts: Sequence[str]) -> tuple[str, ...]:
+    def drop_added(texts: Sequence[str]) -> tuple[str, ...]:
         staying = []
         for text in texts:
             probe = service_probes.parse_request(text, settings)
@@ -118,15 +121,18 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
     new_workloads = set(map(str, new.workloads)) - set(map(str, old.workloads))
     clients = []
     for client in settings.clients:
-        is_service = not client.is_for_workload and ("Service", *client.service.split("/")) in (
-            old.by_key.keys() | new.by_key.keys()
-        )
-        if of_old([client.service]) if is_service else client.service not in new_workloads:
+        service_key = ("Service", *client.service.split("/"))
+        has_service = service_key in old.by_key or service_key in new.by_key
+        if has_service and not client.is_for_workload:
+            is_in_old_version = bool(drop_added([client.service]))
+        else:
+            is_in_old_version = client.service not in new_workloads
+        if is_in_old_version:
             clients.append(client)
     return replace(
         settings,
-        service=of_old(settings.service),
-        slow=of_old(settings.slow),
+        service=drop_added(settings.service),
+        slow=drop_added(settings.slow),
         clients=tuple(clients),
     )
 
@@ -135,5 +141,6 @@ def are_alike(old: Manifests, new: Manifests) -> bool:
     """Return whether two versions have the same objects and hooks, in any order."""
     if any(item.random_keys for item in new.objects):  # they have their old values here
         return False
-    before, after = (sorted(side.with_later_hooks().placed, key=key_of) for side in (old, new))
+    before = sorted(old.with_later_hooks().placed, key=key_of)
+    after = sorted(new.with_later_hooks().placed, key=key_of)
     return before == after

@@ -47,6 +47,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     installation += _describe_installation(plan.manifests, objects)
     has_webhooks = bool(plan.manifests.inventory.webhooks)
     events = [event for event in plan.events if has_webhooks or not plan.is_optional(event)]
+    release_events = plan.release.events if plan.release else ()
     sections = {
         "images": plan.images(),
         "installation": installation,
@@ -54,7 +55,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
         "what is tested": row_lines,
         "release": list(_describe_release(plan.release)),
         "events": [
-            *(event.kind.name for event in (plan.release.events if plan.release else ())),
+            *(event.kind.name for event in release_events),
             *(event.kind.name for event in events),
             *(drill.name for drill in plan.drills),
         ],
@@ -94,13 +95,15 @@ def _count(objects: Sequence[Located]) -> str:
 
 
 def _predict_offer(plan: RehearsalPlan) -> fitting.Offer:
-    """Each node of a new cluster offers the whole machine."""
+    """Return what a new cluster would have for pods. Each node offers the whole machine."""
     count = int(plan.settings.workers)
-    usual = {"kubernetes.io/os": "linux", "kubernetes.io/arch": processor.of_nodes()}
+    common_labels = {"kubernetes.io/os": "linux", "kubernetes.io/arch": processor.of_nodes()}
     workers = []
     for number in range(count):
         zone = ZONES[number % min(count, MAX_ZONES)]
-        workers.append({**usual, ZONE: zone, "kubernetes.io/hostname": f"worker-{number + 1}"})
+        workers.append(
+            {**common_labels, ZONE: zone, "kubernetes.io/hostname": f"worker-{number + 1}"}
+        )
     room = {"cpu": float(facts.cores()), "memory": _find_memory()}
     return fitting.Offer(workers, [{fitting.CONTROL_PLANE: ""}], room)
 

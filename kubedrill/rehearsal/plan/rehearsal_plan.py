@@ -45,7 +45,8 @@ class RehearsalPlan:
         needs: what is installed first, and is not judged.
         omissions: lines on what is left out of the files.
         drills: those that `--event` names besides the events.
-        rows: lacks those of the doors until `with_routes` adds them.
+        rows: those of the table. `with_routes` adds the rows of the doors later.
+        doors: the rules of Ingresses and HTTPRoutes that are measured.
         release: the plan of the events that need `--from`. They have a run of their own, first.
         upgrade: the new version, in such a plan. Its `manifests` are the old version.
         old_services: those of the old version, which `--within` may name, too.
@@ -93,19 +94,19 @@ class RehearsalPlan:
 
     def kernel_needs(self) -> dict[str, tuple[str, ...]]:
         """Return what each event and drill that must not be left out needs of the kernel."""
-        wanted = {}
+        needs_by_event = {}
         for plan, drill in self.runs:
             if drill:
-                wanted[drill.name] = drill.kernel
+                needs_by_event[drill.name] = drill.kernel
                 continue
             for event in filter(plan.is_asked_for, plan.events):
-                wanted[event.kind.name] = event.kernel
-        return wanted
+                needs_by_event[event.kind.name] = event.kernel
+        return needs_by_event
 
     def images(self) -> list[str]:
         """Return the images of all containers and clients, each once."""
-        of_clients = [client.image for client in self.settings.clients]
-        images = [*self.needs.images(), *self.manifests.images(), *of_clients]
+        client_images = [client.image for client in self.settings.clients]
+        images = [*self.needs.images(), *self.manifests.images(), *client_images]
         if self.release:
             assert self.release.upgrade, "this is the plan of a release"
             for version in (self.release.upgrade.manifests, self.release.manifests):
@@ -116,8 +117,10 @@ class RehearsalPlan:
         """Return the Services and ports that are called. A client may call any port: None."""
         called: set[tuple[str, int | None]] = set()
         for probe in self.rows.in_probe_pod.values():
-            has_port = ":" in probe.text.partition("/")[2].partition("/")[0]
-            called.add((service_of(probe), own_service.port(probe, None) if has_port else None))
+            after_namespace = probe.text.partition("/")[2]
+            name_and_port = after_namespace.partition("/")[0]
+            port = own_service.port(probe, None) if ":" in name_and_port else None
+            called.add((service_of(probe), port))
         for door in self.doors.all:
             called |= {(door.backend, door.backend_port), (door.controller, door.port)}
         services = [client.service for client in self.settings.clients]
@@ -143,35 +146,37 @@ class RehearsalPlan:
 
     def aimed_at(self, inventory: Inventory, *, more_rows: bool) -> RehearsalPlan:
         """Return the plan with the rows, doors and limits of an application's objects."""
-        needed = list(map(named, self.needs.inventory.services))
-        found = rows.of_application(inventory, self.settings, operators=more_rows, needed=needed)
+        needed_services = list(map(named, self.needs.inventory.services))
+        own_rows = rows.of_application(
+            inventory, self.settings, operators=more_rows, needed=needed_services
+        )
         if not self.events and {drill.controllers for drill in self.drills} == {True}:
-            found = rows.as_controllers(found)
+            own_rows = rows.as_controllers(own_rows)
         controllers = [self.manifests.inventory, self.needs.inventory]
         doors = routing.find_doors(self.manifests.inventory, inventory.services, controllers)
         if self.upgrade:
-            found = self.upgrade.narrow_rows(found, self.manifests.inventory)
+            own_rows = self.upgrade.narrow_rows(own_rows, self.manifests.inventory)
             doors = self.upgrade.narrow_doors(doors)
             more_rows = True  # a limit may be for a row that only the new version has
-        names = routing.rows_of(doors.all, self.settings).followed_by(found).by_name()
-        names = {name: [] for name in self.old_services} | names
+        rows_by_name = routing.rows_of(doors.all, self.settings).followed_by(own_rows).by_name()
+        rows_by_name = {name: [] for name in self.old_services} | rows_by_name
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
-        given = given_limits.parse_within(
-            self.settings.within, names, event_names, more_rows=more_rows
+        given_row_limits = given_limits.parse_within(
+            self.settings.within, rows_by_name, event_names, more_rows=more_rows
         )
-        slow_rows = [row.name for row in found.of_kind(RowKind.SLOW)]
-        of_pods = [row.name for row in found.of_kind(RowKind.PODS)]
-        for limit in given:
-            if limit.row in of_pods and limit.kind == LATENCY:
+        slow_rows = [row.name for row in own_rows.of_kind(RowKind.SLOW)]
+        pod_rows = [row.name for row in own_rows.of_kind(RowKind.PODS)]
+        for limit in given_row_limits:
+            if limit.row in pod_rows and limit.kind == LATENCY:
                 raise InvalidSpec(f"--within: {limit.row} gets no requests, so it has no latency")
             if limit.row in slow_rows and limit.kind != FAILURES:
                 example = f'write a percentage: --within "{limit.row} 5%"'
                 raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
         workers = dict.fromkeys(map(str, inventory.workloads), "")
-        workers |= {row.service: row.name for row in found.of_kind(RowKind.PODS)}
+        workers |= {row.service: row.name for row in own_rows.of_kind(RowKind.PODS)}
         accepted = given_limits.parse_accept(self.settings.accept, workers, more_rows=more_rows)
-        limits = replace(self.limits, given=given, accepted=accepted)
-        return replace(self, rows=found, doors=doors, limits=limits)
+        limits = replace(self.limits, given=given_row_limits, accepted=accepted)
+        return replace(self, rows=own_rows, doors=doors, limits=limits)
 
     def require_rows_for_limits(self) -> None:
         """Raise InvalidSpec if no run has a row for a limit, so that nothing would check it."""
@@ -214,25 +219,27 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     needed = _read_needs(settings)
     places = (settings.filename, settings.chart, settings.values, settings.namespace)
     sources = versions.Sources(*places, settings.from_, needed.objects, settings.set)
-    found = versions.read(replace(sources, release=settings.release_name))
-    settings = replace(settings, namespace=found.namespace)
-    installation = found.new
+    app_versions = versions.read(replace(sources, release=settings.release_name))
+    settings = replace(settings, namespace=app_versions.namespace)
+    installation = app_versions.new
     manifests = Manifests(
         installation.objects,
         settings.namespace,
         settings.allow,
         installation.later_hooks,
-        chart=found.chart,
+        chart=app_versions.chart,
     )
     needs = Manifests(needed.objects, settings.namespace)
     _require_own_namespaces(manifests)
     _require_own_namespaces(needs)
-    _require_apart(manifests, needs)
+    _require_no_overlap(manifests, needs)
     baseline: tuple[Cell, ...] = ()
     if settings.baseline:
         baseline = given_limits.read_baseline(Path(settings.baseline).expanduser())
-    chosen = [EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS]
-    events = [event for event in chosen if not event.needs_old_version]
+    chosen_events = [
+        EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS
+    ]
+    events = [event for event in chosen_events if not event.needs_old_version]
     left_out = omissions.describe([*needed.omissions, *installation.omissions])
     is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
     if is_for_controllers and not any(drill.controllers for drill in drills):
@@ -242,41 +249,46 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     if settings.baseline and plan.tests_controllers:
         times = given_limits.read_controller_times(Path(settings.baseline).expanduser())
         plan = replace(plan, controller_times=times)
-    if found.old:
-        services = [item for item in found.old.objects if item["kind"] == "Service"]
+    if app_versions.old:
+        services = [item for item in app_versions.old.objects if item["kind"] == "Service"]
         placed = Manifests(services, settings.namespace).placed
         plan = replace(plan, old_services=list(map(named, placed)))
     plan = plan.aimed_at(manifests.inventory, more_rows=plan.may_get_services)
-    wanted = [event.kind.name for event in chosen if event.needs_old_version]
-    if wanted and found.old:
-        return _with_release(plan, found, rolls_back="rollback" in wanted)
-    if wanted and settings.event:
+    release_events = [event.kind.name for event in chosen_events if event.needs_old_version]
+    if release_events and app_versions.old:
+        return _with_release(plan, app_versions, rolls_back="rollback" in release_events)
+    if release_events and settings.event:
         todo = ["add --from origin/main, or --from with its files or its chart"]
-        raise InvalidSpec(f"the event {wanted[0]} needs the old version", todo=todo)
-    if settings.from_ and not wanted:
+        raise InvalidSpec(f"the event {release_events[0]} needs the old version", todo=todo)
+    if settings.from_ and not release_events:
         unused = "--from is not used: it is for --event release and --event rollback"
         return replace(plan, omissions=[*plan.omissions, unused])
     return plan
 
 
 def _with_release(
-    plan: RehearsalPlan, found: versions.Versions, *, rolls_back: bool
+    plan: RehearsalPlan, app_versions: versions.Versions, *, rolls_back: bool
 ) -> RehearsalPlan:
     """Return a plan with that of its release, or with a line on why there is none."""
-    assert found.old, "--from names the old version"
-    assert found.upgraded, "each old version has its upgrade"
+    assert app_versions.old, "--from names the old version"
+    assert app_versions.upgraded, "each old version has its upgrade"
     settings = plan.settings
-    hooks = found.old.later_hooks
-    old = Manifests(found.old.objects, settings.namespace, later_hooks=hooks, chart=found.old_chart)
+    hooks = app_versions.old.later_hooks
+    old = Manifests(
+        app_versions.old.objects,
+        settings.namespace,
+        later_hooks=hooks,
+        chart=app_versions.old_chart,
+    )
     _require_own_namespaces(old)
     new = replace(
         plan.manifests,
-        objects=found.upgraded.objects,
-        later_hooks=found.upgraded.later_hooks,
+        objects=app_versions.upgraded.objects,
+        later_hooks=app_versions.upgraded.later_hooks,
         previous=old.inventory,
     )
     # Each of these hooks runs in the release, or never.
-    omitted = [*found.new.omissions, *found.old.omissions]
+    omitted = [*app_versions.new.omissions, *app_versions.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
     if set(old.images()) == set(new.images()):
         lines.append(new_version.SAME_IMAGES)
@@ -284,7 +296,7 @@ def _with_release(
         plan,
         settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
         manifests=old,
-        omissions=[*found.notes, *lines],
+        omissions=[*app_versions.notes, *lines],
         events=[EVENTS["release"], *([EVENTS["rollback"]] if rolls_back else [])],
         drills=(),
         upgrade=Upgrade(new, plan.rows, plan.doors),
@@ -293,8 +305,10 @@ def _with_release(
     if not new_version.are_alike(old, new):
         try:
             release = release.aimed_at(old.inventory, more_rows=release.may_get_services)
-            others = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
-            return replace(plan, release=release, omissions=others)
+            other_omissions = [
+                line for line in plan.omissions if objects.NEVER_INSTALLED not in line
+            ]
+            return replace(plan, release=release, omissions=other_omissions)
         except InvalidSpec as error:
             problem = f"the release was not measured: in the old version, {error.what}"
     return _without_release(plan, problem)
@@ -326,7 +340,7 @@ def _require_own_namespaces(manifests: Manifests) -> None:
             raise item.invalid(f"drills use and delete the namespace {namespace}")
 
 
-def _require_apart(manifests: Manifests, needs: Manifests) -> None:
+def _require_no_overlap(manifests: Manifests, needs: Manifests) -> None:
     needed = {key_of(item) for item in needs.placed}
     for item in manifests.placed:
         if key_of(item) in needed and item["kind"] != "Namespace":

@@ -1,4 +1,7 @@
-"""Choose the rows of Ingresses and HTTPRoutes, and the controller that serves them. Pure."""
+"""Choose the rows of Ingresses and HTTPRoutes, and the controller that serves them. Pure.
+
+A "door" is a `PlannedRoute`: one rule of a route, with the controller through which it is called.
+"""
 
 from __future__ import annotations
 
@@ -87,27 +90,27 @@ def find_doors(
         services: those that the rules may lead to.
         installed: the files that may have a controller.
     """
-    by_name = {named(service): service for service in services}
+    services_by_name = {named(service): service for service in services}
     doors: dict[str, PlannedRoute] = {}
     notes = []
     broken = []
-    custom = [item for inventory in (files, *installed) for item in inventory.unexamined]
+    custom_objects = [item for inventory in (files, *installed) for item in inventory.unexamined]
     for route in files.routes:
         controller = next(_find_controllers(route["kind"], installed), None)
-        others = routes.count_other_rules(route)
-        if others:
-            whose = f"{count(others, 'rule')} of the {route['kind']} {named(route)}"
-            notes.append(f"not measured, since no Service responds there: {whose}")
+        other_rules = routes.count_other_rules(route)
+        if other_rules:
+            subject = f"{count(other_rules, 'rule')} of the {route['kind']} {named(route)}"
+            notes.append(f"not measured, since no Service responds there: {subject}")
         for rule in _read_rules(route):
             door = PlannedRoute(rule, 0)
             title = f"the route {door.name} of the {route['kind']} {named(route)}"
-            service = by_name.get(door.backend)
+            service = services_by_name.get(door.backend)
             port = _resolve_port(rule, service) if service else None
             if rule.condition:
                 notes.append(f"{title} is not measured: it is only for {rule.condition}")
             elif service is None or service["spec"].get("type") == "ExternalName":
                 notes.append(f"{title} is not measured: {door.backend} is not in your files")
-            elif not routes.is_granted(route, rule.backend, custom):
+            elif not routes.is_granted(route, rule.backend, custom_objects):
                 broken.append(
                     f"{title} has no ReferenceGrant for {door.backend} in your files or --needs"
                 )
@@ -118,7 +121,7 @@ def find_doors(
             elif len(doors) == MAX_ROUTES and door.name not in doors:
                 notes.append(f"{title} is not measured: a rehearsal takes {MAX_ROUTES} routes")
             else:
-                doors.setdefault(door.name, _through(PlannedRoute(rule, port), controller))
+                doors.setdefault(door.name, _with_controller(PlannedRoute(rule, port), controller))
     return PlannedRoutes(tuple(doors.values()), tuple(dict.fromkeys(notes)), tuple(broken))
 
 
@@ -137,7 +140,7 @@ def _resolve_port(rule: RouteRule, service: Object) -> int | None:
     return None
 
 
-def _through(door: PlannedRoute, controller: Object | None) -> PlannedRoute:
+def _with_controller(door: PlannedRoute, controller: Object | None) -> PlannedRoute:
     if controller is None:
         return door
     numbers = [port["port"] for port in ports.tcp(controller["spec"])]
@@ -163,7 +166,10 @@ def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Obj
 
 
 def _may_watch(workload: Workload, inventory: Inventory, resource: str) -> bool:
-    """A dashboard may watch routes, too. Only a controller also writes their status."""
+    """Return whether a workload has the permissions of a controller for a kind of route.
+
+    A dashboard may watch routes, too. Only a controller also writes their status.
+    """
     permitted: set[str] = set()
     for permission in settings.list_permissions(workload, inventory):
         permitted.update(permission.get("resources") or ())
@@ -191,8 +197,10 @@ def rows_of(doors: Sequence[PlannedRoute], wanted: Settings, expected: Sequence[
         if status:
             request += f", which gives {status}"
         probes[door.name] = probe
-        own = "" if door.needs_traefik else door.controller
+        own_controller = "" if door.needs_traefik else door.controller
         rows.append(
-            TableRow(door.name, door.backend, probe.probe_name, request, RowKind.ROUTE, own)
+            TableRow(
+                door.name, door.backend, probe.probe_name, request, RowKind.ROUTE, own_controller
+            )
         )
     return Rows(tuple(rows), probes)

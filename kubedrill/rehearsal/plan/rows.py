@@ -25,7 +25,8 @@ class Rows:
     """What a rehearsal measures.
 
     Args:
-        probes: by row. That of a client names its Service, and is not sent. Ready pods have none.
+        probes: by row. The probe of a client's row only names its Service, and sends nothing.
+            A row of ready pods has no probe.
         clients: by row, the workloads that a client measures, if it names no Service of theirs.
         unprobed: the Services without a row.
         notes: one for each Service or route that is not measured.
@@ -77,13 +78,13 @@ class Rows:
         probe = self.probes[name]
         service = service_probes.service_of(probe)
         connection = own_service.of_service(f"{service}:{own_service.port(probe, None)}")
-        row = _describe(name, connection, is_given=False)
+        row = _build_row(name, connection, is_given=False)
         rows = tuple(row if other.name == name else other for other in self.all)
         return replace(self, all=rows, probes={**self.probes, name: connection})
 
     def by_name(self) -> dict[str, list[str]]:
         """Return the rows that each name in `--within` means. A Service also means its routes."""
-        meant: dict[str, list[str]] = {name: [] for name in (ALL, *self.unprobed)}
+        rows_by_name: dict[str, list[str]] = {name: [] for name in (ALL, *self.unprobed)}
         for row in self.all:
             names = [row.name]
             if row.kind not in (RowKind.PODS, RowKind.SLOW):
@@ -91,8 +92,8 @@ class Rows:
             if row.kind not in (RowKind.PODS, RowKind.SLOW, RowKind.ROUTE):
                 names += _list_names(self.probes[row.name])
             for name in dict.fromkeys(names):
-                meant.setdefault(name, []).append(row.name)
-        return meant
+                rows_by_name.setdefault(name, []).append(row.name)
+        return rows_by_name
 
 
 def _list_names(probe: OwnService) -> list[str]:
@@ -110,52 +111,59 @@ def of_application(
         operators: whether further Services may appear, so that unknown names are no mistake.
         needed: the Services of `--needs`.
     """
-    found, notes = service_probes.of(inventory, settings, operators=operators)
-    with_client = {client.service for client in settings.clients if not client.is_for_workload}
-    given = {probe.text for probe in service_probes.read_given(settings)}
+    candidates, notes = service_probes.of(inventory, settings, operators=operators)
+    services_with_client = {
+        client.service for client in settings.clients if not client.is_for_workload
+    }
+    given_requests = {probe.text for probe in service_probes.read_given(settings)}
     rows = []
-    chosen = {}
-    for name, probe in found.items():
-        if probe.text in given or service_probes.service_of(probe) not in with_client:
-            rows.append(_describe(name, probe, is_given=probe.text in given))
-            chosen[name] = probe
+    probes = {}
+    for name, probe in candidates.items():
+        is_given = probe.text in given_requests
+        if is_given or service_probes.service_of(probe) not in services_with_client:
+            rows.append(_build_row(name, probe, is_given=is_given))
+            probes[name] = probe
     for slow in service_probes.read_slow(inventory, settings, operators=operators):
-        probe = own_service.beside(slow, chosen.values())
-        row = _describe(probe.name, probe, is_given=True)
+        probe = own_service.beside(slow, probes.values())
+        row = _build_row(probe.name, probe, is_given=True)
         rows.append(replace(row, request=f"slow {row.request}", kind=RowKind.SLOW))
-        chosen[probe.name] = probe
-    probed = {row.service for row in rows}
-    measured = {}
+        probes[probe.name] = probe
+    probed_services = {row.service for row in rows}
+    workloads_by_client = {}
     for client in settings.clients:
-        name = f"{client.service} (client)" if client.service in chosen else client.service
+        name = f"{client.service} (client)" if client.service in probes else client.service
         address = client.service.replace(".", "-")  # unlike a Service, a workload may have dots
         probe = replace(own_service.of_service(address), label=f"{client.service} client")
-        chosen[name] = probe
+        probes[name] = probe
         rows.append(TableRow(name, client.service, probe.probe_name, "your client", RowKind.CLIENT))
         workloads = _find_measured(client, inventory, needed, operators=operators)
         if workloads is None:
-            probed.add(client.service)
+            probed_services.add(client.service)
         else:
-            measured[name] = workloads
-    with_own_client = {row.service for row in rows if row.name in measured}
-    for workload in _list_unserved(inventory, probed)[: service_probes.MAX_PROBES]:
-        if str(workload) not in with_own_client:
+            workloads_by_client[name] = workloads
+    workloads_with_client = {row.service for row in rows if row.name in workloads_by_client}
+    for workload in _list_unserved(inventory, probed_services)[: service_probes.MAX_PROBES]:
+        if str(workload) not in workloads_with_client:
             rows.append(_describe_pods(workload, {row.service for row in rows}))
-    if not rows and not operators and inventory.custom:
+    if not rows and not operators:
+        raise _explain_no_rows(inventory, notes)
+    services = map(named, inventory.services)
+    unprobed = tuple(name for name in services if name not in probed_services)
+    return Rows(tuple(rows), probes, unprobed, tuple(notes), workloads_by_client)
+
+
+def _explain_no_rows(inventory: Inventory, notes: Sequence[str]) -> InvalidSpec:
+    if inventory.custom:
         kinds = ", ".join(dict.fromkeys(item["kind"] for item in inventory.custom))
-        raise InvalidSpec(
+        return InvalidSpec(
             f"the manifests have no workload, and no operator for their {kinds}",
             todo=["install the operator first: --needs PATH"],
         )
-    if not rows and not operators:
-        raise InvalidSpec(
-            "the manifests have no Deployment, no StatefulSet, and no Service with pods",
-            evidence=notes,
-            todo=["name the files of one application"],
-        )
-    services = map(named, inventory.services)
-    unprobed = tuple(name for name in services if name not in probed)
-    return Rows(tuple(rows), chosen, unprobed, tuple(notes), measured)
+    return InvalidSpec(
+        "the manifests have no Deployment, no StatefulSet, and no Service with pods",
+        evidence=notes,
+        todo=["name the files of one application"],
+    )
 
 
 def as_controllers(found: Rows) -> Rows:
@@ -180,13 +188,13 @@ def _find_measured(
         return workloads  # any of them may be behind a broker
     if operators:
         return [client.service] if client.is_for_workload else None
-    what = "workload" if client.is_for_workload else "Service or workload"
+    kind = "workload" if client.is_for_workload else "Service or workload"
     guess = nearest(client.service, list(dict.fromkeys([*services, *workloads])))
     todo = ["name one as NAMESPACE/NAME, or add the missing one"]
-    raise InvalidSpec(f"the manifests have no {what} {client.service}{guess}", todo=todo)
+    raise InvalidSpec(f"the manifests have no {kind} {client.service}{guess}", todo=todo)
 
 
-def _describe(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
+def _build_row(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
     """Return the row of a probe, with its request in words."""
     service = service_probes.service_of(probe)
     address = urlsplit(own_service.located(probe, None).url)

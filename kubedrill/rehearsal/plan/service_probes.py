@@ -40,18 +40,18 @@ def of(
         operators: whether the files have custom resources, from which further Services may come.
     """
     services = {named(service): service for service in inventory.services}
-    given = read_given(settings)
-    for probe in given:
+    given_probes = read_given(settings)
+    for probe in given_probes:
         _require_service(probe, services, operators=operators)
     probes = []
     notes = []
     for name, service in services.items():
-        chosen = [probe for probe in given if service_of(probe) == name]
+        own_probes = [probe for probe in given_probes if service_of(probe) == name]
         port = inventory.best_port(service)
         if port and ports.tcp(service["spec"]) != service["spec"]["ports"]:
             notes.append(f"{name} is probed only over TCP, and not on its other ports")
-        if chosen:
-            probes += [_mark_health_check(probe, service, inventory) for probe in chosen]
+        if own_probes:
+            probes += [_mark_health_check(probe, service, inventory) for probe in own_probes]
         elif any(workload.canary for workload in inventory.behind(service)):
             notes.append(f"{name} is not probed: only Flagger would create its pods")
         elif _is_for_peers(service, inventory):
@@ -66,7 +66,7 @@ def of(
             request = derive_request(port)
             probe = own_service.of_request(request, settings.good, settings.header, settings.host)
             probes.append(probe)
-    probes += [probe for probe in given if service_of(probe) not in services]
+    probes += [probe for probe in given_probes if service_of(probe) not in services]
     if len(probes) > MAX_PROBES:
         limit = f"a rehearsal probes up to {MAX_PROBES} Services"
         raise InvalidSpec(
@@ -108,7 +108,8 @@ def parse_request(text: str, settings: Settings) -> OwnService:
     parts = _REQUEST.fullmatch(text.strip())
     assert parts, "each part may be empty"
     probe = own_service.of_service(parts["address"], settings.good, settings.header, settings.host)
-    method, body = parts["method"] or "", parts["body"] or ""
+    method = parts["method"] or ""
+    body = parts["body"] or ""
     if not method and not body:
         return probe
     todo = [
@@ -137,7 +138,7 @@ def _guess_type(body: str) -> str:
 
 
 def _mark_health_check(probe: OwnService, service: Object, inventory: Inventory) -> OwnService:
-    """A request is a health check even if the user names it."""
+    """Mark a request of the user's as a health check if the readiness probe sends the same."""
     port = inventory.best_port(service)
     if port is None or probe.method:
         return probe
@@ -170,7 +171,8 @@ def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> l
             raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
         # `--within` takes a name without spaces, and a path may hold a token.
         earlier = [other for other in probes if service_of(other) == service_of(probe)]
-        label = f"{service_of(probe)}:slow{len(earlier) + 1 if earlier else ''}"
+        number = str(len(earlier) + 1) if earlier else ""
+        label = f"{service_of(probe)}:slow{number}"
         probes.append(replace(probe, mode=own_service.SLOW, label=label))
     return probes
 

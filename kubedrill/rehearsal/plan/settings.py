@@ -40,7 +40,7 @@ class UserClient:
 
 @dataclass(frozen=True)
 class Settings:
-    """Each field is a key of a rehearsal's file. All but the last three are flags, too."""
+    """A rehearsal's settings, by the keys of its file. Those before `clients` are flags, too."""
 
     filename: tuple[str, ...] = ()
     image: tuple[str, ...] = ()
@@ -70,7 +70,7 @@ class Settings:
     clients: tuple[UserClient, ...] = ()
     reactions: tuple[UserReaction, ...] = ()
     controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009
-    # No keys: the directories in which `verify` and the reactions run.
+    # These two are not keys: the directories in which `verify` and the reactions run.
     directory: Path = Path()
     file_directory: Path = Path()
 
@@ -131,20 +131,22 @@ def find_file(config: str, flags: Mapping[str, Any]) -> str:
 def _read(path: Path) -> dict[str, Any]:
     file = config_file.read(path)
     values: dict[str, Any] = {}
-    for written, value in file.content.items():
-        where = f"{file.name}, line {file.line([written])}"
-        key = _FIELDS_BY_KEY.get(written, written.replace("-", "_"))
+    for written_key, value in file.content.items():
+        location = f"{file.name}, line {file.line([written_key])}"
+        key = _FIELDS_BY_KEY.get(written_key, written_key.replace("-", "_"))
         if key not in _DEFAULTS:
-            known = [*(name for name in _DEFAULTS if "_" not in name), *_FIELDS_BY_KEY]
-            raise InvalidSpec(f"{where}: there is no key '{written}'{nearest(written, known)}")
+            known_keys = [*(name for name in _DEFAULTS if "_" not in name), *_FIELDS_BY_KEY]
+            raise InvalidSpec(
+                f"{location}: there is no key '{written_key}'{nearest(written_key, known_keys)}"
+            )
         if key == "clients":
-            values[key] = _read_clients(value or [], where)
+            values[key] = _read_clients(value or [], location)
         elif key == "reactions":
-            values[key] = controller_settings.read_reactions(value or [], where)
+            values[key] = controller_settings.read_reactions(value or [], location)
         elif key == "controllers":
-            values[key] = controller_settings.read_limits(value or {}, where)
+            values[key] = controller_settings.read_limits(value or {}, location)
         elif value is not None:
-            values[key] = _convert(value, _DEFAULTS[key], f"{where}: {written}")
+            values[key] = _convert(value, _DEFAULTS[key], f"{location}: {written_key}")
     return values | _resolve_paths(values, path.parent)
 
 
@@ -207,11 +209,11 @@ def _resolve_paths(values: Mapping[str, Any], directory: Path) -> dict[str, Any]
     for image in values.get("image", ()):
         is_archive = Path(resolve(image)).is_file()
         images.append(resolve(image) if is_archive else image)
-    old = []
-    for name in values.get("from_", ()):  # what is no path is a git revision
-        old.append(resolve(name) if Path(resolve(name)).exists() else name)
+    old_sources = []
+    for name in values.get("from_", ()):  # a name that is not a path is a git revision
+        old_sources.append(resolve(name) if Path(resolve(name)).exists() else name)
     return {
-        "from_": tuple(old),
+        "from_": tuple(old_sources),
         "filename": tuple(resolve(name) for name in values.get("filename", ())),
         "values": tuple(resolve(name) for name in values.get("values", ())),
         "needs": tuple(resolve(name) for name in values.get("needs", ())),

@@ -20,21 +20,22 @@ def list_advice(inventory: Inventory) -> Iterator[Advice]:
         item = workload.item
         if teams.has_clients(workload) or not isinstance(item, Located):
             continue
-        for name, what, fix in _list_weaknesses(workload):
-            text = f"{workload}: {what} ({name}, {item.place()}); fix: {fix}"
-            explains = tuple(sorted(rules.RULES[name].explains))
-            yield Advice(name, text, (str(workload),), explains, is_for_outages=True)
+        for rule, problem, fix in _list_weaknesses(workload):
+            text = f"{workload}: {problem} ({rule}, {item.place()}); fix: {fix}"
+            explains = tuple(sorted(rules.RULES[rule].explains))
+            yield Advice(rule, text, (str(workload),), explains, is_for_outages=True)
 
 
 def _list_weaknesses(workload: Workload) -> Iterator[tuple[str, str, str]]:
+    """Yield the rule, the problem and the fix of each weakness."""
     condition = "but only if two pods may work at the same time"
     if workload.kind == "Deployment" and hazards.all_at_once(workload):
         strategy = workload.item["spec"].get("strategy", {}).get("type", "RollingUpdate")
-        what = f"its strategy {strategy} ends all pods before new ones work"
-        yield "all-at-once", what, f"a rolling update with maxUnavailable: 0, {condition}"
+        problem = f"its strategy {strategy} ends all pods before new ones work"
+        yield "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
     elif workload.fewest == 1:
         yield "one-replica", "it has only one pod", f"a second pod, {condition}"
     containers = workload.template["containers"]
     if all({"readinessProbe", "startupProbe"}.isdisjoint(container) for container in containers):
-        what = "it has no readiness probe, so old pods leave before new ones work"
-        yield "no-readiness", what, "a readiness probe that fails until the program takes work"
+        problem = "it has no readiness probe, so old pods leave before new ones work"
+        yield "no-readiness", problem, "a readiness probe that fails until the program takes work"
