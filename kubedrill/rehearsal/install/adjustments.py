@@ -82,15 +82,17 @@ def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
     No file names one that was registered at run time. Without its pods, it may block the cluster.
     """
     services = [shlex.quote(named(item)) for item in stubs if item["kind"] == "Service"]
-    spaces = [item["metadata"]["name"] for item in stubs if item["kind"] == "Namespace"]
-    services += [f"{shlex.quote(name)}/*" for name in spaces]
-    old = []
+    namespace_names = [item["metadata"]["name"] for item in stubs if item["kind"] == "Namespace"]
+    services += [f"{shlex.quote(name)}/*" for name in namespace_names]
+    existing_uids = []
     for path in webhooks.PATHS.values():
-        old += [item["metadata"]["uid"] for item in lab.read(partial(lab.api.items, path))]
+        existing_uids += [
+            item["metadata"]["uid"] for item in lab.read(partial(lab.api.items, path))
+        ]
     return f"""set -e
 calls=$(kubectl get {",".join(webhooks.RESOURCES)} --output=go-template='{_CALLS}')
 echo "$calls" | while read -r uid service name; do
-    case $uid in {"|".join(old) or "none"}) continue;; esac
+    case $uid in {"|".join(existing_uids) or "none"}) continue;; esac
     case $service in {"|".join(services) or "none"})
         kubectl delete --ignore-not-found "$name"
     esac
@@ -118,9 +120,12 @@ def begin_clean_up(lab: Lab) -> None:
 
     That takes at least 5 s, which the removal of the application needs anyway.
     """
-    ours = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
-    which = (f"--selector={ours}", f"--field-selector=metadata.name={manifest.NAMESPACE}")
-    lab.kubectl("delete", "namespaces", *which, "--wait=false", check=False)
+    owner_labels = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
+    selectors = (
+        f"--selector={owner_labels}",
+        f"--field-selector=metadata.name={manifest.NAMESPACE}",
+    )
+    lab.kubectl("delete", "namespaces", *selectors, "--wait=false", check=False)
 
 
 def as_yaml(objects: Sequence[Object]) -> str:
@@ -154,7 +159,8 @@ def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
 def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
     """Keep the probe pod on time while the application's pods start and take the host's CPU.
 
-    Each request would cost four queries of DNS, which no event is about.
+    The pod gets a CPU request, and the addresses of Services. Otherwise each request would cost
+    four DNS queries, although no event tests DNS.
 
     Args:
         services: those that keep their addresses during the run.
@@ -166,9 +172,8 @@ def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
             metadata = service["metadata"]
             addresses[f"{metadata['name']}.{metadata['namespace']}"] = address
     free = find_free_millicores(lab, lab.control_planes()[0].name)
-    lab.monitor.comfort = ProbePodTuning(
-        max(ProbePodTuning.millicores, min(free, _PROBE_MILLICORES)), addresses
-    )
+    millicores = max(ProbePodTuning.millicores, min(free, _PROBE_MILLICORES))
+    lab.monitor.comfort = ProbePodTuning(millicores, addresses)
 
 
 def find_free_millicores(lab: Lab, name: str) -> int:
@@ -193,9 +198,8 @@ def read_offer(lab: Lab) -> Offer:
     workers = [nodes[name] for name in names(lab.workers())]
     room = {}
     for resource in ("cpu", "memory"):
-        room[resource] = min(
-            parse_quantity(node["status"]["allocatable"][resource]) for node in workers
-        )
+        amounts = [parse_quantity(node["status"]["allocatable"][resource]) for node in workers]
+        room[resource] = min(amounts)
     storage_classes = list_items("/apis/storage.k8s.io/v1/storageclasses")
     priority_classes = list_items("/apis/scheduling.k8s.io/v1/priorityclasses")
     return Offer(
@@ -322,7 +326,8 @@ def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterat
     admissions = {}
     for service in services:
         for port in ports.tcp(service["spec"]):
-            if {(named(service), port["port"]), (named(service), None)}.isdisjoint(called):
+            name = named(service)
+            if (name, port["port"]) not in called and (name, None) not in called:
                 continue
             for policy in _admissions(lab, service, port, policies):
                 admissions[ObjectKey.of(policy)] = dict(policy)
@@ -341,11 +346,13 @@ def _admissions(
     if not service["spec"].get("selector"):
         return
     namespace = service["metadata"]["namespace"]
-    nearby = [policy for policy in policies if policy["metadata"]["namespace"] == namespace]
+    namespace_policies = [
+        policy for policy in policies if policy["metadata"]["namespace"] == namespace
+    ]
     for pod in pods_of(lab.api, service):
         pod_port = unreachable.find_target_port(service_port, pod)
         if not pod_port:
             continue
-        denying = unreachable.denying_ingress(nearby, PROBES, pod, pod_port)
+        denying = unreachable.denying_ingress(namespace_policies, PROBES, pod, pod_port)
         if denying:
             yield unreachable.admitting_policy(denying[0], service, PROBES, pod_port)

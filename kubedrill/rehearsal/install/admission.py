@@ -61,8 +61,8 @@ class Scope(NamedTuple):
 
     def list_namespaces(self) -> list[str]:
         """Return the namespaces of the chart, and that in which the policy is tried."""
-        spaces = {item["metadata"]["namespace"] for item in self.written}
-        return sorted({*spaces, manifest.NAMESPACE})
+        namespaces = {item["metadata"]["namespace"] for item in self.written}
+        return sorted({*namespaces, manifest.NAMESPACE})
 
     def select_classes(self) -> str:
         """Return the condition that a StorageClass is the chart's, in CEL."""
@@ -71,7 +71,7 @@ class Scope(NamedTuple):
 
     def select_pods(self) -> str:
         """Return the condition that a pod is the application's, or the one of the trial, in CEL."""
-        own = set(self.own_namespaces).intersection(self.list_namespaces())
+        whole_namespaces = set(self.own_namespaces).intersection(self.list_namespaces())
         keys = {f"{manifest.NAMESPACE}/Pod/{_NAME}"}
         for item in self.written:
             name = item.name
@@ -80,7 +80,7 @@ class Scope(NamedTuple):
             keys.add(f"{item['metadata']['namespace']}/{item['kind']}/{name}")
         is_ours = f'request.namespace + "/" + origin in {json.dumps(sorted(keys))}'
         has_origin = f"({' + '.join(_ORIGINS)}).exists(origin, {is_ours})"
-        return f"request.namespace in {json.dumps(sorted(own))} || {has_origin}"
+        return f"request.namespace in {json.dumps(sorted(whole_namespaces))} || {has_origin}"
 
 
 def list_mutations(
@@ -91,24 +91,26 @@ def list_mutations(
     Args:
         loaded: the full names of the images that nodes were given.
     """
-    of_pods: list[Object] = []
+    pod_mutations: list[Object] = []
     pulled = sorted({item["image"] for item in find_containers(written) if _pulls(item, loaded)})
     if pulled:
         condition = f"c.image in {json.dumps(pulled)}"
-        of_pods += _change_containers(condition, "imagePullPolicy", '"IfNotPresent"')
+        pod_mutations += _change_containers(condition, "imagePullPolicy", '"IfNotPresent"')
     for resource, factor in fitted.factors.items():
         if factor < 1:
-            of_pods += _lower_requests(resource, factor)
-    of_pods += _move_to_workers(fitted.aliases, fitted.avoided)
-    of_classes = []
+            pod_mutations += _lower_requests(resource, factor)
+    pod_mutations += _move_to_workers(fitted.aliases, fitted.avoided)
+    class_mutations = []
     own_classes = {item.name for item in written if item["kind"] == "StorageClass"}
     if classes := sorted(own_classes.intersection(fitted.of_a_cloud)):
-        local = storage.storage_class("", default=False)
-        fields = {key: local[key] for key in ("provisioner", "volumeBindingMode")}
+        local_class = storage.storage_class("", default=False)
+        fields = {key: local_class[key] for key in ("provisioner", "volumeBindingMode")}
         patches = [_patch("add", f"/{key}", json.dumps(value)) for key, value in fields.items()]
-        of_classes.append(_if(f"object.metadata.name in {json.dumps(classes)}", *patches))
-    by_resource = {"pods": of_pods, "storageclasses": of_classes}
-    return {resource: found for resource, found in by_resource.items() if found}
+        class_mutations.append(
+            _patch_if(f"object.metadata.name in {json.dumps(classes)}", *patches)
+        )
+    by_resource = {"pods": pod_mutations, "storageclasses": class_mutations}
+    return {resource: mutations for resource, mutations in by_resource.items() if mutations}
 
 
 def _pulls(container: Object, loaded: Collection[str]) -> bool:
@@ -129,7 +131,7 @@ def _change_containers(condition: str, field: str, value: str) -> Iterator[Objec
 
 
 def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
-    """The API has copied each limit without a request by now."""
+    """Return mutations that scale requests. The API has already turned bare limits into them."""
     unit, size = UNITS[resource]
     requested = f"quantity(c.resources.requests.{resource}).asApproximateFloat()"
     amount = f"{requested} * {factor / size:e}"
@@ -145,13 +147,15 @@ def _move_to_workers(
         path = f"/spec/nodeSelector/{key.replace('~', '~0').replace('/', '~1')}"
         for value, alias in by_value.items():
             selects = f'object.spec.?nodeSelector[?{json.dumps(key)}].orValue("")'
-            yield _if(f"{selects} == {json.dumps(value)}", _patch("add", path, json.dumps(alias)))
+            yield _patch_if(
+                f"{selects} == {json.dumps(value)}", _patch("add", path, json.dumps(alias))
+            )
     if keys := sorted({*aliases, *avoided}):
         terms = f"object.spec.?{_AFFINITY}.?nodeSelectorTerms.orValue([])"
         names_key = f"t.?matchExpressions.orValue([]).exists(e, e.key in {json.dumps(keys)})"
         # The affinity of a DaemonSet's pod also names its node.
         condition = f"{terms}.exists(t, !has(t.matchFields) && {names_key})"
-        yield _if(condition, _patch("remove", f"/spec/{_AFFINITY.replace('.?', '/')}"))
+        yield _patch_if(condition, _patch("remove", f"/spec/{_AFFINITY.replace('.?', '/')}"))
 
 
 def _patch(operation: str, path: str, value: str = "") -> str:
@@ -159,12 +163,16 @@ def _patch(operation: str, path: str, value: str = "") -> str:
     return f"JSONPatch{{{fields}, value: {value}}}" if value else f"JSONPatch{{{fields}}}"
 
 
-def _if(condition: str, *patches: str) -> Object:
+def _patch_if(condition: str, *patches: str) -> Object:
     return _mutate(f"{condition} ? [{', '.join(patches)}] : []")
 
 
 def _mutate(expression: str) -> Object:
-    """An ApplyConfiguration would refuse pods that repeat a variable or a port (pull 135560)."""
+    """Return a mutation that applies the JSON patches of an expression in CEL.
+
+    An ApplyConfiguration would refuse pods that repeat a variable or a port (Kubernetes' pull
+    request 135560).
+    """
     return {"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}
 
 
@@ -173,14 +181,14 @@ def build_policies(
 ) -> list[dict[str, Any]]:
     """Return a policy and its binding for each resource. Each marks what it has seen. Pure."""
     marks = [
-        _if(
+        _patch_if(
             "!has(object.metadata.annotations)",
             _patch("add", _ANNOTATIONS, f'{{"{_MARK}": "true"}}'),
         ),
-        _if("true", _patch("add", f"{_ANNOTATIONS}/{_MARK.replace('/', '~1')}", '"true"')),
+        _patch_if("true", _patch("add", f"{_ANNOTATIONS}/{_MARK.replace('/', '~1')}", '"true"')),
     ]
     namespaces = scope.list_namespaces()
-    among = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
+    in_namespaces = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
     policies = []
     for resource, changes in mutations.items():
         is_pod = resource == "pods"
@@ -190,17 +198,20 @@ def build_policies(
             "operations": ["CREATE"] if is_pod else ["CREATE", "UPDATE"],
             "resources": [resource],
         }
-        match = {"resourceRules": [rule], "namespaceSelector": {"matchExpressions": [among]}}
+        match = {
+            "resourceRules": [rule],
+            "namespaceSelector": {"matchExpressions": [in_namespaces]},
+        }
         name = f"{_NAME}-{resource}"
-        about = {"apiVersion": f"{GROUP}/{version}", "metadata": {"name": name}}
-        is_ours = scope.select_pods() if is_pod else scope.select_classes()
+        header = {"apiVersion": f"{GROUP}/{version}", "metadata": {"name": name}}
+        condition = scope.select_pods() if is_pod else scope.select_classes()
         spec = {
             "matchConstraints": match,
-            "matchConditions": [{"name": "of-the-application", "expression": is_ours}],
+            "matchConditions": [{"name": "of-the-application", "expression": condition}],
             "reinvocationPolicy": "Never",
         }
-        policies.append({**about, "kind": KIND, "spec": {**spec, "mutations": [*changes, *marks]}})
-        policies.append({**about, "kind": f"{KIND}Binding", "spec": {"policyName": name}})
+        policies.append({**header, "kind": KIND, "spec": {**spec, "mutations": [*changes, *marks]}})
+        policies.append({**header, "kind": f"{KIND}Binding", "spec": {"policyName": name}})
     return policies
 
 

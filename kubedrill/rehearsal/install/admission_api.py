@@ -8,7 +8,9 @@ from kubedrill.config.spec import ClusterSpec
 GROUP = "admissionregistration.k8s.io"
 KIND = "MutatingAdmissionPolicy"
 # The first Kubernetes with the policy, with its beta version, and with it switched on.
-_ALPHA, _BETA, _STABLE = (1, 32), (1, 34), (1, 36)
+_ALPHA = (1, 32)
+_BETA = (1, 34)
+_STABLE = (1, 36)
 
 
 def choose_version(spec: ClusterSpec) -> str:

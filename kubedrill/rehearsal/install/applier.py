@@ -1,4 +1,4 @@
-"""Prepare a rehearsal's cluster for manifests, install them, and leave their removal on a stack."""
+"""Prepare a rehearsal's cluster for manifests, install them, and register their removal."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _NEEDS_FAILED = "this belongs to --needs, so your application was not installed"
 
 
 class Applier:
-    """Installs sets of manifests one after another, and leaves their removal on a stack."""
+    """Installs sets of manifests one after another. The ExitStack `undo` gets their removal."""
 
     def __init__(
         self, lab: Lab, site: Site, undo: contextlib.ExitStack, plan: RehearsalPlan, *, stays: bool
@@ -79,29 +79,33 @@ class Applier:
     ) -> Deployer:
         """Prepare the cluster for all versions of an application, and install the first."""
         with_chart = [version.manifests for version in versions if version.manifests.chart]
-        written = [item for found in with_chart for item in found.with_later_hooks().placed]
-        written = [item for item in written if item.is_of_chart]
-        fakes = guards.list_fake_crds(guards.lacking_crds(written, self._list_groups()))
+        chart_objects: list[Located] = []
+        for manifests in with_chart:
+            chart_objects += [
+                item for item in manifests.with_later_hooks().placed if item.is_of_chart
+            ]
+        without_crd = guards.lacking_crds(chart_objects, self._list_groups())
+        fake_crds = guards.list_fake_crds(without_crd)
         helm = self._prepare_helm(versions, name)
-        created = [claim for version in versions for claim in version.manifests.claims()]
-        created += helm.list_records() if helm else []
+        created_later = [claim for version in versions for claim in version.manifests.claims()]
+        created_later += helm.list_records() if helm else []
         # A chart's own StorageClass is not among the fitted objects if a cloud has its driver.
-        created += [stub_of(item) for item in written if item["kind"] == "StorageClass"]
+        created_later += [stub_of(item) for item in chart_objects if item["kind"] == "StorageClass"]
         objects = [item for version in versions for item in version.objects]
-        everything = self._reserve([*fakes, *objects], created, written, helm)
+        everything = self._reserve([*fake_crds, *objects], created_later, chart_objects, helm)
         self._prepare_cluster(fitted)
-        mutations = admission.list_mutations(written, fitted, self._site.images)
-        if written and mutations:
+        mutations = admission.list_mutations(chart_objects, fitted, self._site.images)
+        if chart_objects and mutations:
             # In a user's cluster, `everything` lacks the namespaces that were there before.
-            spaces = {item.name for item in everything if item["kind"] == "Namespace"}
-            scope = admission.Scope(written, spaces)
+            own_namespaces = {item.name for item in everything if item["kind"] == "Namespace"}
+            scope = admission.Scope(chart_objects, own_namespaces)
             self._undo.enter_context(
                 admission.adapting(self._lab, self._site, mutations, scope, stays=self._stays)
             )
         if helm and with_chart and not self._stays:
             self._undo.callback(helm.uninstall)
         foundations = guards.list_foundations(
-            filter(is_foundation, everything), written, versions[0].objects
+            filter(is_foundation, everything), chart_objects, versions[0].objects
         )
         deployer = Deployer(self._lab, self.apply, helm, versions)
         deployer.install(start, versions[0], foundations)
@@ -159,7 +163,10 @@ class Applier:
         return objects
 
     def _list_releases(self, helm: Helm) -> set[ObjectKey]:
-        """A release of the user's may have lost its first records, and have other objects."""
+        """Return the key of a Helm release of the same name, if the cluster has one.
+
+        Such a release may have lost its first records, and have other objects than ours.
+        """
         path = f"/api/v1/namespaces/{helm.namespace}/secrets"
         selector = f"owner=helm,name={helm.name}"
         records = self._lab.read(lambda: self._lab.api.items(path, labelSelector=selector))

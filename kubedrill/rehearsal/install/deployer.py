@@ -17,8 +17,8 @@ from kubedrill.rehearsal.plan.manifests import Manifests, stub_of
 from kubedrill.scenario.lab import Lab
 
 _CRD = "CustomResourceDefinition"
-_FIRST = ("Namespace", _CRD, "PriorityClass", "StorageClass")
-_SHRINKS = "field can not be less than"
+_KINDS_APPLIED_FIRST = ("Namespace", _CRD, "PriorityClass", "StorageClass")
+_CANNOT_SHRINK = "field can not be less than"
 
 
 class FittedVersion(NamedTuple):
@@ -50,7 +50,9 @@ class Deployer:
         self._beside_charts: set[tuple[str, ...]] = set()
         for manifests, objects in versions:
             if manifests.chart:
-                self._beside_charts.update(key_of(item) for item in objects if not _is_charts(item))
+                self._beside_charts.update(
+                    key_of(item) for item in objects if not _belongs_to_chart(item)
+                )
 
     def install(
         self, start: Startup, version: FittedVersion, foundations: Sequence[Located]
@@ -66,20 +68,26 @@ class Deployer:
         self._apply_crds_first([*first, *early])
         if self._helm:
             self._lab.note(self._helm.describe())
-            self._run_helm(start, "install", self._use(self._helm, version))
+            self._run_helm(start, "install", self._list_helm_arguments(self._helm, version))
         self._apply(late)
 
     def _leave_namespaces_to_chart(
         self, helm: Helm, version: FittedVersion, foundations: Sequence[Located]
     ) -> list[Located]:
-        """Helm needs the namespace of its release first, even if the chart has it."""
-        own = {item.name for item in version.objects if _is_namespace(item) and _is_charts(item)}
-        needed = {item["metadata"]["namespace"] for item in self._list_for_kubectl(version)[0]}
+        """Return the foundations to apply before Helm, without the namespaces that it creates.
+
+        Helm needs the namespace of its release first, even if the chart has it.
+        """
+        chart_namespaces = {
+            item.name for item in version.objects if _is_namespace(item) and _belongs_to_chart(item)
+        }
+        early, _ = self._list_for_kubectl(version)
+        needed_namespaces = {item["metadata"]["namespace"] for item in early}
         first = []
         for item in foundations:
-            if not _is_namespace(item) or item.name not in own:
+            if not _is_namespace(item) or item.name not in chart_namespaces:
                 first.append(item)
-            elif item.name in (helm.namespace, *needed):
+            elif item.name in (helm.namespace, *needed_namespaces):
                 first.append(item.like(helm.adopt(item)))
         return first
 
@@ -92,7 +100,7 @@ class Deployer:
         is_back: bool,
         meanwhile: Callable[[], None],
     ) -> None:
-        """Go to another version. `meanwhile` is called at each look while Helm runs."""
+        """Go to another version. `meanwhile` is called at each poll while Helm runs."""
         self._delete([item for item in present.objects if _is_short_lived(item)], wait=True)
         early, late = self._list_for_kubectl(wanted)
         if not self._helm:
@@ -101,7 +109,9 @@ class Deployer:
         if self._helm and is_back:
             self._run_helm(start, "rollback", ["--", self._helm.name, "1"], meanwhile)
         elif self._helm:
-            self._run_helm(start, "upgrade", self._use(self._helm, wanted), meanwhile)
+            self._run_helm(
+                start, "upgrade", self._list_helm_arguments(self._helm, wanted), meanwhile
+            )
         self._apply(late)
         staying = set(map(key_of, wanted.objects))
         applied = [item for part in self._list_for_kubectl(present) for item in part]
@@ -112,34 +122,35 @@ class Deployer:
         if self._helm is None or item.is_derived or item.file == OF_KUBEDRILL:
             return False
         if version.manifests.chart:
-            return _is_charts(item)
+            return _belongs_to_chart(item)
         # Helm takes only the CRDs of templates for a part of a release.
         is_beside = item["kind"] == _CRD and "/templates/" not in item.template
         return not (is_beside or is_foundation(item) or key_of(item) in self._beside_charts)
 
     def _list_for_kubectl(self, version: FittedVersion) -> tuple[list[Located], list[Located]]:
         """Return the objects to apply before Helm, and those that need a CRD from Helm."""
-        of_helm = [item for item in version.objects if self._is_for_helm(item, version)]
-        later_kinds = charts.list_custom_versions(of_helm)
+        helm_objects = [item for item in version.objects if self._is_for_helm(item, version)]
+        later_kinds = charts.list_custom_versions(helm_objects)
         early: list[Located] = []
         late: list[Located] = []
         for item in version.objects:
             if not is_foundation(item) and not self._is_for_helm(item, version):
-                is_late = f"{item['apiVersion']}/{item['kind']}" in later_kinds
-                (late if is_late else early).append(item)
+                if f"{item['apiVersion']}/{item['kind']}" in later_kinds:
+                    late.append(item)
+                else:
+                    early.append(item)
         return early, late
 
-    def _use(self, helm: Helm, version: FittedVersion) -> list[str]:
+    def _list_helm_arguments(self, helm: Helm, version: FittedVersion) -> list[str]:
         manifests = version.manifests
         if manifests.chart:
             return helm.use_chart(manifests.chart, manifests.fixes)
-        return helm.use_objects(
-            [item for item in version.objects if self._is_for_helm(item, version)]
-        )
+        objects = [item for item in version.objects if self._is_for_helm(item, version)]
+        return helm.use_objects(objects)
 
     def _apply_crds_first(self, objects: Sequence[Located]) -> None:
-        first = [item for item in objects if item["kind"] in _FIRST]
-        others = [item for item in objects if item["kind"] not in _FIRST]
+        first = [item for item in objects if item["kind"] in _KINDS_APPLIED_FIRST]
+        others = [item for item in objects if item["kind"] not in _KINDS_APPLIED_FIRST]
         if any(item["kind"] == _CRD for item in first):
             self._apply(first)
             first = []
@@ -166,7 +177,7 @@ class Deployer:
         result = running.result()
         if result.status:
             why = refusals.describe(result.stderr.splitlines())
-            if verb == "rollback" and _SHRINKS in why:
+            if verb == "rollback" and _CANNOT_SHRINK in why:
                 why += "; a claim that has grown cannot shrink again, in production either"
             raise Unmet(f"{command} failed: {why}")
 
@@ -186,7 +197,7 @@ def _is_namespace(item: Located) -> bool:
     return bool(item["kind"] == "Namespace")
 
 
-def _is_charts(item: Located) -> bool:
+def _belongs_to_chart(item: Located) -> bool:
     """Return whether Helm creates an object when it gets the chart."""
     return (item.is_of_chart or item.file == component.FILE_OF_NEW) and not item.is_derived
 

@@ -1,6 +1,6 @@
 """Give manifests what production has and a rehearsal's cluster lacks. Pure.
 
-That is the labels of node pools, priority classes, storage classes, and room for large requests.
+These are the labels of node pools, priority classes, storage classes, and room for large requests.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _LOCAL_PROVISIONERS = (storage.PROVISIONER, "kubernetes.io/no-provisioner")
 # Only objects of these kinds have keys such as nodeSelector that are no settings of pods.
 _DEFINITIONS = ("CustomResourceDefinition", "ConfigMap", "Secret")
 # The share of a worker that Kubernetes' own pods leave.
-_USABLE = 0.8
+_USABLE_SHARE = 0.8
 # The unit in which a lowered request is written, and its size.
 UNITS = {"cpu": ("m", 1e-3), "memory": ("Mi", 2.0**20)}
 _Fields = dict[str, Any]
@@ -96,22 +96,22 @@ def spare_from_events(objects: Sequence[Located]) -> list[Located]:
                 pod["tolerations"] = [*(pod.get("tolerations") or ()), toleration]
                 pod.pop("affinity", None)
                 pod.pop("topologySpreadConstraints", None)
-                for resources in _find(pod, "resources", dict):
+                for resources in _find_values(pod, "resources", dict):
                     resources["requests"] = {"cpu": "0", "memory": "0"}
     return spared
 
 
-def _find(value: object, key: str, kind: type) -> Iterator[Any]:
+def _find_values(value: object, key: str, kind: type) -> Iterator[Any]:
     """Yield the values of a key at any depth, since a custom object may have pods anywhere."""
     if isinstance(value, list):
         for entry in value:
-            yield from _find(entry, key, kind)
+            yield from _find_values(entry, key, kind)
     elif isinstance(value, dict) and value.get("kind") not in _DEFINITIONS:
         for name, inner in value.items():
             if name == key and isinstance(inner, kind):
                 yield inner
             else:
-                yield from _find(inner, key, kind)
+                yield from _find_values(inner, key, kind)
 
 
 def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
@@ -122,20 +122,20 @@ def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
         item for item in fitted.objects if item["kind"] != "DaemonSet" or key_of(item) in serving
     ]
     for item in items:
-        for selector in _find(item, "nodeSelector", dict):
+        for selector in _find_values(item, "nodeSelector", dict):
             for key, value in selector.items():
                 if isinstance(value, str):
                     (selector[key],) = labels.provide(key, [value])
-        for terms in _find(item, "nodeSelectorTerms", list):
+        for terms in _find_values(item, "nodeSelectorTerms", list):
             labels.provide_one_of(terms)
     for item in items:
-        for terms in _find(item, "nodeSelectorTerms", list):
+        for terms in _find_values(item, "nodeSelectorTerms", list):
             _drop_exclusions(fitted, item, terms)
 
 
 def _drop_exclusions(fitted: Fit, item: Located, terms: Sequence[object]) -> None:
     """Let pods that avoid a node pool run on the workers, although all have its label now."""
-    for expressions in _find(terms, "matchExpressions", list):
+    for expressions in _find_values(terms, "matchExpressions", list):
         for expression in expressions:
             if _excludes(expression, fitted.labels):
                 # A term without any expression would match no node.
@@ -165,8 +165,11 @@ class _NodeLabels:
     def provide_one_of(self, terms: Sequence[object]) -> None:
         """Make the first term of a node affinity match, unless one of them does."""
         alternatives = [list(_list_demands(term)) for term in terms]
-        if not alternatives or any(all(map(self._is_met, demands)) for demands in alternatives):
+        if not alternatives:
             return
+        for demands in alternatives:
+            if all(map(self._is_met, demands)):
+                return
         for demand in alternatives[0]:
             if demand["operator"] == "In":
                 demand["values"] = self.provide(demand["key"], demand["values"])
@@ -195,7 +198,9 @@ class _NodeLabels:
 
     def _is_met(self, demand: _Fields) -> bool:
         present = set(self._list_values(demand["key"]))
-        return bool(present if demand["operator"] == "Exists" else present & set(demand["values"]))
+        if demand["operator"] == "Exists":
+            return bool(present)
+        return not present.isdisjoint(demand["values"])
 
     def _list_values(self, key: str) -> list[str]:
         """Return the values of a label, those of workers first."""
@@ -205,7 +210,7 @@ class _NodeLabels:
 
 def _list_demands(term: object) -> Iterator[_Fields]:
     """Yield the expressions of a term that need a label. The others hold without one."""
-    for expressions in _find(term, "matchExpressions", list):
+    for expressions in _find_values(term, "matchExpressions", list):
         for expression in expressions:
             match expression:
                 case {"key": str(), "operator": "Exists"}:
@@ -219,7 +224,7 @@ def _find_missing(fitted: Fit, key: str, known: Collection[str]) -> dict[str, Lo
     """Return the unknown names that objects have under a key, each with the first such object."""
     missing: dict[str, Located] = {}
     for item in fitted.objects:
-        for name in _find(item, key, str):
+        for name in _find_values(item, key, str):
             if name and name not in known:
                 missing.setdefault(name, item)
     return missing
@@ -230,38 +235,38 @@ def _names_of(fitted: Fit, kind: str) -> list[str]:
 
 
 def _add_priority_classes(fitted: Fit, offer: Offer) -> None:
-    known = [*offer.priority_classes, *_names_of(fitted, "PriorityClass")]
-    for name, user in _find_missing(fitted, "priorityClassName", known).items():
-        about = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
-        fitted.objects.insert(0, user.like({**about, "metadata": _metadata(name), "value": 0}))
+    known_names = [*offer.priority_classes, *_names_of(fitted, "PriorityClass")]
+    for name, user in _find_missing(fitted, "priorityClassName", known_names).items():
+        header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
+        fitted.objects.insert(0, user.like({**header, "metadata": _metadata(name), "value": 0}))
         fitted.lines.append(f"the PriorityClass {name} is created, with the usual priority")
 
 
 def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
     own_drivers = [*_LOCAL_PROVISIONERS, *_names_of(fitted, "CSIDriver")]
-    of_a_cloud = {}
+    cloud_classes = {}
     for item in fitted.objects:
         if item["kind"] == "StorageClass" and item.get("provisioner") not in own_drivers:
-            of_a_cloud[item.name] = item
-    fitted.of_a_cloud += of_a_cloud
-    fitted.objects = [item for item in fitted.objects if item not in of_a_cloud.values()]
-    known = [*offer.storage_classes, *_names_of(fitted, "StorageClass")]
+            cloud_classes[item.name] = item
+    fitted.of_a_cloud += cloud_classes
+    fitted.objects = [item for item in fitted.objects if item not in cloud_classes.values()]
+    known_names = [*offer.storage_classes, *_names_of(fitted, "StorageClass")]
     for volume in fitted.objects:
         if volume["kind"] == "PersistentVolume":  # its claims need no class
-            known += _find(volume, "storageClassName", str)
-    for name, user in _find_missing(fitted, "storageClassName", known).items():
-        local: _Fields = storage.storage_class(name, default=False)
-        local["metadata"] |= _metadata(name)
-        fitted.objects.insert(0, user.like(local))
+            known_names += _find_values(volume, "storageClassName", str)
+    for name, user in _find_missing(fitted, "storageClassName", known_names).items():
+        local_class: _Fields = storage.storage_class(name, default=False)
+        local_class["metadata"] |= _metadata(name)
+        fitted.objects.insert(0, user.like(local_class))
         fitted.lines.append(f"the StorageClass {name} gives directories of nodes")
-        of_a_cloud.pop(name, None)
-    for name, item in of_a_cloud.items():
+        cloud_classes.pop(name, None)
+    for name, item in cloud_classes.items():
         fate = "gives directories of nodes" if item.is_of_chart else "is left out"
         fitted.lines.append(f"the StorageClass {name} {fate}: the cluster lacks its driver")
 
 
 def _metadata(name: str) -> _Fields:
-    """The API ignores the namespace of a class, but all placed objects have one."""
+    """Return a class's metadata. The API ignores its namespace, but all placed objects have one."""
     return {"name": name, "namespace": "default"}
 
 
@@ -270,12 +275,13 @@ def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str)
     total = 0.0
     largest = 0.0
     for item in fitted.objects:
-        per_pod = sum(_requested(part, resource) for part in _find(item, "resources", dict))
+        per_pod = sum(_requested(part, resource) for part in _find_values(item, "resources", dict))
         total += per_pod * _count_pods(item, inventory, len(offer.workers))
         largest = max(largest, per_pod)
-    per_worker = _USABLE * offer.room[resource]
+    per_worker = _USABLE_SHARE * offer.room[resource]
     if not largest:
         return 1
+    # During a rollout, each pod may be there twice.
     factor = per_worker / (2 * largest)
     if total:
         factor = min(factor, per_worker * (len(offer.workers) - 1) / (2 * total))
@@ -284,7 +290,7 @@ def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str)
 
 def _lower_requests(fitted: Fit, resource: str, factor: float) -> None:
     unit, size = UNITS[resource]
-    for resources in _find(fitted.objects, "resources", dict):
+    for resources in _find_values(fitted.objects, "resources", dict):
         requested = _requested(resources, resource)
         if requested:
             lowered = f"{max(1, int(requested * factor / size))}{unit}"
@@ -295,7 +301,7 @@ def _lower_requests(fitted: Fit, resource: str, factor: float) -> None:
 
 
 def _requested(resources: Object, resource: str) -> float:
-    """Without a request, the API copies the limit."""
+    """Return a container's request of a resource. Without a request, the API copies the limit."""
     for part in ("requests", "limits"):
         amounts = resources.get(part) or {}
         if not isinstance(amounts, dict):
@@ -311,4 +317,4 @@ def _count_pods(item: Located, inventory: Inventory, workers: int) -> int:
     for workload in inventory.workloads:
         if key_of(workload.item) == key_of(item):
             return max(workload.replicas, workload.fewest)
-    return max(_find(item, "replicas", int), default=1)
+    return max(_find_values(item, "replicas", int), default=1)

@@ -1,4 +1,7 @@
-"""Open the doors of an application: start Traefik if it has no controller, and try each route."""
+"""Try each route of an application, and start Traefik if it brings no controller.
+
+A "door" is a `PlannedRoute`: one rule of a route, with the controller through which it is called.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ _ARGUMENTS = (
     "--log.level=ERROR",
 )
 # Seconds in which a controller must start, and learn the routes.
-_OPENS = 30
+_START_SECONDS = 30
 _NOT_FOUND = 404
 _SERVER_ERROR = 500
 
@@ -66,28 +69,28 @@ def open_doors(
     """
     node = adjustments.find_spared_node(lab)
     notes = []
-    of_traefik = [door for door in doors if door.needs_traefik]
+    traefik_doors = [door for door in doors if door.needs_traefik]
     try:
-        if of_traefik:
+        if traefik_doors:
             conda_tools.send("traefik", traefik.BINARY, [node], site.console)
             notes.append("Traefik serves your routes, without their annotations and filters")
     except BuildFailed as error:
         notes.append(f"routes without a controller are not measured: {error.what}")
         doors = [door for door in doors if not door.needs_traefik]
-        of_traefik = []
+        traefik_doors = []
     if not doors:
         yield Rows(notes=tuple(notes))
         return
-    objects = objects_for(of_traefik, node.name)
+    objects = objects_for(traefik_doors, node.name)
     if has_rules:
         objects = [item for item in objects if item["kind"] != "Ingress"]
     with adjustments.add_objects(lab, site.console, objects):
         statuses = _try_doors(lab, site, doors, wanted)
         pairs = zip(doors, statuses, strict=True)
-        secured = [door.over_tls() if seen.is_redirected else door for door, seen in pairs]
-        if secured != list(doors):
-            statuses = _try_doors(lab, site, secured, wanted)
-        rows = judge_doors(secured, statuses, wanted)
+        tls_doors = [door.over_tls() if codes.is_redirected else door for door, codes in pairs]
+        if tls_doors != list(doors):
+            statuses = _try_doors(lab, site, tls_doors, wanted)
+        rows = judge_doors(tls_doors, statuses, wanted)
         yield replace(rows, notes=(*notes, *rows.notes))
 
 
@@ -134,8 +137,8 @@ def copy_rule(door: PlannedRoute, number: int) -> dict[str, Any]:
         "namespace": backend.namespace,
         "annotations": {"kubernetes.io/ingress.class": TRAEFIK},
     }
-    about = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata}
-    return {**about, "spec": {"rules": [rule]}}
+    header = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata}
+    return {**header, "spec": {"rules": [rule]}}
 
 
 def _try_doors(
@@ -147,31 +150,24 @@ def _try_doors(
     for door in doors:
         requests.append(_request(door, door.controller, door.port, wanted))
         requests.append(_request(door, door.backend, door.backend_port, wanted))
-    curl = (
-        "exec",
-        "--stdin",
-        f"--namespace={manifest.NAMESPACE}",
-        TRAEFIK,
-        "--",
-        "curl",
-        "-K",
-        "-",
-    )
+    kubectl_exec = ("exec", "--stdin", f"--namespace={manifest.NAMESPACE}", TRAEFIK)
+    curl = (*kubectl_exec, "--", "curl", "-K", "-")
 
     def send() -> list[Statuses]:
         with site.console.keeping_no_commands():  # a header may hold a token
             lines = lab.kubectl(*curl, stdin="next\n".join(requests), check=False).stdout.split()
         codes = [int(line) for line in lines if line.isdecimal()]
         if len(codes) == len(requests):
+            # Each door has two requests: through its controller, and to its Service.
             statuses[:] = map(Statuses, codes[::2], codes[1::2])
         return statuses
 
-    def all_work(found: Sequence[Statuses]) -> CheckResult:
-        pairs = zip(doors, found, strict=True)
-        return all(_is_final(door, seen, wanted) for door, seen in pairs), ""
+    def all_work(newest: Sequence[Statuses]) -> CheckResult:
+        pairs = zip(doors, newest, strict=True)
+        return all(_is_final(door, status_pair, wanted) for door, status_pair in pairs), ""
 
     with contextlib.suppress(TimedOut):  # `judge_doors` tells of each door that does not work
-        lab.expect_quietly(send, all_work, within=_OPENS, every=0.1)
+        lab.expect_quietly(send, all_work, within=_START_SECONDS, every=0.1)
     return statuses
 
 
@@ -222,16 +218,18 @@ def judge_doors(
     working = []
     expected = []
     notes = []
-    for door, seen in zip(doors, statuses, strict=True):
-        if _works(door, seen, wanted):
+    for door, codes in zip(doors, statuses, strict=True):
+        if _works(door, codes, wanted):
             working.append(door)
-            expected.append(0 if routing.probe_of(door, wanted).is_good(seen.door) else seen.door)
-        elif min(seen) >= _SERVER_ERROR:
+            is_good = routing.probe_of(door, wanted).is_good(codes.door)
+            expected.append(0 if is_good else codes.door)
+        elif min(codes) >= _SERVER_ERROR:
             raise Unmet(
-                f"before any fault, {door.backend} responds to {door.name} with {seen.direct}"
+                f"before any fault, {door.backend} responds to {door.name} with {codes.direct}"
             )
         else:
-            at_door, direct = (status or "no response" for status in seen)
+            at_door = codes.door or "no response"
+            direct = codes.direct or "no response"
             why = f"its controller gives {at_door}, and {door.backend} itself {direct}"
             notes.append(f"the route {door.name} is not measured: before any fault, {why}")
     return replace(routing.rows_of(working, wanted, expected), notes=tuple(notes))

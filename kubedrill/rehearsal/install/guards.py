@@ -76,7 +76,7 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     for (group, kind), names in versions.items():
         plural = name_resource(kind)
-        served = [
+        served_versions = [
             {"name": name, "served": True, "storage": number == 0, "schema": schema}
             for number, name in enumerate(names)
         ]
@@ -85,8 +85,8 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
         # The groups of k8s.io need this annotation.
         annotations = {"api-approved.kubernetes.io": "unapproved, a fake of kubedrill's"}
         metadata = {"name": f"{plural}.{group}", "namespace": "default", "annotations": annotations}
-        about = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
-        content = {**about, "metadata": metadata, "spec": {**spec, "versions": served}}
+        header = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+        content = {**header, "metadata": metadata, "spec": {**spec, "versions": served_versions}}
         crds.append(left_out[0].like(content))
     return crds
 
@@ -99,10 +99,10 @@ def list_foundations(
     Args:
         first: the objects of the first version. The deployer decides on their namespaces.
     """
-    of_helm = {(item["kind"], item.name) for item in of_charts}
-    of_helm -= {("Namespace", item.name) for item in first if item["kind"] == "Namespace"}
+    created_by_helm = {(item["kind"], item.name) for item in of_charts}
+    created_by_helm -= {("Namespace", item.name) for item in first if item["kind"] == "Namespace"}
     foundations = {(item["kind"], item.name): item for item in candidates}
-    return [item for key, item in foundations.items() if key not in of_helm]
+    return [item for key, item in foundations.items() if key not in created_by_helm]
 
 
 def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:
@@ -137,8 +137,10 @@ def require_no_conflict(existing: Collection[ObjectKey], of_charts: Sequence[Loc
     Raises:
         Inconclusive: a rehearsal would replace one of the user's objects.
     """
-    owned = [item.name for item in of_charts if item["kind"] == "Namespace"]
-    conflicts = sorted(key for key in existing if key.kind != "Namespace" or key.name in owned)
+    chart_namespaces = [item.name for item in of_charts if item["kind"] == "Namespace"]
+    conflicts = sorted(
+        key for key in existing if key.kind != "Namespace" or key.name in chart_namespaces
+    )
     if conflicts:
         names = ", ".join(f"{key.kind} {key.name}" for key in conflicts[:_NAMED_AT_MOST])
         raise Inconclusive(

@@ -43,7 +43,7 @@ _PLUGIN = """\
 
 
 class Helm:
-    """One release.
+    """Runs Helm for one release.
 
     Args:
         directory: a private one, for the kubeconfig and other files of Helm.
@@ -63,7 +63,7 @@ class Helm:
 
     @cached_property
     def version(self) -> str:
-        """Such as '4.2.0'."""
+        """Helm's version, such as '4.2.0'."""
         text = rendering.run_helm(["version", "--template={{.Version}}"], "Helm has no version")
         return text.strip().removeprefix("v").partition("+")[0]
 
@@ -78,14 +78,14 @@ class Helm:
         return [stub("v1", "Secret", name, self.namespace) for name in names]
 
     def adopt(self, item: Object) -> Object:
-        """Return the name of an object with the marks by which Helm takes it for its own."""
+        """Return a stub of an object with the label and annotations that make Helm own it."""
         annotations = {
             "meta.helm.sh/release-name": self.name,
             "meta.helm.sh/release-namespace": self.namespace,
         }
         marks = {"labels": {"app.kubernetes.io/managed-by": "Helm"}, "annotations": annotations}
-        named = stub(item["apiVersion"], item["kind"], item["metadata"]["name"])
-        return {**named, "metadata": {**named["metadata"], **marks}}
+        adopted = stub(item["apiVersion"], item["kind"], item["metadata"]["name"])
+        return {**adopted, "metadata": {**adopted["metadata"], **marks}}
 
     def use_chart(self, chart: HelmChart, fixes: Mapping[str, str]) -> list[str]:
         """Return the arguments of `install` and `upgrade` for a chart.

@@ -18,7 +18,7 @@ def describe(lines: Sequence[str]) -> str:
     for line in lines:
         if line.startswith(_NOISE) or line.endswith("error when applying patch:") or not line:
             continue
-        found = [match[0] for match in _REASON.finditer(line)]
-        for reason in found or [line.removeprefix("Error: ")]:
+        matches = [match[0] for match in _REASON.finditer(line)]
+        for reason in matches or [line.removeprefix("Error: ")]:
             reasons.append(_VALUE.sub("", reason)[:_LONGEST])
     return "; ".join(dict.fromkeys(reasons)) or "no reason was given"

@@ -32,9 +32,9 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.user_services.diagnosis import PROBES
 
 # Seconds in which requests must succeed once all pods are ready.
-_RESPONDS = 10
+_RESPOND_SECONDS = 10
 # Seconds for which the clients go on after a release has failed.
-_AFTERWARDS = 4
+_SECONDS_AFTER_FAILURE = 4
 
 
 class OldVersionFailed(Inconclusive):
@@ -60,7 +60,8 @@ class Release:
 
     def install_old(self) -> tuple[Application, Startup]:
         """Install the old version, and wait until it is ready. Raise Inconclusive if it is not."""
-        old, new = self._old, self._new
+        old = self._old
+        new = self._new
         start = Startup(self._lab, self._application, old.objects, OLD_FAILED, OldVersionFailed)
         old = old._replace(objects=[*old.objects, *self._copy_routes(is_old=True)])
         new = new._replace(objects=[*new.objects, *self._copy_routes(is_old=False)])
@@ -84,37 +85,41 @@ class Release:
         self, situation: str, *, is_back: bool, retired: Sequence[str]
     ) -> Iterator[EventPart]:
         lab = self._lab
-        part = EventPart(
-            situation, lab.now(), tuple(row.name for row in self._application.rows.all)
-        )
+        all_rows = tuple(row.name for row in self._application.rows.all)
+        part = EventPart(situation, lab.now(), all_rows)
         witness = Witness(lab, self._application, part)
         before = release_damage.read(lab)
         self._original = self._original or before
         yield part
-        wanted = (self._old if is_back else self._new).objects
-        start = Startup(
-            lab, self._application, wanted, "" if is_back else self._excuse, witness=witness.look
-        )
+        target = self._old if is_back else self._new
+        excuse = "" if is_back else self._excuse
+        start = Startup(lab, self._application, target.objects, excuse, witness=witness.look)
         try:
             with start.blaming():
                 self._change(start, is_back=is_back)
             start.await_workloads(needs_pods=False)
         except Unmet:
-            lab.hold(_AFTERWARDS)
+            lab.hold(_SECONDS_AFTER_FAILURE)
             witness.look()
             raise
         self._application.await_old_pods()
-        if harms := release_damage.list_harms(self._original, before, release_damage.read(lab)):
+        harms = release_damage.list_harms(self._original, before, release_damage.read(lab))
+        if harms:
             texts = [harm.text for harm in harms]
             lab.say("; ".join(texts))
             keys = [key for harm in harms for key in harm.keys]
             raise Unsettled("; ".join(texts[:3]), EventFailure.HARMED, harms=keys)
+        self._await_responses(witness, retired)
+
+    def _await_responses(self, witness: Witness, retired: Sequence[str]) -> None:
+        """Wait until the requests of all rows but the retired ones succeed, or raise Unsettled."""
+        lab = self._lab
 
         def list_awaited() -> list[str]:
             return [row for row in witness.look() if row not in retired]
 
         with contextlib.suppress(TimedOut):
-            lab.expect_quietly(list_awaited, lambda rows: (not rows, ""), within=_RESPONDS)
+            lab.expect_quietly(list_awaited, lambda rows: (not rows, ""), within=_RESPOND_SECONDS)
             return
         failing = list_awaited()
         if failing:
@@ -143,18 +148,18 @@ class Release:
         """Return a text that changes with the user's own routes."""
         stubs = [stub_of(route) for route in version.manifests.inventory.routes]
         flags = ("--ignore-not-found", "--no-headers", "--output=custom-columns=:spec", "-f", "-")
-        return self._lab.kubectl(
-            "get", *flags, stdin=adjustments.as_yaml(stubs), check=False
-        ).stdout
+        result = self._lab.kubectl("get", *flags, stdin=adjustments.as_yaml(stubs), check=False)
+        return result.stdout
 
     def _fit(self) -> fitting.Fit:
         """Adapt both versions alike. Any difference would restart pods that a release does not."""
-        old, new = self._plan.manifests, self._upgrade.manifests
-        old_objects, old_lacks = self._installer.select(old.with_later_hooks())
-        new_objects, new_lacks = self._installer.select(new.with_later_hooks())
+        old = self._plan.manifests
+        new = self._upgrade.manifests
+        old_objects, old_left_out = self._installer.select(old.with_later_hooks())
+        new_objects, new_left_out = self._installer.select(new.with_later_hooks())
         # The old version has shown that the application runs without what both lack.
-        dispensable = set(map(key_of, old_lacks))
-        added = [item for item in new_lacks if key_of(item) not in dispensable]
+        dispensable = set(map(key_of, old_left_out))
+        added = [item for item in new_left_out if key_of(item) not in dispensable]
         self._excuse = guards.find_excuse(added)
         for item in old_objects:
             item.is_old = True
@@ -162,9 +167,9 @@ class Release:
         return fitting.fit([*old_objects, *new_objects], old.inventory, offer)
 
     def _select(self, manifests: Manifests, *, is_old: bool) -> FittedVersion:
-        own = [item for item in self._fitted.objects if item.is_old == is_old]
-        admissions = filter(None, map(_admit_probes, own))
-        return FittedVersion(manifests, [*own, *admissions])
+        version_objects = [item for item in self._fitted.objects if item.is_old == is_old]
+        admissions = filter(None, map(_admit_probes, version_objects))
+        return FittedVersion(manifests, [*version_objects, *admissions])
 
     def _copy_routes(self, *, is_old: bool) -> list[Located]:
         """Return the routes of kubedrill's Traefik for one version."""

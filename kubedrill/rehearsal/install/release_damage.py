@@ -85,37 +85,41 @@ def _list_losses(
         is_accepted = "lost-data" in listed_rules(item, ACCEPT)
         if is_fleeting or is_accepted or (kind, name) not in original.lasting:
             continue
-        now = after.lasting.get((kind, name))
-        if now is None or now["metadata"]["uid"] != item["metadata"]["uid"]:
-            fate = "is gone" if now is None else "was made anew"
+        current = after.lasting.get((kind, name))
+        if current is None or current["metadata"]["uid"] != item["metadata"]["uid"]:
+            fate = "is gone" if current is None else "was made anew"
             text = f"the {kind} {name} {fate}, and {_LOSSES[kind]} is lost"
             yield ReleaseDamage(text, (f"{kind} {name}: lost",))
 
 
 def _list_changed_secrets(before: StoredState, after: StoredState) -> Iterator[ReleaseDamage]:
-    """The kubelet renews mounted files, so those count only if they hold a password."""
+    """Yield each Secret that changed while a pod went on running with its old value."""
     old_data = {named(secret): secret.get("data") or {} for secret in before.secrets}
     old_pods = {pod["metadata"]["uid"] for pod in before.pods}
-    staying = [pod for pod in after.pods if pod["metadata"]["uid"] in old_pods]
+    surviving_pods = [pod for pod in after.pods if pod["metadata"]["uid"] in old_pods]
     for secret in after.secrets:
-        old, new = old_data.get(named(secret), {}), secret.get("data") or {}
+        old = old_data.get(named(secret), {})
+        new = secret.get("data") or {}
         changed = [key for key in old if new.get(key) != old[key]]
         if not changed or "new-password" in listed_rules(secret, ACCEPT):
             continue
-        for pod in staying:
+        for pod in surviving_pods:
             uses = references.list_uses(pod["spec"]).get(("Secret", secret["metadata"]["name"]), {})
             keys = [key for key in changed if _is_stale(key, uses)]
             if keys and pod["metadata"]["namespace"] == secret["metadata"]["namespace"]:
+                harm_keys = tuple(f"Secret {named(secret)}: {key} changed" for key in keys)
                 text = (
                     f"{', '.join(keys[:3])} of the Secret {named(secret)} changed, while the pod "
                     f"{pod['metadata']['name']} stayed with the old value"
                 )
-                yield ReleaseDamage(
-                    text, tuple(f"Secret {named(secret)}: {key} changed" for key in keys)
-                )
+                yield ReleaseDamage(text, harm_keys)
                 break
 
 
 def _is_stale(key: str, uses: Mapping[str, bool]) -> bool:
+    """Return whether a pod keeps the old value of a Secret's key.
+
+    The kubelet renews mounted files, so those count only if they hold a password.
+    """
     are_fixed = [is_fixed for used, is_fixed in uses.items() if used in ("", key)]
     return any(are_fixed) or (bool(are_fixed) and references.is_password(key))

@@ -27,7 +27,7 @@ from kubedrill.terminal.console import Console
 
 MAX_ZONES = 3
 # Images that are read or loaded at the same time: Docker and tar use one core for each.
-_AT_ONCE = 4
+_PARALLEL_IMAGES = 4
 # A kubelet renews its lease after a quarter of its duration, so it may stall for 6 s before its
 # node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
 TUNED = {
@@ -101,12 +101,15 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         contextlib.closing(pool),
         contextlib.ExitStack() as connections,
     ):
-        with contextlib.ExitStack() as open_files, ThreadPoolExecutor(_AT_ONCE) as background:
-            read = partial(_read_image, console, open_files)
-            # These come first, so that a missing one costs no cluster.
-            images = list(background.map(read, dict.fromkeys(plan.settings.image)))
-            reading = [
-                background.submit(_try_to_read, read, console, name)
+        with (
+            contextlib.ExitStack() as open_files,
+            ThreadPoolExecutor(_PARALLEL_IMAGES) as background,
+        ):
+            read_image = partial(_read_image, console, open_files)
+            # The images of `--image` come first, so that a missing one costs no cluster.
+            images = list(background.map(read_image, dict.fromkeys(plan.settings.image)))
+            exports = [
+                background.submit(_try_to_read, read_image, console, name)
                 for name in _find_in_docker(plan, console, images)
             ]
             cluster = _get_cluster(pool, needs, plan)
@@ -116,14 +119,12 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
                     f"apply the application to {runner.describe_cluster(cluster)}, drain and "
                     "kill its workers, and remove the application"
                 )
-                found = filter(None, (future.result() for future in as_completed(reading)))
-                images = list(
-                    background.map(partial(_load, cluster, console), chain(images, found))
-                )
+                exported = filter(None, (future.result() for future in as_completed(exports)))
+                load_image = partial(_load, cluster, console)
+                images = list(background.map(load_image, chain(images, exported)))
                 if borrowed and images:
-                    loaded_images.remove_replaced(
-                        local_platform(console).provider, cluster, console
-                    )
+                    provider = local_platform(console).provider
+                    loaded_images.remove_replaced(provider, cluster, console)
         yield Site(cluster, console, _names(images), borrowed, keep, is_audited=is_audited)
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
@@ -131,23 +132,27 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
 
 
 def _list_audit_files(spec: ClusterSpec) -> list[File]:
-    """A chart may need admission policies, and a restart for them would be a fault of its own."""
+    """Return the control plane's files for the audit log, with admission policies switched on.
+
+    A chart may need those policies, and a later restart for them would be a fault of its own.
+    """
     flags = admission_api.list_flags(spec) if admission_api.is_off_by_default(spec) else ()
     return audit_log.as_files(spec, flags)
 
 
 def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
-    wanted = plan.kernel_needs()
-    kernel = tuple(dict.fromkeys(chain.from_iterable(wanted.values())))
+    needs_by_event = plan.kernel_needs()
+    kernel = tuple(dict.fromkeys(chain.from_iterable(needs_by_event.values())))
     try:
         return pool.cluster(replace(needs, kernel=kernel))
     except Unsupported as error:
         missing = {lack.need for lack in error.lacks}
-        refused = " and ".join(name for name in wanted if missing.intersection(wanted[name]))
+        refused = [name for name in needs_by_event if missing.intersection(needs_by_event[name])]
+        refused_events = " and ".join(refused)
         raise Unsupported(
-            f"{refused} cannot be played on this host; nothing was installed",
+            f"{refused_events} cannot be played on this host; nothing was installed",
             error.lacks,
-            todo=[*error.todo, f"or remove {refused} from {_list_places(plan)}"],
+            todo=[*error.todo, f"or remove {refused_events} from {_list_places(plan)}"],
         ) from error
 
 
@@ -189,8 +194,8 @@ def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenari
     for drill in plan.drills:
         misfits = drill.lenient().misfits(needs.spec("rehearsal"))
         if misfits:
-            what = f"{drill.name} needs another cluster than the other events"
-            raise InvalidSpec(what, evidence=misfits)
+            problem = f"{drill.name} needs another cluster than the other events"
+            raise InvalidSpec(problem, evidence=misfits)
     return needs
 
 
@@ -202,7 +207,10 @@ def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) 
 def _try_to_read(
     read: Callable[[str], load.Archive], console: Console, image: str
 ) -> load.Archive | None:
-    """Docker may have an image without all its layers, or only for another processor."""
+    """Return an image from Docker, or None if Docker cannot export it.
+
+    Docker may have an image without all its layers, or only for another processor.
+    """
     try:
         return read(image)
     except KubedrillError as error:

@@ -14,12 +14,13 @@ from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
 # Seconds for which a problem may last: a volume or a service account takes some to appear.
-_AT_ONCE = 2
-_USUAL_RETRIES = 6
-_BRIEFLY = 5
-_A_WHILE = 15
+_SHORTEST_PATIENCE = 2
+_SHORT_PATIENCE = 5
+_MEDIUM_PATIENCE = 15
 # The same if a Job or an operator may still create what is missing.
-_LONG = 60
+_LONG_PATIENCE = 60
+# Kubernetes' default for a Job.
+_DEFAULT_BACKOFF_LIMIT = 6
 NEEDS = "to install it first: --needs PATH"
 _ADVICE = {
     "image": "load an image of your own with --image NAME",
@@ -35,7 +36,7 @@ class StartProblem:
     """A reason why a part of the application does not start.
 
     Args:
-        subject: the same as long as the problem lasts.
+        subject: a key that stays the same as long as the problem lasts.
         patience: seconds after which it is final.
         is_own_fault: whether the application is to blame, and not the rehearsal's cluster.
         pods: those whose logs tell more.
@@ -79,7 +80,7 @@ class StartOutlook:
     @property
     def patience(self) -> float:
         """Seconds for which to wait for an object that the files lack."""
-        return _LONG if self.has_creator else _BRIEFLY
+        return _LONG_PATIENCE if self.has_creator else _SHORT_PATIENCE
 
 
 def list_references(pod: Object) -> list[Reference]:
@@ -103,7 +104,7 @@ def find(
     hooks: dict[str, Object] = {}
     for item in items:
         if item["kind"] == "Job":
-            yield from _find_failure(item, pods)
+            yield from _find_job_failure(item, pods)
         if list_hooks(item) and item.get("status", {}).get("phase") == "Failed":
             text = f"the hook Pod {named(item)} failed"
             yield StartProblem(named(item), text, 0, is_own_fault=True, pods=(item,))
@@ -122,17 +123,17 @@ def _blame_order(
     """Yield the problem of a pod, a workload or a hook that lacks an object of the files."""
     kind, _, name = lacking
     is_hook = bool(list_hooks(user))
-    who = f"the {'hook ' if is_hook else ''}{user['kind']} {named(user)}"
+    subject = f"the {'hook ' if is_hook else ''}{user['kind']} {named(user)}"
     why = "Helm has deleted it as a hook, or never created it"
     if is_hook and prospects.is_applying:
         why = "Helm creates it only after that hook, or has deleted it"
     elif prospects.is_applying:  # a later hook may still create it
         return
-    text = f"{who} cannot start without the {kind} {name}, although your files have it: {why}"
-    yield StartProblem(f"{kind} {name}", text, _AT_ONCE, is_own_fault=True)
+    text = f"{subject} cannot start without the {kind} {name}, although your files have it: {why}"
+    yield StartProblem(f"{kind} {name}", text, _SHORTEST_PATIENCE, is_own_fault=True)
 
 
-def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]:
+def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]:
     failure = find_condition(job, "Failed") or find_condition(job, "FailureTarget")
     if failure:
         text = f"the Job {named(job)} failed: {failure.get('message') or failure.get('reason')}"
@@ -141,7 +142,7 @@ def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]
     # Helm or a short time to live may delete a Job with its logs as soon as it has the condition.
     failed = [pod for pod in _pods_of(job, pods) if pod.get("status", {}).get("phase") == "Failed"]
     has_own_rules = not {"podFailurePolicy", "backoffLimitPerIndex"}.isdisjoint(job["spec"])
-    if len(failed) > job["spec"].get("backoffLimit", _USUAL_RETRIES) and not has_own_rules:
+    if len(failed) > job["spec"].get("backoffLimit", _DEFAULT_BACKOFF_LIMIT) and not has_own_rules:
         text = f"the Job {named(job)} failed: it has no retry left"
         yield StartProblem(named(job), text, 0, is_own_fault=True, pods=(failed[-1],))
 
@@ -149,25 +150,28 @@ def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]
 def _find_lacks(
     pod: Object, user: Object, missing: Collection[Reference], prospects: StartOutlook
 ) -> Iterator[StartProblem]:
-    """`user` is the hook that a pod belongs to, or else the pod."""
-    cannot = f"the pod {named(pod)} cannot start"
-    for lacking in list_references(pod):
-        kind, _, name = lacking
-        if lacking in missing and lacking in prospects.in_files:
-            yield from _blame_order(user, lacking, prospects)
+    """Yield a problem if a pod lacks an object, an image or a node.
+
+    Args:
+        user: the hook that the pod belongs to, or else the pod.
+    """
+    prefix = f"the pod {named(pod)} cannot start"
+    for reference in list_references(pod):
+        kind, _, name = reference
+        if reference in missing and reference in prospects.in_files:
+            yield from _blame_order(user, reference, prospects)
             return
-        if lacking in missing:
-            text = f"{cannot}: your files have no {kind} {name}; {NEEDS}"
+        if reference in missing:
+            text = f"{prefix}: your files have no {kind} {name}; {NEEDS}"
             yield StartProblem(f"{kind} {name}", text, prospects.patience)
             return
     obstacle = objects.find_obstacle(pod)
     if obstacle.lacks:
         why = obstacle.why.partition(" no new claims")[0].partition(" preemption:")[0]
-        text = f"{cannot}: {why.rstrip('.')}; {_ADVICE[obstacle.lacks]}"
+        text = f"{prefix}: {why.rstrip('.')}; {_ADVICE[obstacle.lacks]}"
         may_change = prospects.has_creator and obstacle.lacks != "image"
-        yield StartProblem(
-            f"{named(pod)} {obstacle.lacks}", text, _LONG if may_change else _A_WHILE
-        )
+        patience = _LONG_PATIENCE if may_change else _MEDIUM_PATIENCE
+        yield StartProblem(f"{named(pod)} {obstacle.lacks}", text, patience)
 
 
 def _find_refusal(
@@ -190,12 +194,12 @@ def _find_refusal(
     if lacking in prospects.in_files and list_hooks(item):
         yield from _blame_order(item, lacking, prospects)
     elif lacking in prospects.in_files:  # the account may be there by now, and the event be old
-        late = _blame_order(item, lacking, prospects)
-        yield from (replace(start_problem, patience=_A_WHILE) for start_problem in late)
+        for problem in _blame_order(item, lacking, prospects):
+            yield replace(problem, patience=_MEDIUM_PATIENCE)
     elif lacks_object:
         yield StartProblem(named(item), f"{text}; {NEEDS}", prospects.patience)
     else:
-        yield StartProblem(named(item), text, _BRIEFLY, is_own_fault=True)
+        yield StartProblem(named(item), text, _SHORT_PATIENCE, is_own_fault=True)
 
 
 def _controller_of(reference: Object) -> tuple[str, str]:
@@ -208,12 +212,12 @@ def _controller_of(reference: Object) -> tuple[str, str]:
 def _pods_of(item: Object, pods: Sequence[Object]) -> tuple[Object, ...]:
     """Return the pods of a workload or a Job, the oldest first."""
     kind, namespace, name = key_of(item)
-    own = []
+    owned_pods = []
     for pod in pods:
         owners = map(_controller_of, pod["metadata"].get("ownerReferences") or ())
         if pod["metadata"]["namespace"] == namespace and (kind, name) in owners:
-            own.append(pod)
-    return tuple(sorted(own, key=lambda pod: pod["metadata"].get("creationTimestamp", "")))
+            owned_pods.append(pod)
+    return tuple(sorted(owned_pods, key=lambda pod: pod["metadata"].get("creationTimestamp", "")))
 
 
 def _has_pods(item: Object, pods: Sequence[Object]) -> bool:

@@ -34,9 +34,9 @@ _CRASHES_ALONE = 2
 # The same beside other pods, counted since one of those got ready. This takes over a minute.
 _CRASHES_BESIDE_OTHERS = 4
 # Seconds for which an operator must have created nothing new.
-_SETTLED = 8
+_SETTLE_SECONDS = 8
 # Seconds for which a Job that is no hook is awaited. It may never end, as a load generator.
-_JOBS = 30
+_JOB_SECONDS = 30
 _Items = Sequence[Object]
 
 
@@ -49,12 +49,12 @@ class _GivenUp(Exception):
 
 
 class Startup:
-    """The start of some objects.
+    """Waits until applied objects run, and decides who is to blame if they do not.
 
     Args:
         excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
-        excused: the error of such a failure.
-        witness: gets the application's objects at each look, if they replace another version. That
+        excused: the class of the error to raise for an excused failure.
+        witness: given if the objects replace another version; gets them at each poll. The other
             version has run here, so the objects are to blame if they do not get ready in time.
     """
 
@@ -76,21 +76,23 @@ class Startup:
         creators = ("Job", "Role", "ClusterRole")
         has_creator = any(item["kind"] in creators for item in applied)
         has_creator = has_creator or any("." in item["apiVersion"] for item in self._custom)
-        self._prospects = StartOutlook(set(map(key_of, applied)), has_creator=has_creator)
+        self._outlook = StartOutlook(set(map(key_of, applied)), has_creator=has_creator)
         self._hindered_since: dict[str, float] = {}
         # The pods and Jobs that have worked, and the count of each crash when the last one did.
         self._worked: set[str] = set()
         self._crashes_before: dict[str, int] = {}
         self._crashed: set[str] = set()
-        self._newest_objects: tuple[set[str], float] = (set(), 0.0)
+        # The UIDs of the application's objects, and when that set last changed.
+        self._known_uids: set[str] = set()
+        self._uids_changed_at = 0.0
 
     def await_task(self, command: str, has_ended: Callable[[], bool]) -> None:
         """Wait for a program that creates the objects. Raise if one of them cannot start."""
-        self._prospects = replace(self._prospects, is_applying=True)
+        self._outlook = replace(self._outlook, is_applying=True)
         self._await(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
-        with self.blaming():  # a Job that has failed just now has the better words
-            self._lab.read(self._look)
-        self._prospects = replace(self._prospects, is_applying=False)
+        with self.blaming():  # a Job that has just failed explains more than Helm's error
+            self._lab.read(self._poll)
+        self._outlook = replace(self._outlook, is_applying=False)
 
     def await_workloads(self, *, needs_pods: bool) -> None:
         """Wait until all workloads are ready, also those of operators, and until Jobs have ended.
@@ -105,9 +107,9 @@ class Startup:
         self._await("all workloads are ready", partial(self._are_ready, needs_pods=needs_pods))
         with self.blaming():
             try:
-                self._lab.expect_quietly(self._look, _have_jobs_ended, within=_JOBS)
+                self._lab.expect_quietly(self._poll, _have_jobs_ended, within=_JOB_SECONDS)
             except TimedOut:
-                jobs = _have_jobs_ended(self._look())[1]
+                jobs = _have_jobs_ended(self._poll())[1]
                 self._lab.note(f"not judged, since they go on running: {jobs}")
 
     @contextlib.contextmanager
@@ -147,21 +149,21 @@ class Startup:
                 text = f"{error} ({failures.describe(counts)})" if counts else str(error)
                 if isinstance(error, Inconclusive) and error.cause == "busy" and not is_own_fault:
                     raise
-                raise _GivenUp(
-                    self._with_logs(text, suspects), is_own_fault=is_own_fault
-                ) from error
+                text = self._with_logs(text, suspects)
+                raise _GivenUp(text, is_own_fault=is_own_fault) from error
 
     def _await(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
-        seen = [what]
+        last_state = what
 
         def check_and_note(items: _Items) -> CheckResult:
-            holds, seen[0] = check(items)
-            return holds, seen[0]
+            nonlocal last_state
+            holds, last_state = check(items)
+            return holds, last_state
 
         timeout = self._application.timeout
         with self.blaming():
             try:
-                self._lab.expect(what, self._look, check_and_note, within=timeout, every=0.5)
+                self._lab.expect(what, self._poll, check_and_note, within=timeout, every=0.5)
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
@@ -170,12 +172,12 @@ class Startup:
                 items = self._lab.read(self._application.list_own)
                 crashes = list(start_problems.find_crashes(items))
                 pods = [crash.pod for crash in crashes] or self._list_suspects()
-                text = f"after {timeout:g} s, {seen[0]}" if self._witness else str(error)
+                text = f"after {timeout:g} s, {last_state}" if self._witness else str(error)
                 text = "; ".join([text, *self._list_failed_probes(pods)])
                 text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
                 raise _GivenUp(text, is_own_fault=bool(crashes or self._witness)) from error
 
-    def _look(self) -> _Items:
+    def _poll(self) -> _Items:
         """Return the application's objects. Raise if waiting cannot help."""
         items = self._application.list_own()
         if self._witness:
@@ -188,14 +190,14 @@ class Startup:
         refusals = self._lab.api.items("/api/v1/events", fieldSelector="reason=FailedCreate")
         missing = self._find_missing(items)
         now = self._lab.now()
-        lasting = {}
-        for start_problem in start_problems.find(items, refusals, missing, self._prospects):
-            since = self._hindered_since.get(start_problem.subject, now)
-            lasting[start_problem.subject] = since
-            if now - since >= self._lab.cluster.limit(start_problem.patience):
-                text = self._with_logs(start_problem.text, start_problem.pods)
-                raise _GivenUp(text, is_own_fault=start_problem.is_own_fault)
-        self._hindered_since = lasting
+        still_hindered = {}
+        for problem in start_problems.find(items, refusals, missing, self._outlook):
+            since = self._hindered_since.get(problem.subject, now)
+            still_hindered[problem.subject] = since
+            if now - since >= self._lab.cluster.limit(problem.patience):
+                text = self._with_logs(problem.text, problem.pods)
+                raise _GivenUp(text, is_own_fault=problem.is_own_fault)
+        self._hindered_since = still_hindered
 
     def _find_missing(self, items: _Items) -> set[Reference]:
         wanted: set[Reference] = set()
@@ -210,22 +212,27 @@ class Startup:
         return missing
 
     def _give_up_on_crashes(self, items: _Items) -> None:
-        """Many programs crash until their database is up, so each success gives them more time."""
+        """Raise if a pod or a Job has crashed too often since anything else last got ready.
+
+        Many programs crash until their database is up, so each success gives them more time.
+        """
         crashes = list(start_problems.find_crashes(items))
         for crash in crashes:
             if crash.subject not in self._crashed:
                 self._crashed.add(crash.subject)
                 self._lab.say(self._with_logs(f"{crash.subject} has crashed", [crash.pod]))
-        others = [item for item in items if self._may_help(item)]
-        working = {named(item) for item in others if objects.is_ready(item) or _has_succeeded(item)}
+        uncrashed_pods = [item for item in items if self._may_help(item)]
+        working = {
+            named(item) for item in uncrashed_pods if objects.is_ready(item) or _has_succeeded(item)
+        }
         if not working <= self._worked:
             self._worked |= working
             self._crashes_before = {crash.subject: crash.count for crash in crashes}
-        if self._custom or len(working) < len(others):
+        if self._custom or len(working) < len(uncrashed_pods):
             return
-        allowed = _CRASHES_BESIDE_OTHERS if others else _CRASHES_ALONE
+        allowed_crashes = _CRASHES_BESIDE_OTHERS if uncrashed_pods else _CRASHES_ALONE
         for crash in crashes:
-            if crash.count - self._crashes_before.get(crash.subject, 0) >= allowed:
+            if crash.count - self._crashes_before.get(crash.subject, 0) >= allowed_crashes:
                 text = f"{crash.subject} has crashed {crash.count} times"
                 raise _GivenUp(self._with_logs(text, [crash.pod]), is_own_fault=True)
 
@@ -241,13 +248,14 @@ class Startup:
             return ready, why
         now = self._lab.now()
         uids = {item["metadata"]["uid"] for item in items}
-        if uids != self._newest_objects[0] or not self._newest_objects[1]:
-            self._newest_objects = uids, now
+        if uids != self._known_uids or not self._uids_changed_at:
+            self._known_uids = uids
+            self._uids_changed_at = now
         if not ready:
             return False, why
         if needs_pods and not any(item["kind"] == "Pod" for item in items):
             return False, "no operator has created a pod"
-        if now - self._newest_objects[1] < self._lab.cluster.limit(_SETTLED):
+        if now - self._uids_changed_at < self._lab.cluster.limit(_SETTLE_SECONDS):
             return False, "an operator may create more pods"
         unready = self._find_unready_custom_objects()
         return not unready, "; ".join(unready) or why
@@ -275,8 +283,8 @@ class Startup:
         path = "/api/v1/events"
         events = self._lab.read(lambda: self._lab.api.items(path, fieldSelector="reason=Unhealthy"))
         uids = {pod["metadata"]["uid"] for pod in pods}
-        own = [event for event in events if event["involvedObject"].get("uid") in uids]
-        newest = sorted(own, key=objects.last_seen)[-1:]
+        pod_events = [event for event in events if event["involvedObject"].get("uid") in uids]
+        newest = sorted(pod_events, key=objects.last_seen)[-1:]
         return [self._quote(str(event.get("message")).splitlines()) for event in newest]
 
     def _with_logs(self, text: str, pods: _Items) -> str:
