@@ -37,15 +37,15 @@ _PATHS = {
     "HorizontalPodAutoscaler": "/apis/autoscaling/v2/horizontalpodautoscalers",
     "Pod": "/api/v1/pods",
 }
-# Only the start looks at these.
-_MORE_PATHS = {"Job": "/apis/batch/v1/jobs"}
-_SERVICES = {"Service": "/api/v1/services"}
+# Jobs matter only while the application starts.
+_JOB_PATHS = {"Job": "/apis/batch/v1/jobs"}
+_SERVICE_PATHS = {"Service": "/api/v1/services"}
 # Requests in a row that each probe must have passed before the next event begins.
 _GOOD_IN_A_ROW = 5
 # Seconds between two looks at a recovering application. A rehearsal has some twenty such waits.
 POLL = 0.25
 # Seconds for which old pods are awaited: a little over the default grace period.
-_OLD_PODS = 35
+_OLD_PODS_SECONDS = 35
 
 
 class VersionSwitch(Protocol):
@@ -61,7 +61,7 @@ class VersionSwitch(Protocol):
 
 
 class Application:
-    """Everything that has appeared in the cluster since this object was made.
+    """The user's application: all that has appeared in the cluster since this object was made.
 
     Args:
         timeout: seconds in which pods must get ready.
@@ -83,13 +83,13 @@ class Application:
         # By row, the Services or the workload whose pods it measures.
         self._selecting: dict[str, list[Object]] = {}
         self._operated_pods = 0
-        everything = {**_PATHS, **_MORE_PATHS, **_SERVICES, **webhooks.PATHS}
-        self._foreign = {_uid(item) for item in lab.read(lambda: self._list(everything))}
+        everything = {**_PATHS, **_JOB_PATHS, **_SERVICE_PATHS, **webhooks.PATHS}
+        self._foreign_uids = {_uid(item) for item in lab.read(lambda: self._list(everything))}
 
     def in_run(self, lab: Lab) -> Application:
         """Return the same objects for another run."""
         application = Application(lab, self.timeout, self.secrets)
-        application._foreign = self._foreign
+        application._foreign_uids = self._foreign_uids
         return application
 
     @property
@@ -107,11 +107,11 @@ class Application:
         return listed
 
     def _list_own(self, paths: Mapping[str, str]) -> list[Object]:
-        return [item for item in self._list(paths) if _uid(item) not in self._foreign]
+        return [item for item in self._list(paths) if _uid(item) not in self._foreign_uids]
 
     def list_own(self) -> list[Object]:
         """Return the workloads, Jobs and pods, also finished ones."""
-        return self._list_own({**_PATHS, **_MORE_PATHS})
+        return self._list_own({**_PATHS, **_JOB_PATHS})
 
     def inventory(self) -> Inventory:
         """Return the workloads with their pods. Raise ApiUnavailable if the API is down."""
@@ -119,7 +119,9 @@ class Application:
 
     def with_services(self) -> Inventory:
         """Return the `inventory` with the Services."""
-        return workloads.inventory(self._lab.read(lambda: self._list_own({**_PATHS, **_SERVICES})))
+        return workloads.inventory(
+            self._lab.read(lambda: self._list_own({**_PATHS, **_SERVICE_PATHS}))
+        )
 
     def watch(self, rows: Rows, sources: Mapping[str, SampleSource]) -> None:
         """Take the rows of the table, once the application is ready and the probes are added."""
@@ -145,15 +147,21 @@ class Application:
 
     def find_webhooks(self) -> tuple[list[Webhook], list[Object]]:
         """Return the webhooks that the application serves, and their ready pods."""
-        items = self._lab.read(lambda: self._list_own({**_PATHS, **_SERVICES, **webhooks.PATHS}))
-        spaces = self._lab.read(lambda: self._lab.api.items("/api/v1/namespaces"))
-        items += [{**space, "kind": "Namespace"} for space in spaces]
+        items = self._lab.read(
+            lambda: self._list_own({**_PATHS, **_SERVICE_PATHS, **webhooks.PATHS})
+        )
+        namespace_items = self._lab.read(lambda: self._lab.api.items("/api/v1/namespaces"))
+        items += [{**namespace, "kind": "Namespace"} for namespace in namespace_items]
         inventory = workloads.inventory(items)
         services = {named(service): service for service in inventory.services}
         served = [hook for hook in webhooks.list_webhooks(items) if hook.service in services]
-        ready = [pod for pod in inventory.pods if objects.is_ready(pod) and not is_deleting(pod)]
-        called = [services[hook.service] for hook in served]
-        return served, [pod for pod in ready if any(sends_to(service, pod) for service in called)]
+        ready_pods = [
+            pod for pod in inventory.pods if objects.is_ready(pod) and not is_deleting(pod)
+        ]
+        called_services = [services[hook.service] for hook in served]
+        return served, [
+            pod for pod in ready_pods if any(sends_to(service, pod) for service in called_services)
+        ]
 
     def pods_on(self, nodes: Sequence[str]) -> list[Object]:
         """Return the application's pods on some nodes."""
@@ -190,7 +198,7 @@ class Application:
         """Wait until the watch has told of the end of each pod that is gone."""
 
         def list_unknown_ends() -> set[str]:
-            stopping = self.history.list_stopping() - self._foreign
+            stopping = self.history.list_stopping() - self._foreign_uids
             return stopping and stopping - set(map(_uid, self.inventory().pods))
 
         with contextlib.suppress(TimedOut):  # the judge knows that such an end was not seen
@@ -203,7 +211,7 @@ class Application:
             return [row.name for row in self.rows.all if self._measures(row, [pod])]
 
         def is_own(pod: Object) -> bool:
-            return _uid(pod) not in self._foreign
+            return _uid(pod) not in self._foreign_uids
 
         return self.history.list_lives(is_own, list_rows, self._lab.now())
 
@@ -214,20 +222,22 @@ class Application:
     def failing_rows(self) -> list[str]:
         """Return the rows whose newest requests have not all succeeded."""
         failing = [row for row, source in self.sources.items() if source.is_failing()]
-        quick = [row for row in self.rows.all if row.kind is not RowKind.SLOW]
-        probed = [row for row in quick if row.name in self.rows.in_probe_pod]
+        quick_rows = [row for row in self.rows.all if row.kind is not RowKind.SLOW]
+        probed = [row for row in quick_rows if row.name in self.rows.in_probe_pod]
         newest = probe_log.read_newest(self._lab) if probed else {}
         for row in probed:
-            last = newest.get(row.lane, [])[-_GOOD_IN_A_ROW:]
-            if sum(sample.outcome == "ok" for sample in last) < _GOOD_IN_A_ROW:
+            last_samples = newest.get(row.lane, [])[-_GOOD_IN_A_ROW:]
+            if sum(sample.outcome == "ok" for sample in last_samples) < _GOOD_IN_A_ROW:
                 failing.append(row.name)
         return failing
 
     def count_newest_failures(self) -> dict[str, int]:
         """Return in which ways the newest requests of the probe pod have failed."""
         is_sampled = self.rows.in_probe_pod and self._lab.monitor.names()
+        if not is_sampled:
+            return Counter()
         kinds = []
-        for samples in probe_log.read_newest(self._lab).values() if is_sampled else ():
+        for samples in probe_log.read_newest(self._lab).values():
             for sample in samples[-_GOOD_IN_A_ROW:]:
                 if sample.outcome != "ok":
                     kinds.append(kind_of(sample))
@@ -247,7 +257,7 @@ class Application:
     def await_ready(self) -> None:
         """Wait until all workloads are ready. Raise Unmet if they are not."""
         what = "all workloads are ready"
-        self._lab.expect(what, self.inventory, self._is_whole, within=self.timeout, every=1)
+        self._lab.expect(what, self.inventory, self._check_all_ready, within=self.timeout, every=1)
 
     def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
         """Wait until the workloads that are not ready allow a step, or raise Unsettled."""
@@ -262,7 +272,7 @@ class Application:
         """Wait until some pods are gone, and all workloads are ready, or raise Unsettled."""
 
         def check(inventory: Inventory) -> CheckResult:
-            is_whole, why = self._is_whole(inventory)
+            is_whole, why = self._check_all_ready(inventory)
             if is_whole and set(map(_uid, old_pods)) & set(map(_uid, inventory.pods)):
                 return False, "the old pods are still there"
             return is_whole, why
@@ -275,7 +285,7 @@ class Application:
         failing: list[str] = []
 
         def check(inventory: Inventory) -> CheckResult:
-            ready, why = self._is_whole(inventory)
+            ready, why = self._check_all_ready(inventory)
             failing[:] = self.failing_rows() if ready else []
             if failing:
                 return False, f"requests fail: {', '.join(failing)}"
@@ -286,12 +296,17 @@ class Application:
     def _await(
         self, what: str, check: Callable[[Inventory], CheckResult], failing: Sequence[str] = ()
     ) -> None:
-        """`failing` are the rows that the last check saw fail while all pods were ready."""
-        seen = [""]
+        """Wait until a check holds, or raise Unsettled.
+
+        Args:
+            failing: the check fills this with the rows that fail while all pods are ready.
+        """
+        last_state = ""
 
         def check_and_note(inventory: Inventory) -> CheckResult:
-            holds, seen[0] = check(inventory)
-            return holds, seen[0]
+            nonlocal last_state
+            holds, last_state = check(inventory)
+            return holds, last_state
 
         try:
             self._lab.expect(what, self.inventory, check_and_note, within=self.timeout, every=POLL)
@@ -303,11 +318,11 @@ class Application:
             setback = EventFailure.STILL_FAILING if failing else EventFailure.NOT_READY
             if any(objects.find_obstacle(pod).lacks in ("node", "image") for pod in pods):
                 setback = EventFailure.NO_ROOM
-            text = f"after {self.timeout:g} s, {seen[0]}" if seen[0] else str(error)
+            text = f"after {self.timeout:g} s, {last_state}" if last_state else str(error)
             harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
             raise Unsettled(text, setback, failing or self.failing_rows(), harms) from error
 
-    def _is_whole(self, inventory: Inventory) -> CheckResult:
+    def _check_all_ready(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))
         if operated < self._operated_pods:
             return False, f"operators run {operated} of {self._operated_pods} pods"
@@ -318,10 +333,11 @@ class Application:
 
         Only its end shows whether a worker stops cleanly, so it gets its whole grace period.
         """
-        workers = self.rows.of_kind(RowKind.PODS)
-        within = float(_OLD_PODS)
-        for pod in self._lab.read(self.inventory).pods if workers else ():
-            if any(self._measures(row, [pod]) for row in workers):
+        worker_rows = self.rows.of_kind(RowKind.PODS)
+        within = float(_OLD_PODS_SECONDS)
+        pods = self._lab.read(self.inventory).pods if worker_rows else ()
+        for pod in pods:
+            if any(self._measures(row, [pod]) for row in worker_rows):
                 within = max(within, min(grace_period(pod["spec"]) + 5, self.timeout))
 
         def none_is_ending(inventory: Inventory) -> CheckResult:

@@ -39,7 +39,7 @@ _INTERVAL = 1.0
 # An operation that fails so many seconds later than the last good one ended has timed out.
 _SHORTEST_TIMEOUT = 0.9
 # Seconds in which a client must have its first results, and how many in a row must be good.
-_FIRST = 45
+_FIRST_RESULT_SECONDS = 45
 _GOOD_IN_A_ROW = 3
 _CONTRACT = "it must print a line that begins with 'ok' or 'fail' for each operation, and go on"
 
@@ -53,36 +53,41 @@ def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
     """
     results = []
     for line in lines:
-        if found := re.match(_RESULT, line, re.IGNORECASE):
+        if result := re.match(_RESULT, line, re.IGNORECASE):
             end = datetime.fromisoformat(line.partition(" ")[0]).timestamp() - zero
-            results.append((end, found[2].lower() == "ok"))
+            results.append((end, result[2].lower() == "ok"))
     samples: list[Sample] = []
-    usual = 0.0
+    usual_seconds = 0.0
     for end, succeeded in sorted(results):
         if samples:
             start = samples[-1].end
-            samples += _sample(start, end, usual, succeeded=succeeded)
-            usual = end - start if succeeded else usual
+            samples += _build_samples(start, end, usual_seconds, succeeded=succeeded)
+            usual_seconds = end - start if succeeded else usual_seconds
         elif succeeded:
             samples.append(Sample(end, end, "ok"))
     if samples and now - samples[-1].end > CLIENT_PATIENCE:
-        samples += _sample(samples[-1].end, now, usual, succeeded=False)
+        samples += _build_samples(samples[-1].end, now, usual_seconds, succeeded=False)
     return samples
 
 
-def _sample(start: float, end: float, usual: float, *, succeeded: bool) -> list[Sample]:
-    """A client sends nothing while it waits, so one failure stands for all that time."""
-    took = end - start
-    if succeeded and took <= CLIENT_PATIENCE:
+def _build_samples(start: float, end: float, usual: float, *, succeeded: bool) -> list[Sample]:
+    """Return the samples of one operation. A long one that fails gives one for each interval.
+
+    A client sends nothing while it waits, so one failure stands for all that time.
+    """
+    seconds = end - start
+    if succeeded and seconds <= CLIENT_PATIENCE:
         return [Sample(start, end, "ok")]
     detail = "the client's operation failed"
-    if took > CLIENT_PATIENCE:
+    if seconds > CLIENT_PATIENCE:
         detail = f"the client had no result within {CLIENT_PATIENCE:g} s"
-    has_waited = took > min(usual + _SHORTEST_TIMEOUT, CLIENT_PATIENCE)
+    has_waited = seconds > min(usual + _SHORTEST_TIMEOUT, CLIENT_PATIENCE)
     failure = failures.TIMEOUT if has_waited else failures.OPERATION
-    count = max(1, math.floor(took / _INTERVAL))
-    moments = [start + took * number / count for number in range(count)]
-    return [Sample(moment, moment + took / count, "failed", detail, failure) for moment in moments]
+    count = max(1, math.floor(seconds / _INTERVAL))
+    moments = [start + seconds * number / count for number in range(count)]
+    return [
+        Sample(moment, moment + seconds / count, "failed", detail, failure) for moment in moments
+    ]
 
 
 def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
@@ -115,7 +120,11 @@ class _RunningClient:
         self.probe = ProbeInfo(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
 
     def is_failing(self) -> bool:
-        """Raise Inconclusive if the client has ended: then nothing measures its Service."""
+        """Return whether the newest operations have failed, or are overdue.
+
+        Raises:
+            Inconclusive: the client has ended, so nothing measures its Service.
+        """
         newest = parse(*self._read(lines="50"))[-_GOOD_IN_A_ROW:]
         good = [sample for sample in newest if sample.outcome == "ok"]
         return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL
@@ -146,7 +155,11 @@ class _RunningClient:
         return pods[0] if pods else {}
 
     def _read(self, lines: str) -> tuple[list[str], float, float]:
-        """Return the arguments of `parse`."""
+        """Return the client's results, the run's start by the node's clock, and the run's time.
+
+        Args:
+            lines: as for `tail -n`: '50' for the newest 50 results, '+1' for all.
+        """
         pod = self._find_pod()
         if not pod or pod["status"].get("phase") in ("Succeeded", "Failed"):
             raise self.explain("has ended")
@@ -174,7 +187,9 @@ def run(
     with adjustments.add_objects(lab, site.console, added):
         source = _RunningClient(lab, row, name, secrets)
         try:
-            lab.expect_quietly(source.is_failing, lambda fails: (not fails, ""), within=_FIRST)
+            lab.expect_quietly(
+                source.is_failing, lambda fails: (not fails, ""), within=_FIRST_RESULT_SECONDS
+            )
         except TimedOut as error:
             raise source.explain("has no good results before any fault") from error
         stop = threading.Event()

@@ -35,7 +35,7 @@ from kubedrill.scenario.lab import Lab, names
 # A release restarts all workloads at once, but their starts would take the cores from the probes.
 _PODS_AT_ONCE = 5
 # Milliseconds that each round trip to a slow Service takes.
-_DELAY = 250
+_DELAY_MS = 250
 # Seconds for which a Service is down, and then slow.
 _DEPENDENCY_SECONDS = 3
 
@@ -140,9 +140,9 @@ def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
 
 def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
     starting = 0
-    for each in (workload, *unready):
+    for other in (workload, *unready):
         # The other kinds replace one pod at a time.
-        starting += each.replicas if each.kind == "Deployment" else 1
+        starting += other.replicas if other.kind == "Deployment" else 1
     return not unready or starting <= _PODS_AT_ONCE
 
 
@@ -154,7 +154,8 @@ def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
     """Return the PodDisruptionBudgets that allow the eviction of none of these pods."""
     blocking = []
     for budget in _read_budgets(lab):
-        namespace, selector = budget["metadata"]["namespace"], budget["spec"].get("selector")
+        namespace = budget["metadata"]["namespace"]
+        selector = budget["spec"].get("selector")
         if selector is None or budget.get("status", {}).get("disruptionsAllowed"):
             continue
         if any(selects_pod(namespace, selector, pod) for pod in pods):
@@ -171,7 +172,8 @@ def _record_block(lab: Lab, part: EventPart, reason: str, pods: Sequence[Object]
 @event("drain", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each worker in turn, as an upgrade does."""
-    # Pods that can move leave the last worker for good, which spares the crashes a node.
+    # Workers with volumes come first, since their pods return. Other pods leave the last worker for
+    # good, so the later crashes have one node less to hit.
     for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
         evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
         if not evicted:
@@ -237,10 +239,10 @@ def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
         down = EventPart(f"{service} is down", lab.now(), others, dependency=Dependency(service, 0))
         yield down
         _hold_fault(lab, app, down, ServiceDown.of(lab.cluster, service))
-        delayed = Dependency(service, _DELAY / 1000)
-        slow = EventPart(f"{service} is {_DELAY} ms away", lab.now(), others, dependency=delayed)
+        delayed = Dependency(service, _DELAY_MS / 1000)
+        slow = EventPart(f"{service} is {_DELAY_MS} ms away", lab.now(), others, dependency=delayed)
         yield slow
-        _hold_fault(lab, app, slow, SlowService.of(lab.cluster, service, _DELAY))
+        _hold_fault(lab, app, slow, SlowService.of(lab.cluster, service, _DELAY_MS))
 
 
 def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
@@ -249,21 +251,21 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
     Another Service of the same pods, such as that for the peers of a database, is not one of them.
     A row that only connects would notice nothing, and only routes depend on their controller.
     """
-    calling = [row for row in app.rows.all if row.kind not in (RowKind.PODS, RowKind.SLOW)]
+    calling_rows = [row for row in app.rows.all if row.kind not in (RowKind.PODS, RowKind.SLOW)]
     pods_by_row = app.pods_by_row()
-    controllers = {row.controller for row in calling}
-    asking = {row.name for row in calling if row.kind is not RowKind.CONNECTION}
+    controllers = {row.controller for row in calling_rows}
+    requesting_rows = {row.name for row in calling_rows if row.kind is not RowKind.CONNECTION}
     dependents = {}
-    for row in calling:
+    for row in calling_rows:
         if row.kind is RowKind.ROUTE or row.service in controllers or row.name in app.rows.clients:
             continue
         service = row.service
         same_pods = app.rows_with(pods_by_row[row.name])
         others = []
-        for other in calling:
+        for other in calling_rows:
             if other.service != service and other.name not in same_pods:
                 others.append(other.name)
-        if asking.intersection(others):
+        if requesting_rows.intersection(others):
             dependents[service] = tuple(others)
     return dependents
 

@@ -36,33 +36,37 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
 
     The worst place is one with most of its pods. Pods move, so each pick looks anew.
     """
-    done: set[str] = set()
+    covered: set[str] = set()
     while True:
-        groups = app.pods_by_row()
+        pods_by_group = app.pods_by_row()
         for workload in app.workloads():
             living = [pod for pod in workload.pods if not is_deleting(pod)]
-            groups[f"{workload.kind} {workload}"] = living
+            pods_by_group[f"{workload.kind} {workload}"] = living
         worst_for: dict[str, list[str]] = {place: [] for place in places}
-        for name in groups.keys() - done:
-            counts = {place: len(_on(groups[name], nodes)) for place, nodes in places.items()}
-            for place, pods in counts.items():
-                if pods and pods == max(counts.values()):
+        for name in pods_by_group.keys() - covered:
+            counts = {
+                place: len(_select_on_nodes(pods_by_group[name], nodes))
+                for place, nodes in places.items()
+            }
+            for place, pod_count in counts.items():
+                if pod_count and pod_count == max(counts.values()):
                     worst_for[place].append(name)
-        wanted = [place for place in places if worst_for[place]]
-        if not wanted:
+        candidates = [place for place in places if worst_for[place]]
+        if not candidates:
             return
-        # Other pods leave the last place for good, which spares the next event a place.
-        bound = [place for place in wanted if app.has_bound_pods(places[place])]
-        best = max(bound or wanted, key=lambda place: len(worst_for[place]))
-        done.update(worst_for[best])
-        yield best
+        # Places with volumes come first, since their pods return. Other pods leave the last place
+        # for good, so the next event has one place less to hit.
+        with_volumes = [place for place in candidates if app.has_bound_pods(places[place])]
+        next_place = max(with_volumes or candidates, key=lambda place: len(worst_for[place]))
+        covered.update(worst_for[next_place])
+        yield next_place
 
 
-def _effect(
+def _find_affected_rows(
     pods_by_row: Mapping[str, Sequence[Object]], lost: Sequence[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the rows that lose a pod with some nodes, and those that lose all their pods."""
-    losses = {row: len(_on(pods, lost)) for row, pods in pods_by_row.items()}
+    losses = {row: len(_select_on_nodes(pods, lost)) for row, pods in pods_by_row.items()}
     hit = tuple(row for row in losses if losses[row])
     wiped = tuple(row for row in hit if losses[row] == len(pods_by_row[row]))
     return hit, wiped
@@ -72,37 +76,39 @@ def lose(
     lab: Lab, app: Application, situation: str, lost: Sequence[str], faults: Sequence[Fault]
 ) -> Iterator[EventPart]:
     """Inject faults that make nodes NotReady, and undo them once the application has settled."""
-    pods = app.pods_by_row()
+    pods_by_row = app.pods_by_row()
     grace = recovery.node_grace(lab)
-    hit, wiped = _effect(pods, lost)
+    hit, wiped = _find_affected_rows(pods_by_row, lost)
     part = EventPart(situation, lab.now(), hit, wiped, lost_nodes=tuple(lost))
     yield part
     with lab.fault(*faults, role="runs pods of yours"):
-        what = f"{', '.join(lost)} {'is' if len(lost) == 1 else 'are'} NotReady"
-        lab.expect(what, lab.api.nodes, partial(_are_not_ready, lost), within=2 * grace + 20)
-        not_ready = lab.now()
+        verb = "is" if len(lost) == 1 else "are"
+        condition = f"{', '.join(lost)} {verb} NotReady"
+        lab.expect(condition, lab.api.nodes, partial(_are_not_ready, lost), within=2 * grace + 20)
+        not_ready_at = lab.now()
         lab.hold(_PAUSE)
         tolerations = _evict(lab, app.pods_on(lost))
-        evicted = lab.now()
+        evicted_at = lab.now()
         _await_replacement(lab, app, lost)
         # Only requests after the time to recover can show that the application has.
-        remaining = not_ready + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE) - lab.now()
+        remaining = not_ready_at + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE) - lab.now()
         lab.hold(max(0, remaining) / lab.cluster.slow)
-        stuck: list[str] = []
-        for workload in _stuck(lab.read(app.inventory), lost):
-            stuck += app.rows_of(workload)
+        stuck_rows: list[str] = []
+        for workload in _list_stuck(lab.read(app.inventory), lost):
+            stuck_rows += app.rows_of(workload)
+        # By row, how much later Kubernetes would have evicted its pods with its default settings.
         delays = {}
-        for row in pods:
-            toleration = _shortest_toleration(_on(pods[row], lost), tolerations)
+        for row in pods_by_row:
+            toleration = _shortest_toleration(_select_on_nodes(pods_by_row[row], lost), tolerations)
             if toleration == math.inf:
-                stuck.append(row)
+                stuck_rows.append(row)
             else:
                 delays[row] = NODE_GRACE - grace + toleration - _PAUSE
-        part.eviction = Eviction(evicted, lab.now(), delays, tuple(stuck), not_ready)
+        part.eviction = Eviction(evicted_at, lab.now(), delays, tuple(stuck_rows), not_ready_at)
     was_cut_off = any(isinstance(fault, Partition) for fault in faults)
     if was_cut_off:
         kube_proxy.reconnect(lab, lost)
-    lab.expect("the nodes take pods again", lab.api.nodes, _take_pods, within=120)
+    lab.expect("the nodes take pods again", lab.api.nodes, _are_schedulable, within=120)
     if was_cut_off:
         lab.hold(_time_to_probe(app.pods_on(lost)))
     app.await_normal("all pods are ready again")
@@ -115,7 +121,9 @@ def _time_to_probe(pods: Sequence[Object]) -> float:
     """
     seconds = 0
     for pod in pods:
-        for container in () if is_deleting(pod) else pod["spec"]["containers"]:
+        if is_deleting(pod):
+            continue
+        for container in pod["spec"]["containers"]:
             if probe := container.get("readinessProbe"):
                 needed = probe.get("periodSeconds", 10) + probe.get("timeoutSeconds", 1) + _PAUSE
                 seconds = max(seconds, needed)
@@ -163,11 +171,11 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
     def is_replaced(inventory: Inventory) -> CheckResult:
         waiting = []
         for workload in inventory.workloads:
-            settled = _ready_elsewhere(workload, lost) + _unschedulable(workload)
+            settled = _count_ready_elsewhere(workload, lost) + _count_unschedulable(workload)
             if workload.kind == "Deployment" and settled < workload.replicas:
                 waiting.append(str(workload))
         waited_enough = lab.now() - since > lab.cluster.limit(_WAIT_FOR_STUCK)
-        in_vain = waited_enough and bool(_stuck(inventory, lost))
+        in_vain = waited_enough and bool(_list_stuck(inventory, lost))
         return in_vain or not waiting, ", ".join(waiting)
 
     def all_respond(failing: Sequence[str]) -> CheckResult:
@@ -176,7 +184,7 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
     try:
         patience = app.timeout / 2
         inventory = lab.expect_quietly(app.inventory, is_replaced, within=patience, every=POLL)
-        if _stuck(inventory, lost):
+        if _list_stuck(inventory, lost):
             lab.hold(_PAUSE)
         else:  # without a readiness probe, a pod is ready before it serves
             lab.expect_quietly(app.failing_rows, all_respond, within=20, every=POLL)
@@ -185,27 +193,27 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
         lab.say(f"the application does not recover without the lost nodes: {evidence}")
 
 
-def _stuck(inventory: Inventory, lost: Sequence[str]) -> list[Workload]:
+def _list_stuck(inventory: Inventory, lost: Sequence[str]) -> list[Workload]:
     """Return the workloads that have no pod, and get none."""
     stuck = []
     for workload in inventory.workloads:
-        if not workload.replicas or _ready_elsewhere(workload, lost):
+        if not workload.replicas or _count_ready_elsewhere(workload, lost):
             continue
         # Nothing replaces a StatefulSet's pod on a lost node.
-        if workload.kind != "Deployment" or _unschedulable(workload):
+        if workload.kind != "Deployment" or _count_unschedulable(workload):
             stuck.append(workload)
     return stuck
 
 
-def _on(pods: Sequence[Object], nodes: Sequence[str]) -> list[Object]:
+def _select_on_nodes(pods: Sequence[Object], nodes: Sequence[str]) -> list[Object]:
     return [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
 
 
-def _ready_elsewhere(workload: Workload, lost: Sequence[str]) -> int:
+def _count_ready_elsewhere(workload: Workload, lost: Sequence[str]) -> int:
     return sum(pod["spec"]["nodeName"] not in lost for pod in workload.ready())
 
 
-def _unschedulable(workload: Workload) -> int:
+def _count_unschedulable(workload: Workload) -> int:
     without_node = [pod for pod in workload.pods if not pod["spec"].get("nodeName")]
     return sum(bool(objects.why_waiting(pod)) for pod in without_node)
 
@@ -216,7 +224,7 @@ def _are_not_ready(lost: Sequence[str], nodes: Sequence[NodeSnapshot]) -> CheckR
     return not ready, why
 
 
-def _take_pods(nodes: Sequence[NodeSnapshot]) -> CheckResult:
+def _are_schedulable(nodes: Sequence[NodeSnapshot]) -> CheckResult:
     unusable = []
     for node in nodes:
         tainted = any("node.kubernetes.io/" in taint for taint in node.taints)

@@ -51,9 +51,9 @@ from kubedrill.scenario.sampling.monitor import Monitor
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
 _BASELINE_SECONDS = 2
 # Seconds of an event before its first fault: an outage begins with the requests that are open then.
-_LEAD = 1
+_LEAD_SECONDS = 1
 # Seconds after which a request of the probe pod has failed.
-_TIMEOUT = 1
+_REQUEST_TIMEOUT = 1
 # No event is about the API, and each read costs the host a TLS handshake.
 _API_INTERVAL = 1.0
 _OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
@@ -83,7 +83,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         finally:
             lab.monitor.stop()  # the removal of the application is no outage
         if drill is None and application.rows.in_probe_pod:
-            lab.hold(_TIMEOUT)  # the probe pod tells of a request when it has ended
+            lab.hold(_REQUEST_TIMEOUT)  # the probe pod tells of a request when it has ended
         lab.verify()
         pods = tuple(application.list_lives())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
@@ -91,8 +91,12 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         lab.figures(probe.probe_name)  # raises if the probe has no samples
     lab.services.has_table = True
     conditions = _read_conditions(lab, application, has_drill=drill is not None)
-    conditions = replace(conditions, waits=tuple(lab.monitor.waits.totals), unwatched=unwatched)
-    conditions = replace(conditions, throttled=tuple(lab.monitor.waits.throttled))
+    conditions = replace(
+        conditions,
+        waits=tuple(lab.monitor.waits.totals),
+        unwatched=unwatched,
+        throttled=tuple(lab.monitor.waits.throttled),
+    )
     if drill is None:  # a drill sets its own pace
         conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
     return Played(tuple(events), conditions, pods, left_out), more_samples
@@ -124,11 +128,11 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
     run = measured.run
     samples = dict(measured.samples)
     faults = [(fault.injected, fault.healed or run.duration) for fault in run.faults]
-    for probe, of_probe in more_samples.items():
-        samples[probe.name] = of_probe
-        write_samples(of_probe, measured.directory, probe.name)
-        end = max((sample.end for sample in of_probe), default=run.duration)
-        figures = outages.figures(probe, of_probe, faults, end)
+    for probe, probe_samples in more_samples.items():
+        samples[probe.name] = probe_samples
+        write_samples(probe_samples, measured.directory, probe.name)
+        end = max((sample.end for sample in probe_samples), default=run.duration)
+        figures = outages.figures(probe, probe_samples, faults, end)
         run = replace(run, lanes=(*run.lanes, probe), figures=(*run.figures, figures))
     return replace(measured, run=run, samples=samples)
 
@@ -158,7 +162,10 @@ def _require_methods(lab: Lab, application: Application) -> None:
 
 
 def _list_lasting_services(installed: Installed) -> list[Object]:
-    """A Service that a release removes comes back with another address."""
+    """Return the Services that keep their addresses during the run.
+
+    A Service that a release removes comes back with another address.
+    """
     services = installed.application.with_services().services
     upgrade = installed.plan.upgrade
     if upgrade is None:
@@ -168,11 +175,13 @@ def _list_lasting_services(installed: Installed) -> list[Object]:
 
 def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dict[str, str]]:
     """Return the events of the table, and why each of the others is left out."""
-    application, plan = installed.application, installed.plan
-    events, settings = plan.events, plan.settings
+    application = installed.application
+    plan = installed.plan
+    events = plan.events
+    settings = plan.settings
     played: list[PlayedEvent] = []
     left_out: dict[str, str] = {}
-    calm_since = lab.now() - _LEAD * lab.cluster.slow  # the baseline
+    calm_since = lab.now() - _LEAD_SECONDS * lab.cluster.slow  # the baseline
     for number, event in enumerate(events, 1):
         if plan.is_optional(event) and not _may_lose_webhooks(lab, installed, event):
             continue
@@ -193,20 +202,23 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
             continue
         calm_since = lab.now()
         if not can_go_on:
-            due = [later for later in events[number:] if not plan.is_optional(later)]
-            not_played = [PlayedEvent(later.kind, None) for later in due]
+            remaining = [later for later in events[number:] if not plan.is_optional(later)]
+            not_played = [PlayedEvent(later.kind, None) for later in remaining]
             return [*played, _add_check(result, problem_before), *not_played], left_out
         if is_planned:
             application.await_slow_requests()  # the next event must not cut them off
-        played.append(
-            _add_check(result, problem_before or _verify_after(lab, settings, event.kind))
-        )
+        problem = problem_before or _verify_after(lab, settings, event.kind)
+        played.append(_add_check(result, problem))
     return played, left_out
 
 
 def _may_lose_webhooks(lab: Lab, installed: Installed, event: Event) -> bool:
-    """Only the cluster knows of a webhook that is registered at run time."""
-    has_webhooks = bool(installed.application.find_webhooks()[1])
+    """Return whether to play the failure of webhooks, although the user has not asked for it.
+
+    Only the cluster knows of a webhook that is registered at run time.
+    """
+    _, webhook_pods = installed.application.find_webhooks()
+    has_webhooks = bool(webhook_pods)
     if has_webhooks and installed.is_on_named_cluster:
         name = event.kind.name
         lab.note(f"{name} is left out: it may block your other pods; to play it: --event {name}")
@@ -244,10 +256,18 @@ def _play_parts(
         application.await_history()
     if parts:
         parts[-1].end = lab.now()
+    return _summarize_event(event, parts, failure)
+
+
+def _summarize_event(
+    event: Event, parts: Sequence[EventPart], failure: Unmet | None
+) -> tuple[PlayedEvent, bool]:
+    """Return the record of an event, and whether another one can follow."""
     played = PlayedEvent(event.kind, tuple(parts))
     if isinstance(failure, Unsettled):
-        played = replace(played, setback=failure.setback, failing_rows=failure.rows)
-        played = replace(played, harms=failure.harms)
+        played = replace(
+            played, setback=failure.setback, failing_rows=failure.rows, harms=failure.harms
+        )
         # A rollback may cure a release whose pods are ready.
         is_curable = event.needs_old_version and failure.setback is EventFailure.STILL_FAILING
         return replace(played, problem=str(failure)), is_curable
@@ -276,8 +296,8 @@ def _add_check(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent
 def _lead_in(lab: Lab, part: EventPart, calm_since: float) -> None:
     """Let an event begin a moment before its first fault, but not before the last event's end."""
     slowdown = lab.cluster.slow
-    part.start = min(part.start, max(calm_since, lab.now() - _LEAD * slowdown))
-    lab.hold(max(0, _LEAD - (lab.now() - part.start) / slowdown))
+    part.start = min(part.start, max(calm_since, lab.now() - _LEAD_SECONDS * slowdown))
+    lab.hold(max(0, _LEAD_SECONDS - (lab.now() - part.start) / slowdown))
     part.acted = lab.now()
 
 
@@ -337,16 +357,17 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
         if has_drill:  # events name the nodes that they have lost themselves
             history = lab.monitor.recorder.read()
             down_times[row.service] += causes.list_times_without_pod(row.lane, history)
-    keeps = not any(row.kept_lane for row in rows)
-    keeps = keeps or probe_log.read_version(lab) >= probe_log.WITH_MODES
-    if not keeps:
+    can_keep_connections = True
+    if any(row.kept_lane for row in rows):
+        can_keep_connections = probe_log.read_version(lab) >= probe_log.WITH_MODES
+    if not can_keep_connections:
         lab.note(f"kept connections are not measured: {_OLD_PROBE}")
     return Conditions(
         slowdown=lab.cluster.slow,
         cpu=lab.monitor.cores.notes(),
         unsampled=unsampled,
         nodes_down={row.name: tuple(down_times[row.service]) for row in rows},
-        kept_connections=keeps,
+        kept_connections=can_keep_connections,
     )
 
 
@@ -376,7 +397,7 @@ class _ServiceMonitor(Monitor):
         return [ApiRead(probe, api_access.endpoint())]
 
     def doubts(self) -> list[str]:
-        """An application that does not start fails, although nothing was sampled."""
+        """Return no doubts if nothing was sampled: an application that does not start must fail."""
         return super().doubts() if self.names() else []
 
     def _list_pod_probes(self) -> list[in_pod.PodProbe]:

@@ -35,42 +35,48 @@ class PodHistory(PodWatch):
         now: float,
     ) -> list[PodLife]:
         """Return the lives of some pods until now."""
-        own = [seen for seen in self.list_seen() if is_own(seen.pod)]
+        own_pods = [record for record in self.list_seen() if is_own(record.pod)]
         lives = []
-        for seen in own:
-            spec = seen.pod["spec"]
+        for record in own_pods:
+            spec = record.pod["spec"]
             life = PodLife(
-                name=named(seen.pod),
+                name=named(record.pod),
                 node=spec.get("nodeName", ""),
-                rows=tuple(rows_of(seen.pod)),
-                ready=seen.list_ready_times(now),
-                stopping=seen.find_stopping_time(now),
-                is_gone=seen.deleted is None or seen.gone < math.inf,
+                rows=tuple(rows_of(record.pod)),
+                ready=record.list_ready_times(now),
+                stopping=record.find_stopping_time(now),
+                is_gone=record.deleted is None or record.gone < math.inf,
                 sleeps={item["name"]: _read_sleep(item) for item in spec["containers"]},
                 grace=grace_period(spec),
-                ends=tuple(filter(None, map(_read_end, list(seen.ends.values())))),
+                ends=tuple(filter(None, map(_read_end, list(record.ends.values())))),
             )
             lives.append(life)
         return lives
 
 
 def _read_end(end: Termination) -> ContainerEnd | None:
-    """Return None for an end that is no failure."""
-    now, container, pod = end.time, end.container, end.pod
-    status, reason = end.status.get("exitCode", 0), end.status.get("reason", "")
+    """Return how a container failed; None if its end is no failure."""
+    time = end.time
+    container = end.container
+    pod = end.pod
+    status = end.status.get("exitCode", 0)
+    reason = end.status.get("reason", "")
     if not status or reason in _LOST or is_owned_by("Job", pod):
         return None
     if not is_deleting(pod) or reason == "OOMKilled" or status in _FATAL_SIGNALS:
-        return ContainerEnd(now, container, failures.CRASHED, status, reason)
+        return ContainerEnd(time, container, failures.CRASHED, status, reason)
     if status == _SIGKILL:
-        return ContainerEnd(now, container, failures.KILLED, status, reason)
+        return ContainerEnd(time, container, failures.KILLED, status, reason)
     return None
 
 
 def _read_sleep(container: Object) -> float:
+    """Return the seconds that a container's preStop hook sleeps; 0 if none are known."""
     hook = (container.get("lifecycle") or {}).get("preStop") or {}
-    in_command = re.search(r"sleep (\d+)", " ".join(hook.get("exec", {}).get("command", ())))
-    return float(hook.get("sleep", {}).get("seconds", in_command[1] if in_command else 0))
+    command = " ".join(hook.get("exec", {}).get("command", ()))
+    sleep_command = re.search(r"sleep (\d+)", command)
+    seconds_in_command = sleep_command[1] if sleep_command else 0
+    return float(hook.get("sleep", {}).get("seconds", seconds_in_command))
 
 
 @contextlib.contextmanager

@@ -29,8 +29,8 @@ def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:
     metadata = pod["metadata"]
     lines = []
     for container in all_containers(pod["spec"]):
-        which = (f"--namespace={metadata['namespace']}", f"--container={container['name']}")
-        result = lab.kubectl("logs", metadata["name"], *which, *flags, check=False)
+        selectors = (f"--namespace={metadata['namespace']}", f"--container={container['name']}")
+        result = lab.kubectl("logs", metadata["name"], *selectors, *flags, check=False)
         if result.status == 0 and not result.stdout.startswith(_OF_KUBELET):
             lines += result.stdout.strip().splitlines()
     return lines

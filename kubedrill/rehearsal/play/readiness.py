@@ -64,7 +64,10 @@ def _is_ready(workload: Workload) -> bool:
 
 
 def _wanted_pods(workload: Workload) -> int:
-    """An autoscaler raises the number to its minimum, unless the workload is scaled to zero."""
+    """Return how many pods a workload should have.
+
+    An autoscaler raises the number to its minimum, unless the workload is scaled to zero.
+    """
     return max(workload.replicas, workload.fewest) if workload.replicas else 0
 
 

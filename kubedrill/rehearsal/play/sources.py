@@ -22,7 +22,7 @@ _INTERVAL = 0.5
 
 
 class BrokenSource(Inconclusive):
-    """What should measure a row does not work. That says nothing about the application."""
+    """The probe or client of a row does not work. That says nothing about the application."""
 
 
 class SampleSource(Protocol):
@@ -66,11 +66,11 @@ class _ReadyPods:
         self.probe = sampler.probe_info
 
     def is_failing(self) -> bool:
-        """Each wait looks at the workloads itself."""
+        """Return False, since each wait checks the readiness of all workloads anyway."""
         return False
 
     def collect(self) -> Sequence[Sample]:
-        """If the API does not respond, nothing is known about the pods."""
+        """Return the samples, without those for which the API did not respond."""
         samples = []
         for sample in self._sampler.samples():
             if sample.outcome != "unknown":

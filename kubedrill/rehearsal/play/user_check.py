@@ -52,10 +52,10 @@ def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
     """
     variables = {"KUBEDRILL_EVENT": event, "KUBEDRILL_WHEN": when}
     timeout = duration(settings.timeout)
-    found = _run(lab, settings, settings.verify, variables, settings.directory, timeout)
-    text = f"--verify {found.text}" if found.text else ""
+    problem = _run(lab, settings, settings.verify, variables, settings.directory, timeout)
+    text = f"--verify {problem.text}" if problem.text else ""
     lab.say(f"{when} {event}, {text or '--verify passes'}")
-    return CheckProblem(text, found.kind)
+    return CheckProblem(text, problem.kind)
 
 
 def list_reactions(lab: Lab, settings: Settings) -> list[Reaction]:

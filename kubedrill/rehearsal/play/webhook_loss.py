@@ -22,9 +22,10 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
 # This file on a control plane says that the webhooks are not back yet.
-_ARE_DOWN = "/var/lib/kubedrill-webhooks-down"
+_DOWN_MARKER = "/var/lib/kubedrill-webhooks-down"
 # The API's words for a webhook that does not respond, and for one that refuses a request.
-_UNREACHABLE, _DENIED = "failed calling webhook", "denied the request"
+_UNREACHABLE = "failed calling webhook"
+_DENIED = "denied the request"
 _NEW_POD = "after-the-webhooks"
 
 
@@ -35,10 +36,10 @@ def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence
     configurations = [webhook.configuration for webhook in webhooks]
     names = {f"{item['kind']}/{item['metadata']['name']}" for item in configurations}
     delete = shlex.join(["kubectl", "delete", "--ignore-not-found", "--", *sorted(names)])
-    undo = f"if [ -e {_ARE_DOWN} ]; then {delete}; rm {_ARE_DOWN}; fi"
+    undo = f"if [ -e {_DOWN_MARKER} ]; then {delete}; rm {_DOWN_MARKER}; fi"
     # A pod that ends gracefully would still admit its own successor.
     freezes = [FreezePod(pod["spec"]["nodeName"], *_locate(pod)) for pod in pods]
-    with adjustments.journalled(lab, Script(node.name, f"touch {_ARE_DOWN}", undo)):
+    with adjustments.journalled(lab, Script(node.name, f"touch {_DOWN_MARKER}", undo)):
         try:
             with lab.fault(*freezes, role="serves a webhook"):
                 _delete_pods(lab, pods)
@@ -47,7 +48,7 @@ def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence
         except Unsettled as error:
             lab.note("the application's webhooks are deleted, so that they block nothing more")
             raise _blame_webhooks(error, webhooks) from None
-        node.run(["rm", _ARE_DOWN])
+        node.run(["rm", _DOWN_MARKER])
     app.await_normal("all Services respond")
 
 
@@ -72,7 +73,8 @@ def _blame_webhooks(error: Unsettled, webhooks: Sequence[Webhook]) -> Unsettled:
     if error.setback is EventFailure.NO_ROOM:
         return error
     deadlocks = [deadlock for webhook in webhooks for deadlock in webhook.find_deadlocks()]
-    deadlocks = [deadlock for deadlock in deadlocks if deadlock.is_of_own_pods] or deadlocks
+    own_deadlocks = [deadlock for deadlock in deadlocks if deadlock.is_of_own_pods]
+    deadlocks = own_deadlocks or deadlocks
     causes = [f"{deadlock.what}; fix: {deadlock.fix}" for deadlock in deadlocks]
     # Only a Deployment tells why it gets no pods.
     is_proven = any(
@@ -92,9 +94,9 @@ def _start_a_pod(lab: Lab, app: Application) -> None:
     def read_state() -> CheckResult:
         nonlocal obstacle
         path = f"/api/v1/namespaces/{namespaces.PROBES}/pods"
-        for found in lab.api.items(path, fieldSelector=f"metadata.name={_NEW_POD}"):
-            obstacle = objects.find_obstacle(found)
-            return objects.is_ready(found), obstacle.why or "it is starting"
+        for new_pod in lab.api.items(path, fieldSelector=f"metadata.name={_NEW_POD}"):
+            obstacle = objects.find_obstacle(new_pod)
+            return objects.is_ready(new_pod), obstacle.why or "it is starting"
         refusal = create(check=False).stderr.strip()
         if _DENIED in refusal:
             lab.note("no new pod was started: a webhook responds again, and denies kubedrill's")

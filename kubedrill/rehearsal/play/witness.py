@@ -14,40 +14,44 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
 
 _ERROR = re.compile(r"error|exception|fatal|panic", re.IGNORECASE)
-# Looks at the logs of a failing row, and its pods that are read each time.
-_LOOKS = 3
-_PODS = 3
+# How often the logs of a failing row are read, and of how many of its pods each time.
+_MAX_LOG_READS = 3
+_MAX_PODS = 3
 
 
 class Witness:
-    """Fills in the evidence of a part. Old pods are gone with their logs once a release ends."""
+    """Copies errors from the logs of failing rows into `EventPart.evidence`.
+
+    That must happen during the release: afterwards, the old pods are gone with their logs.
+    """
 
     def __init__(self, lab: Lab, application: Application, part: EventPart) -> None:
         self._lab = lab
         self._application = application
         self._part = part
-        self._before = {item["metadata"]["uid"] for item in lab.read(application.list_own)}
-        self._jobs: dict[str, None] = {}
-        self._looks: Counter[str] = Counter()
+        self._earlier_uids = {item["metadata"]["uid"] for item in lab.read(application.list_own)}
+        self._new_jobs: dict[str, None] = {}
+        self._log_reads: Counter[str] = Counter()
 
     def look(self, items: Sequence[Object] = ()) -> list[str]:
         """Return the rows that fail now. `items` are the application's objects, if known."""
         for item in items:
-            if item["kind"] == "Job" and item["metadata"]["uid"] not in self._before:
-                self._jobs[named(item)] = None
+            if item["kind"] == "Job" and item["metadata"]["uid"] not in self._earlier_uids:
+                self._new_jobs[named(item)] = None
         failing = self._application.failing_rows()
         rows = [row for row in failing if row not in self._part.evidence]
-        rows = [row for row in rows if self._looks[row] < _LOOKS]
+        rows = [row for row in rows if self._log_reads[row] < _MAX_LOG_READS]
         pods_by_row = self._application.pods_by_row() if rows else {}
         for row in rows:
-            self._looks[row] += 1
+            self._log_reads[row] += 1
             logged = self._find_error(pods_by_row[row])
             if logged:
                 self._part.evidence[row] = logged
         return failing
 
     def _find_error(self, pods: Sequence[Object]) -> str:
-        for pod in sorted(pods, key=lambda pod: pod["metadata"]["uid"] not in self._before)[:_PODS]:
+        old_first = sorted(pods, key=lambda pod: pod["metadata"]["uid"] not in self._earlier_uids)
+        for pod in old_first[:_MAX_PODS]:
             metadata = pod["metadata"]
             seconds = round(self._lab.now() - self._part.start) + 1
             lines = quotes.read_log(self._lab, pod, f"--since={seconds}s", "--tail=100")
@@ -58,9 +62,12 @@ class Witness:
         return ""
 
     def _describe(self, metadata: Object, quote: str) -> str:
-        """Only a pod that worked before a Job can show that the Job has broken something."""
-        is_earlier = metadata["uid"] in self._before
+        """Return the sentence that quotes a pod's error.
+
+        Only a pod that worked before a Job can show that the Job has broken something.
+        """
+        is_earlier = metadata["uid"] in self._earlier_uids
         text = f"the {'old' if is_earlier else 'new'} pod {metadata['name']} logged: {quote}"
-        if not (self._jobs and is_earlier):
+        if not (self._new_jobs and is_earlier):
             return f"while requests failed, {text}"
-        return f"after the Job {', '.join(self._jobs)} had begun, requests failed, and {text}"
+        return f"after the Job {', '.join(self._new_jobs)} had begun, requests failed, and {text}"

@@ -80,7 +80,7 @@ def run_script(script: str, directory: Path, calls: str = "") -> list[str]:
 def test_the_undo_deletes_only_webhooks_that_are_not_back(
     cluster: ScriptedCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(webhook_loss, "_ARE_DOWN", str(tmp_path / "down"))
+    monkeypatch.setattr(webhook_loss, "_DOWN_MARKER", str(tmp_path / "down"))
     cluster.rehearse(*SERVER, HOOK, event=(EVENT,))
     change, undo = cluster.scripts[-1]
     assert run_script(undo, tmp_path) == []
@@ -93,7 +93,7 @@ def test_the_undo_is_disarmed_once_the_webhooks_are_back(
 ) -> None:
     cluster.is_deadlocked = is_deadlocked
     cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s")
-    assert (webhook_loss._ARE_DOWN in cluster.removed_files) != is_deadlocked
+    assert (webhook_loss._DOWN_MARKER in cluster.removed_files) != is_deadlocked
 
 
 def test_only_new_webhooks_of_the_application_are_deleted_with_it(
