@@ -24,7 +24,7 @@ from kubedrill.results.run import Cause, Cell, Requirement, Verdict
 
 FILE = "rehearsal.json"
 Window = tuple[float, float]
-# Seconds after a node is NotReady in which an application must have recovered.
+# An application must recover within this many seconds after a node became NotReady.
 RECOVERY_SECONDS = 5
 # Seconds after which an operation of the user's own client has failed, whatever its result.
 CLIENT_PATIENCE = 5.0
@@ -191,6 +191,7 @@ class PlayedEvent:
     Args:
         parts: None if the event was not played.
         problem: the `setback` in words, or why the cluster is not fit for the event.
+        setback: how the event failed. It counts only if there is a `problem`.
         failing_rows: those that went on failing.
         verify_problem: why `--verify` failed; '' if it passed; None if it gave no result.
         verify_failure: the kind of that failure: 'status 1', or 'timeout'.
@@ -230,7 +231,7 @@ class ContainerEnd:
 
 @dataclass(frozen=True)
 class PodLife:
-    """What the API told of one of the application's pods.
+    """The history of one of the application's pods, as the API reported it.
 
     Args:
         name: NAMESPACE/NAME.

@@ -47,14 +47,14 @@ def rehearse(
     if dry_run.is_on():  # first, so that a machine without Docker shows it, too
         _print_plan(plan, console)
     with result_files.reserve(out), prepare_site(plan, console, name=name, keep=keep) as site:
-        twice = settings.with_fixes and plan.manifests.has_fixes
-        result = _rehearse_once(plan, site, is_last=not twice)
-        fixed = None
-        if twice and result.run.cells:
+        runs_twice = settings.with_fixes and plan.manifests.has_fixes
+        result = _rehearse_once(plan, site, is_last=not runs_twice)
+        fixed_result = None
+        if runs_twice and result.run.cells:
             console.say("the same events again, with the fixes")
-            fixed = _rehearse_once(plan.with_fixes(), site, is_last=True)
+            fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
-        result = result_files.finish(plan, result, fixed, out)
+        result = result_files.finish(plan, result, fixed_result, out)
         show(result)
     return result
 
@@ -70,26 +70,33 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
     """Run the release, the other events, and each drill. Return the first, with all cells."""
     results = []
     remarks = []
-    kept = None
-    for number, (part, drill) in enumerate(plan.runs):
-        rest = [later for _, later in plan.runs[number:]]
-        # With a restart of the API server between them, a drill would miss the first watches.
-        is_shared = site.is_audited and all(later and later.controllers for later in rest)
-        stays = is_last and not site.borrowed and (is_shared or len(rest) == 1)
-        result, installed = _run(part, site, drill, kept, stays=stays, is_last=len(rest) == 1)
-        kept = installation.keep(installed, result.run) if stays and installed else None
+    kept_installation = None
+    for number, (run_plan, drill) in enumerate(plan.runs):
+        remaining = [later for _, later in plan.runs[number:]]
+        is_last_run = len(remaining) == 1
+        # Drills of controllers share one installation. With a restart of the API server between
+        # them, a drill would miss the first watches.
+        is_shared = site.is_audited and all(later and later.controllers for later in remaining)
+        # The application need not be removed if its cluster is ours, and no run installs it anew.
+        stays = is_last and not site.borrowed and (is_shared or is_last_run)
+        result, installed = _run(
+            run_plan, site, drill, kept_installation, stays=stays, is_last=is_last_run
+        )
+        kept_installation = (
+            installation.keep(installed, result.run) if stays and installed else None
+        )
         # A pull request that repairs the application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
             remarks.append(notes.bare(result.run))
             continue
         results.append(result)
-        if (part is plan and drill is None and not result.run.cells) or (stays and not kept):
+        is_main_run = run_plan is plan and drill is None
+        if (is_main_run and not result.run.cells) or (stays and not kept_installation):
             break  # the application does not even start
     first, *later = results
     first = replace(first, run=notes.add_notes(first.run, remarks))
-    evidence = replace(
-        first.evidence, later_runs=tuple(verdict.outcome_of(item.run) for item in later)
-    )
+    later_outcomes = tuple(verdict.outcome_of(result.run) for result in later)
+    evidence = replace(first.evidence, later_runs=later_outcomes)
     run = verdict.judge(first.run, first.samples, evidence)
     return result_files.join(replace(first, run=run, evidence=evidence), later)
 

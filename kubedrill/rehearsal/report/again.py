@@ -25,18 +25,18 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
         KubedrillError: the run, its evidence or its samples cannot be read. Nothing is changed.
     """
     saved, samples = rejudge.read(directory)
-    cannot = f"the rehearsal in {directory} cannot be judged again"
+    problem = f"the rehearsal in {directory} cannot be judged again"
     try:
         evidence = evidence_file.load(directory)
     except (OSError, ValueError) as error:
-        raise KubedrillError(cannot, evidence=[f"{evidence_file.FILE} is not readable"]) from error
+        raise KubedrillError(problem, evidence=[f"{evidence_file.FILE} is not readable"]) from error
     missing = [row.name for row in evidence.rows if row.lane not in samples]
     if missing and evidence.played.events:
-        raise KubedrillError(cannot, evidence=[f"the samples of {missing[0]} are missing"])
-    of_the_drill = tuple(
+        raise KubedrillError(problem, evidence=[f"the samples of {missing[0]} are missing"])
+    drill_requirements = tuple(
         requirement for requirement in saved.requirements if not table.is_of_a_cell(requirement)
     )
-    run = rejudge.recalculate(replace(saved, requirements=of_the_drill), samples, directory)
+    run = rejudge.recalculate(replace(saved, requirements=drill_requirements), samples, directory)
     run = verdict.judge(run, samples, evidence)
     result_files.write(result_files.RehearsalResult(run, samples, evidence, directory))
     return saved, run

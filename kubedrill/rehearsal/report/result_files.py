@@ -58,12 +58,12 @@ def reserve(out: Path | None) -> Iterator[None]:
         try:
             if out.exists() or not dry_run.is_on():
                 out.mkdir(parents=True, exist_ok=True)
-            taken = [name for name in (*_PUBLISHED, FIXES, _WITH_FIXES) if any(out.glob(name))]
+            existing = [name for name in (*_PUBLISHED, FIXES, _WITH_FIXES) if any(out.glob(name))]
         except OSError as error:
             raise KubedrillError(f"--out: {out} cannot be created: {error.strerror}") from error
-        if taken:
-            what = f"--out: {out} has {taken[0]} already; nothing was changed"
-            raise InvalidSpec(what, todo=["name a new directory"])
+        if existing:
+            problem = f"--out: {out} has {existing[0]} already; nothing was changed"
+            raise InvalidSpec(problem, todo=["name a new directory"])
         yield
 
 
@@ -88,12 +88,12 @@ def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalR
     for result in later:
         page = f"drill-{result.run.drill}.html"
         shutil.copyfile(result.directory / "index.html", first.directory / page)
-        where = f"its own report is beside this one: {page}"
+        pointer = f"its own report is beside this one: {page}"
         if result.run.drill == NAME:  # the events that follow a release
             remarks += [note for note in result.run.notes if note not in first.run.notes]
             remarks.append(f"the timeline of the other events is beside this page: {page}")
         else:
-            remarks.append(f"{result.run.drill}: {result.run.verdict}; {where}")
+            remarks.append(f"{result.run.drill}: {result.run.verdict}; {pointer}")
     joined = replace(first, run=notes.add_notes(first.run, remarks))
     return write(joined) if later else joined
 
@@ -115,8 +115,8 @@ def finish(
         if fixed.run.verdict != "passed":
             run = notes.add_notes(run, [f"with the fixes: {notes.bare(fixed.run)}"])
     if plan.settings.with_fixes and not manifests.has_fixes:
-        nothing = "no change is safe to make for you, so nothing was played with fixes"
-        run = notes.add_notes(run, [nothing])
+        remark = "no change is safe to make for you, so nothing was played with fixes"
+        run = notes.add_notes(run, [remark])
     if plan.settings.with_fixes:
         run = notes.add_notes(run, describe_held_back(manifests.findings))
     if manifests.has_fixes and run.cells:
@@ -133,12 +133,14 @@ def finish(
 
 
 def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
-    """Let the summary only count several changes to the user's manifests."""
+    """If there are several adaptations, give the summary their count instead of each note."""
     if len(adaptations) < 2:
         return run
-    counted = f"{len(adaptations)} settings were adapted to this cluster; the report lists them"
-    folded = tuple(note for note in run.notes if note in adaptations)
-    return notes.add_notes(replace(run, background=(*run.background, *folded)), [counted])
+    count_note = f"{len(adaptations)} settings were adapted to this cluster; the report lists them"
+    adaptation_notes = tuple(note for note in run.notes if note in adaptations)
+    return notes.add_notes(
+        replace(run, background=(*run.background, *adaptation_notes)), [count_note]
+    )
 
 
 def write(result: RehearsalResult) -> RehearsalResult:

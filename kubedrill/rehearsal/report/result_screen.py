@@ -19,8 +19,8 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
     summary = compose.summarize(run, stored.read(run, directory))
     console.line()
     if console.verbose:
-        _show_all(run.cells, console)
-        _show_all(run.with_fixes, console)
+        _show_table_and_causes(run.cells, console)
+        _show_table_and_causes(run.with_fixes, console)
         for line in [*cells.legend([*run.cells, *run.with_fixes]), *run.background]:
             console.line(printable(line))
         console.line()
@@ -31,14 +31,14 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
     summary_screen.show_verdict(summary, published / "index.html", console)
 
 
-def _show_all(found: Sequence[Cell], console: Console) -> None:
-    if not found:
+def _show_table_and_causes(table_cells: Sequence[Cell], console: Console) -> None:
+    if not table_cells:
         return
-    table = cells.CellTable.of(found)
+    table = cells.CellTable.of(table_cells)
     rows = [[printable(text) for text in row] for row in table.texts()]
     console.table(("row", "request", *table.events), rows)
     console.line()
-    for cause, where in cells.causes(found).items():
+    for cause, affected_cells in cells.causes(table_cells).items():
         console.line(printable(cause))
-        console.line(f"  {printable(where)}")
+        console.line(f"  {printable(affected_cells)}")
     console.line()
