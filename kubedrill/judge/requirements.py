@@ -147,9 +147,10 @@ def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -
     return replace(requirement, text=f"{title}: no failed request", measured=measured, rule=rule)
 
 
-def excused(one: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
+@old_parameters(one="requirement")
+def excused(requirement: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
     """Return a requirement as undecided, since the cluster is not to blame."""
-    return replace(one, ok=False, undecided=cause, excuse=excuse)
+    return replace(requirement, ok=False, undecided=cause, excuse=excuse)
 
 
 def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
@@ -304,6 +305,7 @@ def undecided(requirements: Iterable[Requirement]) -> list[str]:
     return descriptions
 
 
-def proven(one: Requirement) -> bool:
+@old_parameters(one="requirement")
+def proven(requirement: Requirement) -> bool:
     """Return whether a requirement is missed, and no busy host or late sample can explain that."""
-    return not one.ok and one.proven
+    return not requirement.ok and requirement.proven
