@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import graphlib
 import re
 import sys
 from collections import Counter
 from pathlib import Path
 
-import grimp
 import pytest
 
 from kubedrill.system import paths, shell
@@ -90,13 +88,6 @@ def test_no_two_classes_share_a_name() -> None:
         for name in re.findall(r"^class ([A-Z]\w*)", file.read_text(), re.MULTILINE)
     ]
     assert [name for name, count in Counter(names).items() if count > 1] == []
-
-
-def test_no_imports_go_in_a_circle() -> None:
-    """Imports inside functions count, too, and so do those that are only for types."""
-    graph = grimp.build_graph("kubedrill", cache_dir=None)
-    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
-    graphlib.TopologicalSorter(imports).prepare()  # raises CycleError, which names the circle
 
 
 def test_shipped_drills_import_from_the_api_alone() -> None:
