@@ -34,6 +34,7 @@ def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace
     """Return a flaw unless each member that responds has the data of the snapshot."""
     responding = [member for member in members if member.keys is not None]
     restored = [member.node for member in responding if is_restored(member.keys)]
+    restored += _list_restored_but_silent(members, traces)
     unchanged = [member for member in responding if LATER in (member.keys or ())]
     empty = [member for member in responding if not member.keys]
     flaws = []
@@ -51,6 +52,18 @@ def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace
         advice = f"restore into the directory that etcd reads, {empty[0].directory}"
         flaws.append(Flaw(f"etcd on {names} has started without any data", advice))
     return flaws
+
+
+def _list_restored_but_silent(
+    members: Sequence[MemberView], traces: Sequence[RestoreTrace]
+) -> list[str]:
+    """Return the nodes whose member got restored data, but does not respond.
+
+    A restored member serves no client until a quorum of restored members has joined it.
+    """
+    written = {(trace.node, trace.directory) for trace in traces}
+    silent = [member for member in members if member.keys is None]
+    return [member.node for member in silent if (member.node, member.directory) in written]
 
 
 def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> Flaw:

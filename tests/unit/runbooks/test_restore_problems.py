@@ -90,6 +90,13 @@ def test_a_restore_that_etcd_never_read_is_named_with_its_task() -> None:
     assert problem.endswith("but etcd went on with its old files")
 
 
+def test_a_restored_member_that_finds_no_quorum_counts_as_restored() -> None:
+    """Such a member serves no client, so only the files on its node show the restore."""
+    members = [replace(RESTORED[0], keys=None, peers=()), *OLD[1:]]
+    assert describe(members, "/var/lib/etcd")[0].startswith("only 1 of 3 members was restored")
+    assert describe(members, "/var/lib/unused")[0].startswith("nothing was restored")
+
+
 def test_an_api_server_must_show_the_snapshot_in_every_response() -> None:
     shown = {"cp-1": [{IN_SNAPSHOT}] * 2, "cp-2": [{IN_SNAPSHOT}, {LATER}], "cp-3": None}
     assert [flaw.problem for flaw in problems.list_wrong_servers(shown)] == [
