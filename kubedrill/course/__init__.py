@@ -1,9 +1,11 @@
-"""The course: lessons to read, broken clusters that learners repair, and exams.
+"""The course behind `invoke course`: lessons to read, labs to solve, and mock CKA exams.
 
-`syllabus` reads the lessons. Each lab is a file in `labs`: what a colleague reports, which faults
-cause it, and how to check that the cluster works again. `catalogue` reads these files, `practice`
-breaks and checks a cluster, `questions` queries the cluster, and `exam` combines labs. To add a
-lab, see docs/writing-a-lab.md.
+A "lab" is an exercise in which a learner repairs a cluster that was broken on purpose. Each lab is
+a file in `labs` that says what a colleague reports, which faults cause the problem, and how to
+check that the cluster works again. To add a lab, see docs/writing-a-lab.md.
+
+The module `syllabus` reads the lessons, and `catalogue` reads the labs. `practice` breaks a cluster
+and checks the repair, `questions` runs a single check, and `exam` combines several labs.
 """
 
 from typing import TYPE_CHECKING

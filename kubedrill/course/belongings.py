@@ -1,6 +1,12 @@
-"""Faults that claim a lab's objects and files outside the namespace shop.
+"""Reserve the objects and files that a lab creates, so that its undo can safely delete them.
 
-A lab does not begin if the user has something of the same name.
+A "lab" is a course exercise in which a learner repairs a cluster. Its undo deletes the namespace
+`shop`; anything that it creates elsewhere is declared with the classes here. They are "faults" in
+the sense of `kubedrill.faults`: changes that are recorded in a journal together with their undo.
+
+A fault returns a `Plan` of commands: `before` must succeed first, `inject` makes the change, `undo`
+reverts it, and `healed` confirms the undo. Here, `before` checks that the objects or files do not
+exist yet. So a lab refuses to begin if it would later delete something of the user's.
 """
 
 from __future__ import annotations
@@ -16,14 +22,15 @@ from kubedrill.kube.network import to_yaml
 
 @dataclass(frozen=True)
 class Reserved(Described):
-    """Objects that a lab or its learner creates, and that the undo deletes.
+    """Kubernetes objects that a lab or its learner creates, and that the undo deletes.
 
     Args:
         names: arguments of kubectl that name the objects, such as storageclass/keep.
         listed: kubectl's standard input, if `names` has --filename=-.
-        manifest: creates the objects at once; '' leaves that to the learner.
+        manifest: the objects to create when the lab begins; '' if the learner creates them.
     """
 
+    # How messages describe this fault and its target.
     name = sentence = "reserve objects"
     subject = "the cluster"
     names: tuple[str, ...]
@@ -32,7 +39,7 @@ class Reserved(Described):
 
     @classmethod
     def of(cls, objects: Iterable[Mapping[str, Any]], manifest: str = "") -> Reserved:
-        """Return the fault for whole objects. The journal gets only their names."""
+        """Reserve objects that are given in full. Only their kinds and names are recorded."""
         references = []
         for item in objects:
             metadata = item["metadata"]
@@ -43,7 +50,9 @@ class Reserved(Described):
         return cls(("--filename=-",), to_yaml(references), manifest)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
+        """Return the only plan of this fault. It needs neither `cluster` nor `mark`."""
         selection = f"--ignore-not-found {shlex.join(self.names)}"
+        # Print the objects that exist, and succeed only if there are none.
         absence_script = (
             f"found=$(kubectl --request-timeout=10s get --output name {selection}) "
             '&& echo $found && [ -z "$found" ]'
@@ -66,14 +75,14 @@ class Reserved(Described):
 
 @dataclass(frozen=True)
 class Directory(OnNode):
-    """A directory below /root for the files of a lab and its learner. The undo removes it.
+    """A directory below /root on a node, for the files of a lab. The undo removes it.
 
     Args:
-        files: pairs of a path in the directory and a text.
+        files: the files to create, as pairs of a path within the directory and the content.
     """
 
     name = "create a directory"
-    safe_fields = ("directory",)
+    safe_fields = ("directory",)  # validated as a plain name, since commands contain it
     directory: str
     files: tuple[tuple[str, str], ...] = ()
 

@@ -1,4 +1,13 @@
-"""Check a cluster that a learner has installed with kubeadm, and make it a usual cluster."""
+"""Check a cluster that a learner has installed by hand, and adopt it as an ordinary cluster.
+
+`up --bare` creates only nodes, on which the learner runs kubeadm. `course --check` then calls
+`check`, which tests the API, the nodes, the pod network and high availability. If everything works,
+`take_in` adds what `up` would have added.
+
+A `Question` is one check: a shell command with a description in English and Chinese. It runs on a
+control plane, on the node `at`, or in new pods on the nodes in `pods`. The "shop" is the course's
+sample application, which is deployed for the network checks.
+"""
 
 from __future__ import annotations
 
@@ -31,11 +40,11 @@ from kubedrill.scenario import workload
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Reporter
 
-# Seconds for a node that has just joined, and for the first pods.
+# Seconds to wait for a node that has just joined to become Ready, and for the first pods.
 _START_SECONDS = 60.0
 _CURL = "curl --silent --show-error --fail-early --fail --max-time 3 --output /dev/null"
 
-# Each question comes with the seconds to wait until it passes.
+# Yields pairs of a question and the seconds for which it is retried.
 _TimedQuestions = Generator[tuple[Question, float], None, None]
 
 
@@ -47,7 +56,7 @@ def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bo
     Args:
         tell: is called with each question and its result.
     """
-    # Closing the generator removes the shop, which it deploys for some of its questions.
+    # Closing the generator removes the shop, which the generator deploys for some questions.
     with contextlib.closing(_generate_questions(cluster)) as questions:
         for question, within in questions:
             result = ask(cluster, cluster.spec.name, question, within=within)
@@ -59,10 +68,10 @@ def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bo
 
 
 def _generate_questions(cluster: Cluster) -> _TimedQuestions:
-    """Yield all questions. Each one relies on those before it."""
+    """Yield all questions. Each assumes that the earlier ones have passed."""
     nodes = cluster.spec.node_keys()
-    planes = [node for node in nodes if node.startswith("control-plane")]
-    workers = [node for node in nodes if node not in planes]
+    control_planes = [node for node in nodes if node.startswith("control-plane")]
+    workers = [node for node in nodes if node not in control_planes]
     api_responds = _question(
         "the API responds on a control plane",
         "控制平面上的 API 有响应",
@@ -70,10 +79,11 @@ def _generate_questions(cluster: Cluster) -> _TimedQuestions:
     )
     yield api_responds, 5
     yield from _ask_about_nodes(nodes, cluster.spec.version())
+    # Deploy the shop for this block only. The journal lets `heal` remove it after a crash.
     with inject(shop.application(), cluster, Journal.of(cluster.spec.name)):
-        yield from _ask_about_pods(cluster, planes, workers)
-    if len(planes) > 1:
-        yield from _ask_about_control_planes(len(planes))
+        yield from _ask_about_pods(cluster, control_planes, workers)
+    if len(control_planes) > 1:
+        yield from _ask_about_control_planes(len(control_planes))
 
 
 def _ask_about_nodes(nodes: Sequence[str], version: str) -> _TimedQuestions:
@@ -91,7 +101,9 @@ def _ask_about_nodes(nodes: Sequence[str], version: str) -> _TimedQuestions:
     yield _question(f"all nodes have {version}", f"所有节点都是 {version}", has_no_other_version), 1
 
 
-def _ask_about_pods(cluster: Cluster, planes: list[str], workers: list[str]) -> _TimedQuestions:
+def _ask_about_pods(
+    cluster: Cluster, control_planes: list[str], workers: list[str]
+) -> _TimedQuestions:
     await_rollout = (
         f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} --timeout=10s"
     )
@@ -99,12 +111,12 @@ def _ask_about_pods(cluster: Cluster, planes: list[str], workers: list[str]) -> 
     yield gets_pods, _START_SECONDS
 
     pod_urls = _list_pod_urls(cluster)
-    for plane in planes:
-        node = _placeholder(plane)
+    for control_plane in control_planes:
+        node = _placeholder(control_plane)
         node_reaches_pods = _question(
             f"{node} reaches the pods", f"{node} 能访问这些 Pod", f"{_CURL} {pod_urls}"
         )
-        yield node_reaches_pods.model_copy(update={"at": plane}), 5
+        yield node_reaches_pods.model_copy(update={"at": control_plane}), 5
 
     service_url = f"http://{shop.WEB}.{shop.NAMESPACE}"
     pods_reach_all = _question(
@@ -113,7 +125,7 @@ def _ask_about_pods(cluster: Cluster, planes: list[str], workers: list[str]) -> 
         f"{_CURL} {pod_urls} {service_url} "
         f"&& {_CURL} --insecure https://kubernetes.default/version",
     )
-    yield pods_reach_all.model_copy(update={"pods": workers or planes}), _START_SECONDS
+    yield pods_reach_all.model_copy(update={"pods": workers or control_planes}), _START_SECONDS
 
 
 def _ask_about_control_planes(count: int) -> _TimedQuestions:
@@ -128,7 +140,7 @@ def _ask_about_control_planes(count: int) -> _TimedQuestions:
 
 
 def _placeholder(short_name: str) -> str:
-    """Return a node's short name in braces. Questions replace that by its full name."""
+    """Return a node's short name in braces, which a question replaces by the full name."""
     return "{" + short_name + "}"
 
 
@@ -145,30 +157,37 @@ def _list_pod_urls(cluster: Cluster) -> str:
 
 @old_parameters(place="platform")
 def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
-    """Add to a working cluster what `up` adds to others, so that all commands accept it.
+    """Add to a hand-installed cluster what `up` would have added, so that all commands accept it.
 
-    Return its new handle.
+    Return an up-to-date object for the cluster.
     """
     spec = cluster.spec
-    planes = of_role(cluster.nodes, "control-plane")
+    control_planes = of_role(cluster.nodes, "control-plane")
     patches = [
         File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slow).items()
     ]
-    for node in planes:
+    for node in control_planes:
+        # Install the kubeadm configuration that `up` would have used, which later commands read.
         node.run(["cp", "--preserve", bare_nodes.USUAL, INIT_CONFIG])
-        node.write(patches)  # `kubeadm upgrade` reads them
-    # Nodes that join later read the kubelet's settings from the cluster. Those of the first nodes
-    # are in files.
+        node.write(patches)  # `kubeadm upgrade` reads the patches
+    # Upload the kubelet's settings, because nodes that join later read them from the cluster. The
+    # existing nodes have them in files.
     upload = ("kubeadm", "init", "phase", "upload-config", "kubelet", "--config", INIT_CONFIG)
     on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, upload))
+    # Leave the marker files that say that each node has joined, and that the cluster was ready.
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.write([File(JOINED, "")])
-    losses.mark_cluster({node.name: node for node in planes})
+    losses.mark_cluster({node.name: node for node in control_planes})
+    # Give pods a DNS name for the user's machine.
     gateway = addresses(platform.provider, spec.name).gateway
-    host_address = host_name.find_address(planes[0], gateway, is_docker_remote=bool(cluster.proxy))
+    host_address = host_name.find_address(
+        control_planes[0], gateway, is_docker_remote=bool(cluster.proxy)
+    )
     host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host_address)
+    # Record that the installation has ended, and add the cluster to the user's kubeconfig.
     cluster_record = record.load(platform.provider, spec.name)
     record.save(platform.provider, cluster_record, cluster_record.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)
+    # Install the volume provisioner, and the enforcement of network policies.
     applications.provide(cluster, platform.docker, cluster.nodes, console)
     return attach(platform.provider, spec.name)

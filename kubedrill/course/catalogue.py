@@ -1,4 +1,10 @@
-"""Read the labs: one file for each, in the directory `labs`."""
+"""Read and validate the labs of the course: one TOML file for each, in the directory `labs`.
+
+A "lab" (class `Repair`) is an exercise: kubedrill injects faults into a cluster, and the learner
+repairs it. A `Question` is one of the checks that decide whether the lab is solved. Every lab runs
+the "shop", a sample application whose downtime is measured. Labs prepare for the CKA exam, and can
+be combined into a mock exam.
+"""
 
 from __future__ import annotations
 
@@ -63,15 +69,15 @@ class Question(_Strict):
     Args:
         says: the expected state as a user sees it, in words that do not reveal the cause.
         run: a script that succeeds if the check passes, and otherwise prints what it saw as its
-            last line. It runs on a control plane, or on the node `at`, with the functions of
-            prelude.sh.
-        pods: the script runs in a new pod on each of these nodes instead. Without a script, the
+            last line. It may call the functions of prelude.sh.
+        at: the node on which the script runs; '' for any control plane.
+        pods: nodes on each of which the script runs in a new pod instead. Without a script, the
             pods only have to start.
-        namespace: of the new pods.
-        labels: of the new pods.
+        namespace: the namespace of the new pods.
+        labels: the labels of the new pods.
         stays: seconds for which the script must go on succeeding.
-        part: in an exam, this check earns a part of the task's points. It must fail while the lab
-            is untouched.
+        part: whether this check earns a share of the task's points in an exam. Such a check must
+            fail as long as the learner has done nothing.
     """
 
     says: Spoken
@@ -85,11 +91,12 @@ class Question(_Strict):
 
 
 class Cheat(_Strict):
-    """A shortcut that evades a lab's task. Tests run it to see that the checks catch it.
+    """A shortcut that evades a lab's task. Tests run it to verify that the checks catch it.
 
     Args:
-        fails: the numbers of the checks that catch it, from 1. All others pass.
-        clean: commands that remove the traces that the lab's undo would leave.
+        run: the commands of the shortcut.
+        fails: the numbers of the checks that catch it, counted from 1. All others pass.
+        clean: commands that remove what the shortcut leaves behind after the lab's undo.
     """
 
     run: Sequence[str]
@@ -98,7 +105,39 @@ class Cheat(_Strict):
 
 
 class Repair(_Strict):
-    """A lab. docs/writing-a-lab.md explains each field."""
+    """A lab, as its file describes it. docs/writing-a-lab.md has the details.
+
+    Args:
+        level: the difficulty; 1 is the easiest.
+        minutes: how long a learner is expected to take.
+        needs: the nodes and settings of the cluster.
+        covers: topics of the curriculum.
+        docs: pages of documentation that help, the most useful first.
+        task: whether `report` is an assignment, rather than a colleague's complaint.
+        exam: what the lab cannot share with other labs in an exam. None excludes it from exams that
+            have all their tasks open together.
+        tools: programs and add-ons to install for the lab.
+        files: files to put into /root/NAME, by path.
+        creates: objects outside the shop's namespace that the learner creates.
+        checkpoint: whether the undo restores a checkpoint of the whole cluster.
+        unnoticed: whether any downtime of the shop fails the lab.
+        settles: seconds that a correct fix may need to take effect.
+        drill: a failure test of `invoke scenario` to suggest afterwards.
+        report: the text that the learner gets.
+        teaches: the explanation that follows the solution.
+        customer: the node that sends requests to the shop.
+        hurts: whether the fault itself causes downtime.
+        fault: the faults that break the cluster, each with its `kind` and fields.
+        then: commands to run after the faults are injected.
+        ask: the checks.
+        find: commands that reveal the cause, each with a part of its output.
+        promised: like `find`, for evidence that a hint promises. Only tests run these.
+        promised_later: like `promised`, but after the solution.
+        solution: the commands that solve the lab.
+        other: another correct solution, for tests.
+        wrong: a tempting repair that must not pass, for tests.
+        cheat: shortcuts that the checks must catch, for tests.
+    """
 
     name: str
     level: Literal[1, 2, 3, 4]
@@ -151,7 +190,7 @@ def repairs() -> tuple[Repair, ...]:
 
 
 def read(name: str, text: str) -> Repair:
-    """Read a lab."""
+    """Parse the TOML text of the lab `name`."""
     return Repair.model_validate({**tomllib.loads(text), "name": name})
 
 

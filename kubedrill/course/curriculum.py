@@ -1,4 +1,8 @@
-"""The domains and topics by which labs are ordered, and by which the exam is weighted."""
+"""The domains and topics of the CKA curriculum, read from curriculum.toml.
+
+A "domain", such as storage or troubleshooting, consists of several topics. The course lists its
+labs (exercises) by domain, and weights the score of its mock exam by domain.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +15,12 @@ from pathlib import Path
 
 @dataclass(frozen=True)
 class Domain:
-    """Part of the curriculum. Texts are given by language.
+    """One domain of the curriculum.
 
     Args:
         weight: its share of an exam's score, in percent.
+        title: its title, by language code.
+        topics: for each topic's name, the topic's title by language code.
     """
 
     name: str
@@ -25,7 +31,7 @@ class Domain:
 
 @functools.cache
 def domains() -> Mapping[str, Domain]:
-    """Return all domains by name, the heaviest first."""
+    """Return all domains by name, the one with the highest weight first."""
     data = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8"))
     return {name: Domain(name, **fields) for name, fields in data.items()}
 

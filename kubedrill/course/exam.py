@@ -1,7 +1,14 @@
-"""An exam: several labs in one cluster, with a time limit and a score.
+"""A mock CKA exam: choose its labs, prepare them in one cluster, and grade them.
 
-The form `tasks` has all its labs at once, weighted as the curriculum is. The form `repairs` has
-labs that break a node or the control plane. They would disturb each other, so they come in turn.
+A "lab" (class `Repair`) is an exercise in which the learner repairs or changes a cluster. In an
+exam, each lab is one "task". An exam has a time limit, a score, and one of two "forms":
+- `tasks` (AT_ONCE) sets up all its labs together, weighted like the domains of the curriculum.
+- `repairs` (IN_TURN) has labs that break a node or the control plane. They would disturb each
+  other, so they come one after another.
+
+A `Question` is one check of a lab. The "shop" is a sample application whose downtime is measured
+during the exam. `Practice` holds the timestamps at which the open tasks began (`since`) and were
+handed in (`solved`).
 """
 
 from __future__ import annotations
@@ -25,16 +32,18 @@ from kubedrill.system import paths
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Passing, Reporter
 
-# While an exam is open, this stands where the name of the open lab would.
+# During an exam, this is stored as the name of the cluster's open lab.
 NAME = "exam"
 # The two forms.
 AT_ONCE = "tasks"
 IN_TURN = "repairs"
+# The time limit of each form.
 MINUTES = {AT_ONCE: 90, IN_TURN: 60}
 # The number of labs in the form `tasks`.
 TASKS = 12
+# The points that are needed to pass, out of 100.
 PASS_MARK = 66
-# The form `repairs` takes two of each.
+# The names of labs. The form `repairs` takes two from each list.
 BROKEN_NODES = ("logs-fail", "runtime-lost", "join-refused", "after-upgrade", "never-created")
 BROKEN_CONTROL_PLANES = (
     "pods-wait",
@@ -45,9 +54,11 @@ BROKEN_CONTROL_PLANES = (
     "only-reads",
 )
 _TOOLS_OF_EVERY_EXAM = ("helm", "yq")
-# A lab that takes this node leaves it without new pods, so those of all other labs run on worker-1.
+# A lab that reserves this node makes it unschedulable, so the pods of all other labs run on
+# worker-1.
 _SPARE_WORKER = "worker-2"
-# Waits for that node's taint, and then moves CoreDNS and the volume provisioner off it.
+# A script that waits for the spare worker's taint, and then moves CoreDNS and the volume
+# provisioner off that node.
 _EMPTY_SPARE_WORKER = """until kubectl get node {worker-2} --output jsonpath='{.spec.taints[*].effect}' | grep -q NoSchedule
 do sleep 0.5; done
 delete="kubectl delete pods --field-selector spec.nodeName={worker-2} --force --grace-period=0"
@@ -62,11 +73,13 @@ class Exam:
     """The exam that is open in a cluster.
 
     Args:
-        result: empty until the exam is handed in. docs/course-reference.md has its keys.
-        done: the graded tasks. In the form `repairs`, their number is the index of the open one.
-        began: when the first task was shown, in seconds since 1970; 0 until one is graded.
+        seed: the word from which the labs were chosen.
+        labs: the names of the labs, in the order of the tasks.
+        result: empty until the exam is handed in. docs/course-reference.md lists its keys.
+        done: the grades of the tasks that were handed in.
+        began: the timestamp at which the first task was shown; 0 until a task is graded.
         seconds: how long the graded tasks took.
-        downtime: what the graded tasks cost the shop, in seconds; None if that is unknown.
+        downtime: the shop's downtime during the graded tasks, in seconds; None if it is unknown.
     """
 
     seed: str
@@ -94,7 +107,7 @@ class Exam:
 
 
 def choose(seed: str, form: str = AT_ONCE) -> list[Repair]:
-    """Return the labs of a seed, which are the same on every machine."""
+    """Return the labs for a seed. A seed gives the same labs on every machine."""
 
     def shuffle_key(name: str) -> bytes:
         return hashlib.sha256(f"{seed} {name}".encode()).digest()
@@ -132,10 +145,10 @@ def begin(
     console: Reporter,
     form: str = AT_ONCE,
 ) -> Exam:
-    """Prepare all labs, or the first one of the form `repairs`. The time runs from then on.
+    """Prepare all labs, or only the first one in the form `repairs`, and start the clock.
 
     Raises:
-        KubedrillError: a lab could not be prepared; all are undone.
+        KubedrillError: a lab could not be prepared. All labs are then undone.
     """
     exam = Exam(seed, [lab.name for lab in labs], {}, form)
     _save_state(cluster.spec.name, exam)
@@ -148,8 +161,9 @@ def begin(
     for lab in labs:
         further_tools += [tool for tool in lab.tools if tool not in _TOOLS_OF_EVERY_EXAM]
     with practice.preparing(cluster, NAME, labs, console) as setup:
-        setup.equip(_TOOLS_OF_EVERY_EXAM)
-        # These come first, so that no pod of a tool or of another lab runs on the spare worker.
+        setup.equip(_TOOLS_OF_EVERY_EXAM)  # `equip` installs tools, `cause` injects a lab's faults
+        # Prepare these labs first, so that no pod of a tool or of another lab runs on the spare
+        # worker.
         for lab in spare_worker_labs:
             with console.step("preparation of the nodes"):
                 setup.cause(lab)
@@ -163,10 +177,7 @@ def begin(
 
 
 def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
-    """Break a healthy cluster for the next task of the form `repairs`.
-
-    Its time runs from then on.
-    """
+    """Break a healthy cluster for the next task of the form `repairs`, and start the clock."""
     number = len(exam.done) + 1
     lab = catalogue.find(exam.labs[number - 1])
     with practice.preparing(cluster, NAME, [lab], console, stays_open=bool(exam.done)) as setup:
@@ -176,7 +187,8 @@ def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
 def current(cluster: str) -> Exam | None:
     """Return the exam that is open in a cluster, or None.
 
-    Between two tasks, its lab has no `since`.
+    An exam is also open between two tasks, while the clock is stopped. It is not open while it is
+    first being prepared, or while a finished exam is being undone.
     """
     open_lab = practice.current(cluster)
     file = practice.exam_file(cluster)
@@ -188,7 +200,7 @@ def current(cluster: str) -> Exam | None:
 
 
 def hand_in(cluster: Cluster, exam: Exam, open_lab: Practice) -> Exam:
-    """Check the open tasks, and keep their grades. After the last task, the exam has its result."""
+    """Check the open tasks, and save their grades. After the last task, add the result."""
     name = cluster.spec.name
     ended_lab = replace(open_lab, solved=time.time())
     labs = [catalogue.find(exam.labs[number - 1]) for number in exam.open_numbers]
@@ -204,8 +216,8 @@ def hand_in(cluster: Cluster, exam: Exam, open_lab: Practice) -> Exam:
     if exam.result:
         paths.write_whole(saved_in(exam), json.dumps(exam.result, indent=1) + "\n")
     else:
-        # Stop the clock before the grades are saved. Otherwise a crash in between would let the
-        # next task be graded unseen.
+        # Stop the clock (`since` = 0) before the grades are saved. Otherwise, after a crash in
+        # between, the next task could be graded before the learner has seen it.
         practice.note(name, Practice(NAME, 0.0))
     _save_state(name, exam)
     return exam
@@ -214,8 +226,8 @@ def hand_in(cluster: Cluster, exam: Exam, open_lab: Practice) -> Exam:
 def share(answers: Answers) -> float:
     """Return the share of its points that a task earns, from 0 to 1.
 
-    Only checks that are a `part` earn points alone, and only if all other checks pass. Those
-    others hold before anything is done, or catch a shortcut that does harm.
+    Each check that is marked as `part` earns an equal share. All other checks must pass for the
+    task to earn anything: they either hold from the start, or catch a harmful shortcut.
     """
     part_results = [has_passed for question, (has_passed, _) in answers if question.part]
     if not all(has_passed for question, (has_passed, _) in answers if not question.part):
@@ -230,7 +242,12 @@ def graded(
     answers_by_task: Sequence[Answers],
     outages: Sequence[Gap] | None,
 ) -> Exam:
-    """Return an exam with the grades of its open tasks, and with its result if no task is left."""
+    """Return the exam with the grades of its open tasks, and with its result if no task is left.
+
+    Args:
+        cluster: the name of the cluster.
+        outages: the shop's outages during these tasks; None if they are unknown.
+    """
     points = exam.points()
     grades = list(exam.done)
     for number, answers in zip(exam.open_numbers, answers_by_task, strict=True):
@@ -302,7 +319,7 @@ def _sum_up_domain(name: str, tasks: Sequence[Mapping[str, Any]]) -> dict[str, A
 
 
 def saved_in(exam: Exam) -> Path:
-    """Return the file that keeps the result of an exam beyond its cluster."""
+    """Return the file that keeps the result of an exam even after its cluster is deleted."""
     timestamp = exam.result["began"].replace(":", "")
     return paths.state() / "exams" / f"{timestamp}-{exam.seed}.json"
 

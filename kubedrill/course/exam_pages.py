@@ -1,4 +1,12 @@
-"""Texts of an exam for the terminal, in English and Chinese."""
+"""Format the pages of a mock CKA exam for the terminal, in English and Chinese.
+
+Each task of an exam is a "lab": an exercise in which the learner repairs or changes a cluster. In
+the form `tasks` (AT_ONCE), all tasks are open together; in the form `repairs`, they come one after
+another. The "shop" is a sample application whose downtime is measured meanwhile.
+
+`result` is the JSON result of a finished exam, and a "grade" is its entry for one task. The
+parameter `cluster` is the cluster's name, with which `on_cluster` completes node names in a text.
+"""
 
 from __future__ import annotations
 
@@ -92,7 +100,7 @@ def tasks(open_exam: Exam, cluster: str, elapsed: float, language: str) -> Itera
 
 
 def task(open_exam: Exam, number: int, cluster: str, language: str) -> Iterator[str]:
-    """Yield one task, without the name of its lab, which would be a hint. Numbers begin with 1."""
+    """Yield the lines of one task, counted from 1. The lab's name is omitted: it is a hint."""
     lab = catalogue.find(open_exam.labs[number - 1])
     points = open_exam.points()[number - 1]
     yield _WORDS[language]["task"].format(number, lab.domain.title[language], round(points, 1))
@@ -135,9 +143,9 @@ def verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator
 
 
 def _score(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, float]:
-    """Return what a task has earned, and what it is worth.
+    """Return the points that a task has earned, and the points that it is worth.
 
-    Older results have only the points of domains.
+    Results that older releases saved have points only for each domain of the curriculum.
     """
     if "points" in grade:
         return grade["score"], grade["points"]
@@ -148,10 +156,11 @@ def _score(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, 
 
 
 def _translations(lab: str, cluster: str, language: str) -> dict[str, str]:
-    """Return the texts of a lab's checks by their English ones.
+    """Map the English text of each check of a lab to its text in `language`.
 
-    An older result may have other checks.
+    A result stores only English texts. If an older release saved it, some may be missing here.
     """
+    # UNNOTICED is the additional check that the shop had no downtime.
     return {
         on_cluster(question.says["en"], cluster): on_cluster(question.says[language], cluster)
         for question in (*catalogue.find(lab).ask, practice.UNNOTICED)

@@ -1,7 +1,8 @@
-"""Bring OpenSSH and nano into nodes, from the package archive of the nodes' own distribution.
+"""Install OpenSSH and nano in nodes, so that learners of the course have the exam's tools.
 
-One node downloads the packages, and this machine caches their files for later clusters. The files
-are unpacked without dpkg, so that no package starts a service or replaces a file of the node.
+The packages come from the archive of the nodes' own distribution. One node downloads them, and the
+user's machine caches their files for other nodes and later clusters. The files are unpacked without
+dpkg, so that no package starts a service or replaces a file of the node.
 """
 
 from __future__ import annotations
@@ -18,13 +19,13 @@ from kubedrill.providers.base import Node
 from kubedrill.providers.files import save_file
 from kubedrill.system import paths
 
-# Seconds. The lists of packages have 10 to 40 MB. After a timeout, the next try continues.
-_DOWNLOAD_LIMIT = 120
+# In seconds. apt's package lists have 10 to 40 MB. After a timeout, the next attempt resumes.
+_DOWNLOAD_TIMEOUT = 120
 _WORK_DIRECTORY = "/var/cache/kubedrill-packages"
 _ARCHIVE = f"{_WORK_DIRECTORY}/files.tar.gz"
-# Prints nothing if the node has all binaries. Otherwise prints its distribution and libraries,
-# which decide the files that it needs.
-_DESCRIBE = """set -e
+# Prints nothing if the node has all the binaries. Otherwise it prints the node's distribution and
+# libraries, which determine the files to install, and so are the key of the cache.
+_DESCRIBE_SCRIPT = """set -e
 for name in ssh scp ssh-keygen sshd nano; do
     if ! command -v $name >/dev/null; then
         cat /etc/os-release
@@ -32,8 +33,10 @@ for name in ssh scp ssh-keygen sshd nano; do
         exit
     fi
 done"""
-# apt verifies the packages. It gets its own directories, so `apt-cache` in the node is unchanged.
-_DOWNLOAD = f"""set -e
+# Downloads the packages, and packs their files into _ARCHIVE. It first evaluates the output of
+# `_export_settings` from standard input. apt verifies the packages, and uses directories of its
+# own, so that `apt-cache` in the node shows no change.
+_DOWNLOAD_SCRIPT = f"""set -e
 eval "$(cat)"
 mkdir -p {_WORK_DIRECTORY}/lists/partial {_WORK_DIRECTORY}/archives/partial
 cd {_WORK_DIRECTORY}
@@ -54,11 +57,11 @@ done
 cd files
 tar --create --gzip --file {_ARCHIVE} --exclude=usr/lib/systemd --exclude=usr/lib/tmpfiles.d \\
     usr/bin usr/sbin usr/lib usr/share/nano etc/nanorc etc/ssh/ssh_config"""
-_UNPACK = f"""set -e
+_UNPACK_SCRIPT = f"""set -e
 tar --extract --skip-old-files --file {_ARCHIVE} -C /
 ldconfig
 rm -r {_WORK_DIRECTORY}"""
-# Without a network, apt must give up soon: a lab waits for it.
+# Without a network, apt must give up soon, because the learner is waiting for a lab to begin.
 _SHORT_APT_TIMEOUTS = {
     "Acquire::Retries": "0",
     "Acquire::http::Timeout": "8",
@@ -69,22 +72,27 @@ _SHORT_APT_TIMEOUTS = {
 
 def install(node: Node, say: Callable[[str], None]) -> None:
     """Give a node the binaries of OpenSSH and nano, unless it has them."""
-    system_description = node.run(["sh", "-c", _DESCRIBE], show=False).stdout
+    system_description = node.run(["sh", "-c", _DESCRIBE_SCRIPT], show=False).stdout
     if not system_description:
         return
-    name = f"ssh-and-nano-{digest.content_address(system_description, _DOWNLOAD)}.tar.gz"
+    name = f"ssh-and-nano-{digest.content_address(system_description, _DOWNLOAD_SCRIPT)}.tar.gz"
+    # `report` prints these two messages, but only if the archive is not cached yet.
     report = cache.timed(say, "fetching ssh and nano (first time only)", "fetched ssh and nano")
     cached_archive = paths.cache() / "packages" / name
     cache.ensure(cached_archive, lambda target: _download(node, target), report)
     node.send(cached_archive, _ARCHIVE)
-    node.run(["sh", "-c", _UNPACK], show=False)
+    node.run(["sh", "-c", _UNPACK_SCRIPT], show=False)
 
 
 def _download(node: Node, target: Path) -> None:
+    """Download the packages in a node, and copy the archive of their files to `target`."""
     # The settings go through standard input, since the URL of a proxy may contain a password.
     try:
         node.run(
-            ["sh", "-c", _DOWNLOAD], stdin=_export_settings(), timeout=_DOWNLOAD_LIMIT, show=False
+            ["sh", "-c", _DOWNLOAD_SCRIPT],
+            stdin=_export_settings(),
+            timeout=_DOWNLOAD_TIMEOUT,
+            show=False,
         )
     except CommandFailed as error:
         message = f"apt in {node.name} could not download the packages"
@@ -95,6 +103,7 @@ def _download(node: Node, target: Path) -> None:
 def _export_settings() -> str:
     """Return shell code with the proxy and apt settings of this machine that a node can use."""
     settings = base_images.apt_settings()
+    # Leave out any proxy on this machine's loopback address, which a node cannot reach.
     for name in base_images.on_loopback(settings):
         del settings[name]
     settings = settings | _SHORT_APT_TIMEOUTS

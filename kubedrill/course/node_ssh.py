@@ -1,7 +1,8 @@
-"""Let `ssh NODE` work between the nodes of a course's cluster, as in the real exam.
+"""Set up `ssh NODE` between the nodes of a cluster for the course, as in the real CKA exam.
 
-The keys are made in a node, and exist only on the disks of the cluster's nodes. The server has its
-own configuration and units, so the sshd that Vagrant needs in a VM stays as it is.
+This runs before each lab (a course exercise). The keys are created in a node, and exist only on the
+disks of the cluster's nodes. The SSH server has its own configuration and systemd units, so the
+sshd that Vagrant needs in a VM is not affected.
 """
 
 from __future__ import annotations
@@ -20,11 +21,12 @@ from kubedrill.terminal.console import Reporter
 DIRECTORY = "/etc/ssh/kubedrill"
 CLIENT_CONFIG = "/etc/ssh/ssh_config.d/kubedrill.conf"
 UNIT = "kubedrill-ssh"
+# All nodes share one host key, and one key with which root logs in.
 _KEYS = ("host_key", "root_key")
-# In a VM, Vagrant's sshd has the usual port.
+# In a VM, Vagrant's sshd already listens on port 22.
 _PORT = 22
 _PORT_IN_VMS = 2222
-_MAKE_KEYS = f"""set -e
+_MAKE_KEYS_SCRIPT = f"""set -e
 mkdir -p {DIRECTORY}
 cd {DIRECTORY}
 for key in {" ".join(_KEYS)}; do
@@ -45,8 +47,8 @@ PrintLastLog no
 PrintMotd no
 Subsystem sftp internal-sftp
 """
-# systemd starts an sshd for each connection, which reads the keys anew: nothing needs a restart.
-_SOCKET = """\
+# systemd starts a new sshd for each connection, so changed keys need no restart.
+_SOCKET_UNIT = """\
 [Unit]
 Description=ssh between the nodes of this cluster
 
@@ -57,7 +59,7 @@ Accept=yes
 [Install]
 WantedBy=sockets.target
 """
-_SERVICE = f"""\
+_SERVICE_UNIT = f"""\
 [Unit]
 Description=ssh connection from a node of this cluster
 CollectMode=inactive-or-failed
@@ -71,13 +73,14 @@ StandardError=journal
 # What a user starts in the background outlives the connection.
 KillMode=process
 """
-# Start first: if the user's own sshd has the port, the socket must not take it at the next boot.
-_START = f"""set -e
+# Start the socket before enabling it. If the user's own sshd has the port, the start fails, and the
+# socket will not take the port at the next boot.
+_START_SCRIPT = f"""set -e
 id sshd >/dev/null 2>&1 || systemd-sysusers --inline 'u sshd - - /run/sshd'
 systemctl start {UNIT}.socket
 systemctl --quiet is-enabled {UNIT}.socket || systemctl --quiet enable {UNIT}.socket"""
-# Seconds for one login.
-_LOGIN_LIMIT = 30
+# The time limit for the test login, in seconds.
+_LOGIN_TIMEOUT = 30
 
 
 def provide(cluster: Cluster, console: Reporter) -> None:
@@ -94,13 +97,14 @@ def provide(cluster: Cluster, console: Reporter) -> None:
 def _set_up(cluster: Cluster, console: Reporter) -> None:
     for node in cluster.nodes:
         node_packages.install(node, console.say)
-    first_plane = of_role(cluster.nodes, "control-plane")[0]
-    keys = _ensure_keys(first_plane)
+    first_control_plane = of_role(cluster.nodes, "control-plane")[0]
+    keys = _ensure_keys(first_control_plane)
     for node in cluster.nodes:
         node.write(_list_files(cluster, node, keys))
-        node.run(["sh", "-c", _START], show=False)
+        node.run(["sh", "-c", _START_SCRIPT], show=False)
+    # Test one login. `cluster.limit` stretches a time limit for slow nodes.
     login = ["ssh", "-n", "-o", "BatchMode=yes", cluster.nodes[-1].name, "true"]
-    first_plane.run(login, timeout=cluster.limit(_LOGIN_LIMIT), show=False)
+    first_control_plane.run(login, timeout=cluster.limit(_LOGIN_TIMEOUT), show=False)
 
 
 def _describe_error(error: KubedrillError | OSError) -> str:
@@ -113,9 +117,10 @@ def _describe_error(error: KubedrillError | OSError) -> str:
 
 def _ensure_keys(node: Node) -> dict[str, str]:
     """Return the cluster's key files by name. Create them in the node if it has none."""
-    node.run(["sh", "-c", _MAKE_KEYS], show=False)
+    node.run(["sh", "-c", _MAKE_KEYS_SCRIPT], show=False)
     keys = {}
-    # Do not read the keys with a command: if it failed, its output would be printed.
+    # Read the keys as a tar archive, not with `cat`: the output of a failed command is printed,
+    # which would reveal the keys.
     with tarfile.open(fileobj=io.BytesIO(node.read_tree(DIRECTORY))) as tar:
         for entry in tar:
             name = entry.name.rpartition("/")[2]
@@ -131,20 +136,20 @@ def _list_files(cluster: Cluster, node: Node, keys: Mapping[str, str]) -> list[F
     """Return the keys, settings and units of one node."""
     port = _PORT_IN_VMS if cluster.spec.kind.virtual else _PORT
     server_config = _SERVER_CONFIG
-    if node.role == "control-plane":  # `ssh NODE COMMAND` reads no profile
+    if node.role == "control-plane":  # for kubectl, since `ssh NODE COMMAND` reads no profile
         server_config += "SetEnv KUBECONFIG=/etc/kubernetes/admin.conf\n"
     return [
         *(File(f"{DIRECTORY}/{name}", text, 0o600) for name, text in keys.items()),
         File(f"{DIRECTORY}/known_hosts", f"{cluster.spec.name} {keys['host_key.pub']}"),
         File(f"{DIRECTORY}/sshd_config", server_config),
         File(CLIENT_CONFIG, _client_config(cluster, port)),
-        File(f"/etc/systemd/system/{UNIT}.socket", _SOCKET.format(port=port)),
-        File(f"/etc/systemd/system/{UNIT}@.service", _SERVICE),
+        File(f"/etc/systemd/system/{UNIT}.socket", _SOCKET_UNIT.format(port=port)),
+        File(f"/etc/systemd/system/{UNIT}@.service", _SERVICE_UNIT),
     ]
 
 
 def _client_config(cluster: Cluster, port: int) -> str:
-    """Return the settings of ssh for each node. They need no DNS, and apply to no other host."""
+    """Return an ssh_config with a block for each node. It needs no DNS, and fits no other host."""
     blocks = []
     for node in cluster.nodes:
         short_name = node.name.removeprefix(f"{cluster.spec.name}-")

@@ -1,4 +1,9 @@
-"""The first page of the course, and the lists of labs by domain."""
+"""Format the course's start page, and its lists of labs, in English and Chinese.
+
+A "lab" (class `Repair`) is an exercise in which the learner repairs a cluster. Labs are grouped by
+the "domains" of the CKA curriculum. In all functions, `solved` maps the name of each solved lab to
+the learner's best time in seconds, and `language` is 'en' or 'zh'.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +15,7 @@ from kubedrill.terminal.terminal_text import width_of
 
 # The argument of `invoke course` that lists the lessons.
 LESSONS = "lessons"
+# The width of a progress bar in characters, and the number of labs that are suggested next.
 _BAR_WIDTH = 10
 _UPCOMING_COUNT = 3
 _WORDS = {
@@ -62,9 +68,10 @@ def first_page(
     *,
     is_unfinished: bool = False,
 ) -> Iterator[str]:
-    """Yield the next labs in the order of study, the progress, and what to type.
+    """Yield the lines of the start page: the next labs to study, the progress, and commands.
 
     Args:
+        open_lab: the name of the lab that is set up in the cluster; '' for none.
         is_unfinished: whether a command is still preparing or undoing a lab, or was interrupted.
     """
     words = _WORDS[language]
@@ -93,6 +100,7 @@ def first_page(
 
 
 def _progress(labs: Sequence[Repair], solved: Mapping[str, float], language: str) -> Iterator[str]:
+    """Yield a line with a progress bar for each domain."""
     domains = curriculum.domains().values()
     width = max(width_of(domain.title[language]) for domain in domains)
     for domain in domains:
@@ -100,7 +108,7 @@ def _progress(labs: Sequence[Repair], solved: Mapping[str, float], language: str
         solved_count = sum(name in solved for name in domain_labs)
         filled = _BAR_WIDTH * solved_count // len(domain_labs)
         if solved_count:
-            filled = max(filled, 1)  # the first solved lab must show
+            filled = max(filled, 1)  # even a single solved lab must be visible
         bar = ("#" * filled).ljust(_BAR_WIDTH, ".")
         title = pages.padded(domain.title[language], width)
         progress = _WORDS[language]["progress"].format(

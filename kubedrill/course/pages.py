@@ -1,4 +1,13 @@
-"""Texts of the labs for the terminal, in English and Chinese."""
+"""Format what the command `course` prints about a lab, in English and Chinese.
+
+A "lab" (class `Repair`) is an exercise in which the learner repairs a cluster. Its "report" is the
+problem as a colleague would describe it, and each `Question` is a check of the repair, whose result
+is a pair (passed, detail). The "shop" is a sample application whose downtime is measured during the
+lab; a `Gap` is one of its outages.
+
+The parameter `cluster` is the cluster's name, with which `on_cluster` completes node names in a
+text. `hinted` rewrites a suggested command the way the user must type it.
+"""
 
 from __future__ import annotations
 
@@ -126,7 +135,7 @@ def title(repair: Repair, language: str) -> str:
 def contents(
     repairs: Sequence[Repair], solved: Mapping[str, float], language: str
 ) -> Iterator[str]:
-    """Yield a line for each lab, with its title, level and minutes."""
+    """Yield a line for each lab. `solved` maps solved labs to their best times in seconds."""
     words = _WORDS[language]
     width = max(len(lab.name) for lab in repairs)
     for lab in repairs:
@@ -137,10 +146,10 @@ def contents(
 
 
 def report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
-    """Yield what a colleague reports, and what to type next.
+    """Yield the lines that present a lab: its report or task, and the commands to type next.
 
     Args:
-        cluster: the cluster in which the lab is set up; '' if it has not begun.
+        cluster: the cluster in which the lab is set up; '' if the lab has not begun.
     """
     words = _WORDS[language]
     text = on_cluster(repair.report[language], cluster)
@@ -222,6 +231,8 @@ def end(
     """Yield the lines about a solved lab: its time, the shop's downtime, and what to type next.
 
     Args:
+        seconds: how long the repair took.
+        hints: the number of hints that the learner used.
         gaps: the shop's outages; None if they are unknown.
         peeked: whether the learner has read the solution.
     """
@@ -238,7 +249,7 @@ def end(
         ("invoke course --solution", words["compare"]),
         ("invoke course --undo", words["undo"]),
     ]
-    if repair.drill:
+    if repair.drill:  # a failure test that measures the same kind of fault
         commands.append((f"invoke scenario {repair.drill}", words["drill"]))
     yield from next_commands(commands, language)
 
@@ -257,10 +268,15 @@ def advice(
     *,
     waited: bool = False,
 ) -> Iterator[str]:
-    """Yield advice after failed checks, if there is any: to begin again, or to wait."""
+    """Yield advice after failed checks, if there is any: to begin again, or to wait.
+
+    Args:
+        waited: whether the checks have already waited for the fix to take effect (`--wait`).
+    """
     words = _WORDS[language]
     failed_questions = [question for question, (has_passed, _) in results if not has_passed]
-    # The only check that is not the lab's own is the one for downtime.
+    # A check that is not among the lab's own (`ask`) is the one for downtime, which only a new
+    # attempt can pass.
     if any(question not in repair.ask for question in failed_questions):
         yield words["again"].format(repair.name)
     elif repair.settles and not waited:
@@ -268,7 +284,7 @@ def advice(
 
 
 def installed(cluster: str, language: str) -> str:
-    """Return the verdict on a cluster that a learner has installed."""
+    """Return the message for a cluster that a learner has successfully installed by hand."""
     return _WORDS[language]["installed"].format(cluster)
 
 
@@ -287,7 +303,7 @@ def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
         yield f"    #   ... {on_cluster(output, cluster)}"
     yield words["solution"]
     for command in repair.solution:
-        # A shell would not find the end of an indented here-document.
+        # Do not indent a here-document: when it is pasted, the shell would not find its end.
         indent = "" if "<<" in command else "    "
         for line in on_cluster(command, cluster).strip().splitlines():
             yield f"{indent}{line}"
@@ -299,7 +315,7 @@ def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
 
 
 def padded(text: str, width: int) -> str:
-    """Return a text with spaces up to a width in columns."""
+    """Pad a text with spaces to `width` terminal columns. A Chinese character takes two."""
     return text + " " * (width - width_of(text))
 
 

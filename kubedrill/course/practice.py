@@ -1,4 +1,14 @@
-"""Break a cluster for a lab, check the learner's repair, and measure the shop's downtime."""
+"""Run a lab of the course: break a cluster, check the learner's repair, and undo the lab.
+
+Terms:
+- A "lab" (class `Repair`) is an exercise. It is "open" from its preparation until its undo.
+- A `Question` is one check of the repair. `ask` runs it, and returns (passed, detail).
+- The "shop" is a sample application that runs during every lab. Its "customer" is a process that
+  sends requests, to measure the downtime. A `Gap` is one outage.
+- A "fault" is a change to the cluster. Its undo is written to the cluster's `Journal` on disk
+  before the fault is injected, and `heal` later performs all undos in the journal.
+- A "checkpoint" is a saved copy of all nodes, for labs that no other undo can revert.
+"""
 
 from __future__ import annotations
 
@@ -40,18 +50,20 @@ from kubedrill.system import paths
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console, Reporter
 
-# Seconds until a fault must show.
-_SYMPTOM_LIMIT = 60.0
-# Seconds in which a healthy cluster gives a new pod to a kubelet.
+# Seconds within which a lab's fault must make one of its checks fail.
+_SYMPTOM_TIMEOUT = 60.0
+# Seconds within which a healthy cluster assigns a new pod to a kubelet.
 _NEW_POD_SECONDS = 1.5
 # Seconds for a step that prepares a lab, which may wait for pods.
-_STEP_LIMIT = 180.0
-# Seconds for which a correct fix may stay without effect: a kubelet reports every 10 s.
+_STEP_TIMEOUT = 180.0
+# Seconds that any correct fix may need to take effect: a kubelet reports every 10 s.
 _SETTLE_SECONDS = 20
 # Tools that are compiled if nodes cannot pull their images.
 _COMPILED_TOOLS = ("metrics-server", "metallb")
-# Events of earlier labs would mislead, and those of the pods of checks would tell the cause.
+# Deletes the Events of a namespace. Those of earlier labs would mislead the learner, and those of
+# the checks' pods would reveal the cause.
 _DELETE_EVENTS = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
+# The additional check of labs that must be solved without downtime.
 UNNOTICED = Question(
     says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"}
 )
@@ -59,9 +71,10 @@ UNNOTICED = Question(
 
 @dataclass(frozen=True)
 class Unnamed:
-    """Wraps a lab's fault, so that it stays after its block, and does not reveal its kind.
+    """Wraps a lab's fault to hide what it is, and to keep it in place until the lab is undone.
 
-    The journal and all messages know it only by the name of its lab.
+    An ordinary fault is undone at the end of the `with inject(...)` block, and the journal and all
+    messages describe it. A wrapped fault outlasts the block, and is known only by its lab's name.
     """
 
     fault: Fault
@@ -72,9 +85,10 @@ class Unnamed:
         return f"the lab {self.lab}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return the plans of the fault, without their undo at the end of the block.
+        """Return the fault's plans, changed so that the undo stays in the journal (`left_out`).
 
-        The undo also takes back the learner's attempts at a fix, and keeps a copy of them.
+        The undo also reverts the learner's edits to the files that the fault changed, instead of
+        merging them, and keeps a copy of the edits. `means` is cleared, as it describes the fault.
         """
         plans = []
         for plan in self.fault.plans(cluster, mark):
@@ -91,15 +105,14 @@ class Unnamed:
 
 @dataclass(frozen=True)
 class Practice:
-    """The lab that a learner repairs in a cluster.
+    """The learner's progress in the lab that is open in a cluster.
 
     Args:
-        lab: its name.
-        since: when the cluster was broken, in seconds since 1970; 0 while that is being done or
-            undone.
-        hints: how many the learner has asked for.
-        solved: when all checks first passed, in seconds since 1970; 0 until then.
-        peeked: whether the learner read the solution before that.
+        lab: the name of the lab.
+        since: the timestamp at which the lab began; 0 while it is being prepared or undone.
+        hints: how many hints the learner has asked for.
+        solved: the timestamp at which all checks first passed; 0 until then.
+        peeked: whether the learner read the solution before solving the lab.
     """
 
     lab: str
@@ -116,12 +129,15 @@ def current(cluster: str) -> Practice | None:
 
 
 def note(cluster: str, practice: Practice) -> None:
-    """Write down the state of a cluster's lab."""
+    """Save the state of a cluster's open lab to its file."""
     paths.write_whole(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
 
 
 def _as_drill(repair: Repair) -> Scenario:
-    """Return an empty drill with the lab's needs. Drills know how to choose a fitting cluster."""
+    """Return an empty drill (a failure test) with the lab's requirements for the cluster.
+
+    This reuses the code with which drills create a cluster, or check that one fits.
+    """
     return Scenario(repair.name, "", "", lambda _: None, repair.needs)
 
 
@@ -131,27 +147,28 @@ def spec_of(repair: Repair, name: str) -> ClusterSpec:
 
 
 def needs_another(repair: Repair, spec: ClusterSpec) -> list[str]:
-    """Return why a cluster of this configuration does not fit a lab."""
+    """Return the reasons why a cluster with this configuration does not fit a lab."""
     return _as_drill(repair).misfits(spec)
 
 
 def misfits(repair: Repair, cluster: Cluster) -> list[str]:
-    """Return why a lab cannot begin in a cluster."""
+    """Return the reasons why a lab cannot begin in a cluster; [] if it can."""
     return needs_another(repair, cluster.spec) or unhealthy(cluster) or in_use(cluster)
 
 
 def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
-    """Return a reason against a lab if the cluster has pods of the user; otherwise an empty list.
+    """Return a reason not to begin a lab if the cluster runs the user's own pods; else [].
 
     Args:
         after_lab: ignore pods without an owner, which are then the learner's experiments.
     """
+    # `limit` stretches the 5 seconds if the nodes are slow.
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     namespaces = set()
     for pod in api.items("/api/v1/pods"):
         if after_lab and not pod["metadata"].get("ownerReferences"):
             continue
-        # Learners leave pods of the course's own image behind.
+        # Ignore pods that run only the sample image `hello`: learners leave such pods behind.
         if any(container["image"] != HELLO for container in pod["spec"]["containers"]):
             namespaces.add(pod["metadata"]["namespace"])
     users_namespaces = sorted(namespaces - set(EXPECTED_IN_LABS))
@@ -169,10 +186,10 @@ def unhealthy(cluster: Cluster) -> list[str]:
 
 
 def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> Practice:
-    """Break a cluster. Return once users would notice.
+    """Break a cluster for a lab, and return as soon as one of the lab's checks fails.
 
     Raises:
-        KubedrillError: the cluster was not broken; what was injected is undone.
+        KubedrillError: the lab could not be set up. Any injected faults are undone.
     """
     with preparing(cluster, repair.name, [repair], console or Console()) as setup:
         setup.set_up(repair, f"preparation of {repair.name}")
@@ -193,7 +210,7 @@ class LabSetup:
     has_checkpoint: bool
 
     def inject(self, *faults: Fault) -> None:
-        """Inject faults that stay."""
+        """Inject faults that stay until the lab is undone."""
         journal = Journal.of(self.cluster.spec.name)
         for fault in faults:
             with inject(Unnamed(fault, self.practice.lab), self.cluster, journal) as entry:
@@ -205,7 +222,7 @@ class LabSetup:
         self.inject(*tools.provide(self.cluster, tool_names, self.console))
 
     def set_up(self, repair: Repair, step: str) -> None:
-        """Prepare the only lab of a cluster, and wait until users would notice."""
+        """Prepare a single lab, and wait for its symptom. `step` is the progress message."""
         self.equip(repair.tools)
         with self.console.step(step):
             self.cause(repair)
@@ -220,14 +237,14 @@ class LabSetup:
             self.run(step)
 
     def run(self, step: str, *, check: bool = True) -> None:
-        """Run a step, which may call the functions of prelude.sh."""
+        """Run a shell command of the lab, which may call the functions of prelude.sh."""
         steps.run(
             self.cluster,
             self.cluster.spec.name,
             step,
-            first=f"patience=20\n{steps.prelude()}",
+            first=f"patience=20\n{steps.prelude()}",  # kubectl's request timeout, in seconds
             check=check,
-            limit=_STEP_LIMIT,
+            limit=_STEP_TIMEOUT,
         )
 
 
@@ -240,20 +257,20 @@ def preparing(
     *,
     stays_open: bool = False,
 ) -> Iterator[LabSetup]:
-    """Start the shop, and yield a LabSetup with which the block breaks the cluster.
+    """Start the shop, and yield a LabSetup with which the `with` block breaks the cluster.
 
-    The lab begins when the block ends; an error undoes it.
+    The lab begins, and its clock starts, when the block ends. After an error, the lab is undone.
 
     Args:
-        lab: the name of the only lab in `labs`, or that of an exam.
-        stays_open: an error does not close the exam, since its earlier tasks have earned points.
+        lab: the name of the only lab in `labs`, or the name that stands for an exam.
+        stays_open: keep the exam open after an error, since its earlier tasks have earned points.
     """
-    for tool in _uncompiled(cluster, labs):
+    for tool in _list_uncompiled_tools(cluster, labs):
         console.say(f"first time only: {tool} must be compiled, which takes about 3 minutes")
     name = cluster.spec.name
     customer_node = labs[0].customer
     needs_checkpoint = any(repair.checkpoint for repair in labs)
-    setup = LabSetup(cluster, console, Practice(lab, 0.0), needs_checkpoint)
+    setup = LabSetup(cluster, console, Practice(lab, since=0.0), needs_checkpoint)
     note(name, setup.practice)
     try:
         if needs_checkpoint:
@@ -267,6 +284,7 @@ def preparing(
             remove_faults(cluster, lambda _: None, console)
             if not stays_open:
                 close(name)
+        # A fault is refused if an object or a file that its undo would delete already exists.
         if isinstance(error, FaultRefused):
             todo = ["use a cluster of its own: add --name repair"]
             message = (
@@ -281,7 +299,8 @@ def preparing(
 
 def _start_shop(setup: LabSetup, labs: Sequence[Repair], customer_node: str) -> None:
     """Run the shop and its customer, and reserve the objects that the labs will create."""
-    # These come first, so that they are undone after the shop, whose claims keep volumes alive.
+    # Inject the reservations first, so that they are undone after the shop. Until then, the shop's
+    # PersistentVolumeClaims would keep reserved volumes from being deleted.
     reservations = [Reserved(tuple(lab.creates)) for lab in labs if lab.creates]
     setup.inject(*reservations, shop.application())
     setup.run(_DELETE_EVENTS.format("kube-system"), check=False)
@@ -290,24 +309,26 @@ def _start_shop(setup: LabSetup, labs: Sequence[Repair], customer_node: str) -> 
     shop.await_customer(setup.cluster, customer_node)
 
 
-def _uncompiled(cluster: Cluster, labs: Sequence[Repair]) -> list[str]:
+def _list_uncompiled_tools(cluster: Cluster, labs: Sequence[Repair]) -> list[str]:
     """Return the tools of some labs that this machine has yet to compile."""
-    if cluster.pulls:
+    if cluster.pulls:  # the nodes can pull the official images
         return []
     needed_tools = [tool for tool in _COMPILED_TOOLS if any(tool in lab.tools for lab in labs)]
     missing_tools = []
     for tool in needed_tools:
-        builds = components.cached(tool, "").parent.glob(f"{tool}-*")  # of any compiler
+        builds = components.cached(tool, "").parent.glob(f"{tool}-*")  # by any version of Go
+        # A build from `invoke build --load` may contain the tool, too.
         if not loaded.programs_of(tool) and not any(build.is_dir() for build in builds):
             missing_tools.append(tool)
     return missing_tools
 
 
 def _create_checkpoint(cluster: Cluster, lab: str, console: Reporter) -> None:
-    """Save the cluster, after writing to the journal that the lab's undo is a restore."""
+    """Create a checkpoint, after recording in the journal that the lab's undo restores it."""
     journal = Journal.of(cluster.spec.name)
     mark = secrets.token_hex(4)
     checkpoint = f"lab-{mark}"
+    # The entry has no undo steps or checks for single nodes, only the restore of the whole cluster.
     journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), PutBack(checkpoint)))
     provider = clusters.local_platform(console).provider
     checkpoints.create(provider, cluster, checkpoint, console)
@@ -329,7 +350,7 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
         until(
             does_a_check_fail,
             lambda has_failed: (has_failed, "nothing is wrong yet"),
-            within=_SYMPTOM_LIMIT,
+            within=_SYMPTOM_TIMEOUT,
             what="the symptom",
         )
     except TimedOut as error:
@@ -342,11 +363,16 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
 def check(
     cluster: Cluster, repair: Repair, *, within: float = questions.WITHIN
 ) -> Sequence[tuple[Question, CheckResult]]:
-    """Run all checks of a lab at once, and return each with its result."""
+    """Run all checks of a lab in parallel, and return each with its result.
+
+    Args:
+        within: seconds for which a failing check is retried.
+    """
 
     def run_check(question: Question) -> tuple[Question, CheckResult]:
         has_passed, detail = ask(cluster, cluster.spec.name, question, within=within)
-        # A passed check's detail is the time that it took, which would read like a measurement.
+        # Drop the detail of a passed check. It is the check's duration, which learners would
+        # mistake for a measurement.
         return question, (has_passed, "" if has_passed else detail)
 
     with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
@@ -367,12 +393,12 @@ def _check_no_downtime(cluster: Cluster, repair: Repair, open_lab: Practice) -> 
 
 
 def patience(repair: Repair) -> int:
-    """Return the seconds that a correct fix of a lab may take to show."""
+    """Return the seconds that a correct fix of a lab may need to take effect."""
     return max(repair.settles, _SETTLE_SECONDS)
 
 
 def check_patiently(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question, CheckResult]]:
-    """Repeat the checks until they pass, or until a correct fix would have shown.
+    """Repeat the checks until they pass, or until a correct fix would have taken effect.
 
     Return the last results.
     """
@@ -384,7 +410,7 @@ def check_patiently(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question
         return [question for question, (has_passed, _) in last_results if not has_passed]
 
     def is_final(failed_checks: Sequence[Question]) -> CheckResult:
-        # Waiting cannot take downtime back.
+        # If the shop has had downtime, waiting cannot help.
         return not failed_checks or UNNOTICED in failed_checks, "a check fails"
 
     limit = cluster.limit(patience(repair))
@@ -402,9 +428,12 @@ def outages(cluster: Cluster, repair: Repair, practice: Practice) -> tuple[Gap, 
 
 
 def undo(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None) -> None:
-    """Undo everything that the lab changed, whether it was repaired or not.
+    """Undo everything that the lab changed, whether it was repaired or not, and close the lab.
 
-    If that restores a checkpoint, the handle `cluster` is out of date afterwards.
+    If the undo restores a checkpoint, the object `cluster` is out of date afterwards.
+
+    Args:
+        tell: is called with a line for each undone fault.
 
     Raises:
         HealFailed: the cluster cannot be repaired.
@@ -416,9 +445,10 @@ def undo(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None
 def remove_faults(
     cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None
 ) -> None:
-    """Do what `undo` does, but leave the lab or the exam open."""
+    """Undo all faults of the lab, but leave the lab or the exam open."""
     name = cluster.spec.name
-    if open_lab := current(name):  # a lab that is half undone must not pass
+    # Stop the clock first, so that a half-undone lab cannot be checked and pass.
+    if open_lab := current(name):
         note(name, replace(open_lab, since=0.0))
     console = console or Console()
     journal = Journal.of(name)

@@ -1,6 +1,12 @@
-"""Run one check of a lab against a cluster, the way that its users would notice a problem.
+"""Run one check of a lab against a cluster, and describe what it saw if it fails.
 
-A failed check says what a user would see: the last line of its command, or the state of its pod.
+A "lab" is a course exercise in which the learner repairs a cluster. Each of its checks is a
+`Question` with a shell script, `run`. The script runs on a control plane, on the node `at`, or in a
+new pod on each of the nodes in `pods`. With `stays`, it must keep succeeding for that many seconds.
+The "prelude" is a file of shell functions that the scripts may call.
+
+A failed check reports what a user would see: the script's last line of output, or the state of its
+pod. Most helpers here return such a description, and '' for success.
 """
 
 from __future__ import annotations
@@ -27,11 +33,12 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal import terminal_text
 
-# Seconds in which a healthy cluster responds, and in which a kubelet accepts a new pod.
+# The default for `within`: seconds in which a healthy cluster responds, or accepts a new pod.
 WITHIN = 4.0
-# Seconds for one command, and for the start of a pod that a kubelet works on: a busy host is slow,
-# but not broken.
+# Seconds for one command, and for a kubelet to start a pod. The limit is generous, so that a busy
+# host is not mistaken for a broken cluster.
 _COMMAND_TIMEOUT = 30.0
+# The label that marks the pods of one check.
 LABEL = "asked-by"
 _CREATING = "ContainerCreating"
 _NO_SANDBOX = "FailedCreatePodSandBox"
@@ -39,9 +46,10 @@ _STATES_JSONPATH = (
     "jsonpath={range .items[*]}{.metadata.name} {.status.phase} "
     '{.status.containerStatuses[*].state.waiting.reason}{"\\n"}{end}'
 )
-_LONGEST_LINE = 240
-# How kubectl and helm say that a request got no response. They add advice that does not help,
-# such as to turn validation off. A line with "Error from server" is a response.
+_MAX_LINE_LENGTH = 240
+# Matches the errors of kubectl and helm for a request that got no response. They are replaced,
+# because they include misleading advice, such as to turn validation off. A line with "Error from
+# server" is a response, and does not match.
 _NO_RESPONSE = re.compile(
     r"^(?!Error from server).*(The connection to the server|Unable to connect to the server"
     r'|\b(Get|Post|Put|Patch|Delete) \\?"https?://)'
@@ -52,14 +60,16 @@ _SERVER_ERROR_PREFIX = re.compile(r"^Error from server \(\w+\): ")
 def ask(
     cluster: ClusterNodes, name: str, question: Question, *, within: float = WITHIN
 ) -> CheckResult:
-    """Run a check. Return whether it passed, and then how long it took, or else what it saw.
+    """Run a check, and return (True, its duration as text) or (False, what it saw).
 
     Args:
-        name: of the cluster.
-        within: seconds for which a failing check is repeated.
+        name: the name of the cluster.
+        within: seconds for which a failing check is retried. Slow nodes get more.
     """
     began_at = time.monotonic()
     within = speed.limit(within, cluster.slow)
+    # READ_FIRST makes the shell evaluate the prelude from standard input. `on_cluster` completes
+    # node names such as {worker-1}.
     script = ("sh", "-c", steps.READ_FIRST + on_cluster(question.run, name))
 
     def run() -> Result:
@@ -96,8 +106,8 @@ def _run_once(run: Callable[[], Result]) -> str:
 
 
 def describe_failure(result: Result) -> str:
-    """Return what a failed check saw: that the API is not available, else its last line."""
-    # kubectl exec adds a line of its own.
+    """Return what a failed check saw: that the API is unavailable, or else its last output line."""
+    # Skip the line that `kubectl exec` adds to the output of a failed command.
     error_lines = [
         line
         for line in result.stderr.splitlines()
@@ -110,9 +120,9 @@ def describe_failure(result: Result) -> str:
     if not lines:
         return f"the check ended with exit status {result.status}"
     last_line = _SERVER_ERROR_PREFIX.sub("", terminal_text.printable(lines[-1]))
-    if len(last_line) <= _LONGEST_LINE:
+    if len(last_line) <= _MAX_LINE_LENGTH:
         return last_line
-    half = _LONGEST_LINE // 2
+    half = _MAX_LINE_LENGTH // 2
     return f"{last_line[:half]} ... {last_line[-half:]}"
 
 
@@ -195,13 +205,13 @@ class _NewPods:
             _run_once(partial(self._kubectl, "delete", *self._selection, *flags))
 
     def _group_first_failure(self, failure_of_pod: Mapping[str, str]) -> tuple[str, str]:
-        """Return all nodes whose pods failed like the first one, in words, and that failure."""
+        """Return the nodes whose pods failed like the first pod ("a and b"), and that failure."""
         first_failure = next(iter(failure_of_pod.values()))
         pods = [pod for pod, failure in failure_of_pod.items() if failure == first_failure]
         return " and ".join(self._node_of_pod[pod] for pod in pods), first_failure
 
     def _run_in_each(self, script: tuple[str, ...], within: float) -> dict[str, str]:
-        """Run a script in all pods at once. Return the failure of each pod in which it fails."""
+        """Run a script in all pods in parallel, and return the failures by pod."""
 
         def run_in(pod: str) -> str:
             run = partial(self._kubectl, "exec", "-i", pod, "--", *script, stdin=steps.prelude())
@@ -268,9 +278,10 @@ class _NewPods:
         return speed.limit(seconds, self._cluster.slow)
 
     def _manifest(self, pod: str, within: float) -> dict[str, Any]:
-        """Return a pod that the scheduler must bring to its node.
+        """Return the manifest of a check's pod.
 
-        It ends by itself if this process is killed.
+        It uses a nodeSelector rather than nodeName, so that the scheduler is tested, too. It exits
+        by itself, in case this process is killed before it can delete the pod.
         """
         lifetime = 2 * within + 4 * self._scale(_COMMAND_TIMEOUT)
         sleep = ["sleep", f"{lifetime:.0f}"]

@@ -1,4 +1,8 @@
-"""Wait until a cluster has recovered from an undone lab, and can run the next one."""
+"""Wait until a cluster has recovered after a lab was undone, so that the next lab can begin.
+
+A "lab" is a course exercise that breaks a cluster on purpose. A `Question` is a check that runs a
+script on a control plane, or starts a test pod on some nodes; `ask` runs it.
+"""
 
 from __future__ import annotations
 
@@ -16,58 +20,61 @@ from kubedrill.providers.nodes import of_role
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter, Waiting
 
-# Seconds. After an outage of the API, kubelets and the scheduler back off for two minutes.
-_RECOVERY_LIMIT = 180
-# The controller manager creates this ConfigMap again at once. No pod runs in that namespace.
+# In seconds. After an outage of the API, kubelets and the scheduler back off for up to two minutes.
+# `cluster.limit` stretches this for slow nodes.
+_RECOVERY_TIMEOUT = 180
+# Tests the controller manager by deleting a ConfigMap that it must recreate immediately. That is
+# harmless, since no pod runs in this namespace.
 _TEST_CONTROLLER_MANAGER = """kubectl --namespace kube-node-lease delete configmap kube-root-ca.crt --ignore-not-found
 command kubectl --namespace kube-node-lease wait --for=create configmap/kube-root-ca.crt --timeout=3s"""  # noqa: E501
 
 
 def await_health(cluster: Cluster, console: Reporter) -> Cluster:
-    """Wait until the API responds and all nodes are Ready. Return a new handle of the cluster.
+    """Wait until the API responds and all nodes are Ready; return an up-to-date cluster object.
 
     Raises:
         TimedOut: the cluster stays unhealthy.
     """
     name = cluster.spec.name
-    # A restore replaces the nodes.
+    # Read the cluster again: the undo may have restored a checkpoint, which replaces the nodes.
     current_cluster = clusters.attach(clusters.local_platform(console).provider, name)
     until(
         lambda: practice.unhealthy(current_cluster),
         lambda problems: (not problems, "; ".join(problems)),
-        within=current_cluster.limit(_RECOVERY_LIMIT),
+        within=current_cluster.limit(_RECOVERY_TIMEOUT),
         what=f"the recovery of {name} from its last lab",
     )
     return current_cluster
 
 
 def await_control_plane(cluster: Cluster, console: Reporter) -> None:
-    """Wait until the controller manager, the scheduler and the kubelets act again.
+    """Wait until the controller manager, the scheduler and the kubelets do their work again.
 
-    They look healthy while they still back off from an outage of the API. If one of them stays
-    idle, this returns all the same: the learner may have broken it.
+    These components look healthy while they still back off after an outage of the API. If one of
+    them stays inactive, return without an error: the learner may have broken it.
     """
-    if not _find_idle_part(cluster):
+    if not _find_inactive_component(cluster):
         return
-    # A new kubelet connects at once, and starts its static pods without their back-off.
+    # Restart the kubelets to skip their back-off. A new kubelet connects immediately, and restarts
+    # its static pods without delay.
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.run(["systemctl", "restart", "kubelet"], check=False, timeout=120)
 
-    def report_wait(part: str) -> None:
-        console.say(Waiting(f"waiting for {part}: up to 2 minutes after an outage of the API"))
+    def report_wait(component: str) -> None:
+        console.say(Waiting(f"waiting for {component}: up to 2 minutes after an outage of the API"))
 
     with contextlib.suppress(TimedOut):
         until(
-            lambda: _find_idle_part(cluster),
-            lambda part: (not part, part),
-            within=cluster.limit(_RECOVERY_LIMIT),
+            lambda: _find_inactive_component(cluster),
+            lambda component: (not component, component),
+            within=cluster.limit(_RECOVERY_TIMEOUT),
             what="the control plane",
             seen=report_wait,
         )
 
 
-def _find_idle_part(cluster: Cluster) -> str:
-    """Return the first part of the cluster that does not do its work, or ''."""
+def _find_inactive_component(cluster: Cluster) -> str:
+    """Return the name of the first component that does not do its work, or '' if all do."""
     name = cluster.spec.name
     nodes = status.cluster_status(cluster).nodes
     workers = [node for node in nodes if node.role == "worker" and not node.cordoned]

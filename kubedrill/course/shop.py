@@ -1,4 +1,12 @@
-"""The web shop that runs in every lab, and the customer process that measures its downtime."""
+"""The sample web shop that runs during every lab, and the process that measures its downtime.
+
+A "lab" is a course exercise in which the learner repairs a cluster. The shop is a Deployment with a
+Service in the namespace `shop`. The "customer" is a systemd service on a node that keeps sending
+requests to the shop, and logs each as a `Sample`. A `Gap` is an outage found in these samples.
+
+Both are returned as "faults" (`Objects`, `Script`): changes that the caller injects, and whose undo
+removes them when the lab ends.
+"""
 
 from __future__ import annotations
 
@@ -21,21 +29,25 @@ from kubedrill.scenario import workload
 from kubedrill.system.wait import CheckResult, until
 
 NAMESPACE = "shop"
+# The name of the shop's Deployment and Service.
 WEB = "web"
 CUSTOMER = "customer"
+# Seconds between two requests of the customer.
 _INTERVAL = 0.2
+# Each request goes to the Service, over a new connection.
 _PROBE = ProbeInfo("web", "the shop", _INTERVAL, "service", "new")
-# Seconds in which a request may still be open, whose line is not in the log yet.
+# The timeout of a request. A request that is younger may not be in the log yet.
 _OPEN_REQUEST_SECONDS = 1.0
-# An outage counts if a request near it was refused, or if many were late. A few late responses say
-# more about the host than about a repair.
+# An outage counts only if, within _NEAR_SECONDS of it, a request was refused or _MANY_REQUESTS were
+# late. A few late responses say more about the host's load than about the repair.
 _MANY_REQUESTS = 10
 _NEAR_SECONDS = 5.0
 _UNIT = "kubedrill-customer"
 _LOG = "/var/log/kubedrill-customer.log"
-# The namespace controller waits 5 s before it begins, and then for each pod. If it has not begun,
-# this script does its work. Volumes that were created for the shop go with it; of those made by
-# hand, only the object.
+# Removes the shop faster than the namespace controller, which waits 5 s before it begins, and then
+# waits for each pod. The script deletes the namespace's objects itself, and finalizes the namespace
+# if the controller has not begun yet. Dynamically provisioned volumes of the shop are deleted with
+# their data; of volumes made by hand, only the PersistentVolume object is deleted.
 _REMOVE_SHOP = f"""set -e
 k="kubectl --request-timeout=10s --namespace {NAMESPACE}"
 since=$($k get namespace {NAMESPACE} --ignore-not-found --output jsonpath={{.metadata.creationTimestamp}})
@@ -93,14 +105,16 @@ def open_for_business(cluster: ClusterNodes) -> str:
 
 
 def customer(node: str, address: str) -> Script:
-    """Return a process that requests the shop five times a second, for a day at most.
+    """Return the fault that starts the customer on `node`, to request the shop at `address`.
 
-    It is no pod, so it needs neither the API nor a kubelet, and no learner takes it for the cause.
+    The customer sends five requests a second, for a day at most. It is not a pod, so it needs
+    neither the API nor a kubelet, and no learner mistakes it for the cause of the problem.
     """
     host = f"[{address}]" if ":" in address else address
     probe = in_pod.PodProbe(_PROBE, f"http://{host}/")
     arguments = shlex.join(in_pod.arguments([probe], _OPEN_REQUEST_SECONDS))
     stop = f"! systemctl is-active --quiet {_UNIT} || systemctl stop {_UNIT}; rm -f {_LOG}"
+    # The probe binary is taken from the unpacked images in the node.
     start = (
         f"systemd-run --quiet --collect --unit={_UNIT} "
         "--description='Measures downtime for kubedrill course' "
@@ -128,12 +142,10 @@ def await_customer(cluster: ClusterNodes, node: str) -> None:
 
 
 def missed(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[Gap, ...]:
-    """Return the shop's outages between two moments. Their times are seconds after `since`.
+    """Return the shop's outages between two timestamps. Their times are seconds after `since`.
 
     Args:
-        node: where the customer runs.
-        since: the first moment, in seconds since 1970.
-        end: the second one.
+        node: the node on which the customer runs.
 
     Raises:
         KubedrillError: the customer has ended, or its node is not running.
@@ -151,16 +163,17 @@ def missed(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[
         has_refusal = any(sample.outcome == "failed" for sample in nearby_samples)
         return has_refusal or len(nearby_samples) >= _MANY_REQUESTS
 
-    gaps = outages.gaps(samples, _INTERVAL, last_start, 0.0)
+    gaps = outages.gaps(samples, _INTERVAL, run_end=last_start, began=0.0)
+    # A gap without bad requests only means that the customer sent none for a while.
     return tuple(gap for gap in gaps if gap.bad and is_real_outage(gap))
 
 
 def _read_samples(cluster: ClusterNodes, node: str, since: float) -> Sequence[Sample]:
-    """Return the customer's requests.
+    """Return the customer's requests, with times in seconds after the timestamp `since`.
 
-    In a lab that an older kubedrill began, the customer is a static pod.
+    If the log file is missing, an older release began the lab, with a static pod as the customer.
     """
-    # sed gives each line the prefix that it would have in a container's log.
+    # The parser expects a container's log, so sed adds the prefix that each line would have there.
     script = (
         f"if [ -e {_LOG} ]; then "
         f"systemctl is-active --quiet {_UNIT} && sed 's/^/- stdout F /' {_LOG}; "

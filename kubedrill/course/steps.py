@@ -1,4 +1,9 @@
-"""Run the commands of a lab: those that prepare it, and those that a learner would type."""
+"""Run the shell commands ("steps") that are written in a lab's file.
+
+A "lab" is a course exercise in which the learner repairs a cluster. Some steps prepare the lab.
+Others are its solution, written as a learner would type it, which tests run. A step may begin with
+the prompt of a node, and may end with a diff that stands for an edit in vim.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +18,10 @@ from kubedrill.faults.perform import on_a_control_plane
 from kubedrill.providers.base import ClusterNodes
 from kubedrill.system.shell import Result
 
-# Seconds. `kubeadm upgrade` restarts each static pod.
-_STEP_LIMIT = 600.0
-# Runs the standard input, so that errors and logs do not quote a long prelude.
+# In seconds. The slowest step is `kubeadm upgrade`, which restarts each static pod.
+_STEP_TIMEOUT = 600.0
+# Prefix for a script: it first evaluates standard input. Shell functions are passed that way, so
+# that errors and logs, which quote the command, stay short.
 READ_FIRST = 'eval "$(cat)"; '
 # A step that begins like "worker-1 # " runs on that node.
 _NODE_PROMPT = re.compile(r"((?:control-plane|worker)-\d+) # ")
@@ -26,20 +32,21 @@ _NODE_PROMPT = re.compile(r"((?:control-plane|worker)-\d+) # ")
 #     # + a new line
 #     #   an unchanged line
 _DIFF = re.compile(r"(?:\n# (?:[-+ ] .*|\.\.\.))+$")
-# Stands in for a person's editor. $CHANGES has old and new texts in turn.
+# A Perl program that edits a file in place of a person. $CHANGES holds pairs of an old and a new
+# text, all separated by the character \x1f.
 _EDIT_IN_PERL = (
     r'open F, "+<", $ARGV[0] or die "$!\n'
     r'"; local $/; $_ = <F>; @all = split /\x1f/, $ENV{CHANGES}, -1; '
     r'while (($old, $new) = splice @all, 0, 2) { s/\Q$old\E/$new/g or die "not found: $old\n" } '
     "seek F, 0, 0; print F; truncate F, tell F"
 )
-# Makes `vim` and `kubectl edit` run that program.
+# Makes `vim` and `kubectl edit` run the Perl program, which is in $EDIT.
 _REPLACE_EDITORS = """vim() { perl -e "$EDIT" "$@"; }; export KUBE_EDITOR='perl -e "$EDIT"'\n"""
 
 
 @functools.cache
 def prelude() -> str:
-    """Return the shell functions that checks and `then` may call."""
+    """Return the shell functions that a lab's checks and preparing steps may call."""
     return Path(__file__).with_name("prelude.sh").read_text()
 
 
@@ -70,13 +77,15 @@ def run(
     *,
     first: str = "",
     check: bool = True,
-    limit: float = _STEP_LIMIT,
+    limit: float = _STEP_TIMEOUT,
 ) -> Result:
-    """Run a step on the node that it names, else on a control plane.
+    """Run a step on the node that its prompt names, or else on a control plane.
 
     Args:
-        name: of the cluster.
-        first: shell code that precedes the step.
+        name: the name of the cluster, which completes node names such as {worker-1} in the step.
+        first: shell code to evaluate before the step.
+        check: raise if the step fails.
+        limit: the timeout in seconds.
     """
     step = on_cluster(step.strip(), name)
     prompt = _NODE_PROMPT.match(step)

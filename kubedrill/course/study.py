@@ -1,4 +1,8 @@
-"""The order in which a learner should take the labs."""
+"""The order in which a learner should take the labs of the course.
+
+A "lab" (class `Repair`) is an exercise in which the learner repairs a cluster. Labs are ordered by
+their level of difficulty, and within a level by the list of names below.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,8 @@ from collections.abc import Collection, Iterable
 
 from kubedrill.course.catalogue import Repair
 
-# Within each level: first what kubectl alone solves, then nodes, then the control plane.
+# The names of the labs, with a paragraph for each level. Each level begins with labs that kubectl
+# alone solves, followed by labs about nodes, and then about the control plane.
 _ORDER = """
 no-room nobody-behind cart-crashes log-lines settings node-port rollout-stuck drain-node
 who-is-hungry static-pod pod-returns logs-fail pods-wait etcd-backup
@@ -24,11 +29,11 @@ one-in-three one-more-loss nothing-changes
 
 
 def ordered(labs: Iterable[Repair]) -> list[Repair]:
-    """Return labs in the order of study. A lab that the order does not name ends its level."""
+    """Return labs in the order of study. A lab that is not listed comes last in its level."""
     positions = {name: position for position, name in enumerate(_ORDER.split())}
     return sorted(labs, key=lambda lab: (lab.level, positions.get(lab.name, len(positions))))
 
 
 def upcoming(labs: Iterable[Repair], solved: Collection[str], open_lab: str = "") -> list[Repair]:
-    """Return the labs that are neither solved nor open, in the order of study."""
+    """Return the unsolved labs in the order of study, except `open_lab`, which is in progress."""
     return [lab for lab in ordered(labs) if lab.name not in solved and lab.name != open_lab]

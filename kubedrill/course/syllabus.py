@@ -1,4 +1,9 @@
-"""The lessons of the course, in English and Chinese: what to run, and what it shows."""
+"""Read the lessons of the course from lessons.toml, and format them in English or Chinese.
+
+A lesson, which `invoke course NAME` prints, poses a question about Kubernetes, lists commands to
+run and what to observe in their output, and gives the answer. It may also refer to "labs":
+exercises in which the learner repairs a broken cluster.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
 LANGUAGES = ("en", "zh")
 LESSONS = Path(__file__).parent / "lessons.toml"
-# The commands of lessons that take --name.
+# Matches the commands in lessons that accept --name.
 _COMMAND_WITH_NAME = re.compile(
     r"invoke (up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
     r"|components|dashboard|addons|kubeconfig|heal)\b"
@@ -50,12 +55,13 @@ _WORDS = {
 
 @dataclass(frozen=True)
 class LessonCommand:
-    """Command of a lesson.
+    """One command of a lesson.
 
     Args:
         run: the command line, as typed in the root directory of this repository.
-        expect: a regular expression that the output contains; the course's test checks this in a
-            real run.
+        see: what the learner should observe, by language.
+        expect: a regular expression that must match the output when a test runs the lesson.
+        status: the expected exit status.
         ends: whether the command ends by itself. If not, Ctrl-C ends it.
     """
 
@@ -88,7 +94,7 @@ class Lesson:
 
 
 def lessons(text: str | None = None) -> tuple[Lesson, ...]:
-    """Return all lessons in order."""
+    """Return all lessons in order, parsed from the TOML `text`, by default from lessons.toml."""
     data = tomllib.loads(LESSONS.read_text("utf-8") if text is None else text)
     all_lessons = []
     for part in data["part"]:
@@ -127,9 +133,9 @@ def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
 
 
 def on_cluster(command: str, name: str) -> str:
-    """Add --name to a lesson's command, so that it runs on another cluster than `lab`.
+    """Add --name to a lesson's command, so that it runs on the cluster `name`, not the default.
 
-    Drills choose or create their own cluster, and some commands need none. Those stay as they are.
+    Commands that need no cluster, or that choose their own as `scenario` does, are not changed.
     """
     match = _COMMAND_WITH_NAME.match(command)
     if match is None or "--name" in command:
@@ -208,5 +214,5 @@ def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
     yield f"{words['answer']}: {lesson.answer[language]}"
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this function.
 page = lesson_page

@@ -1,6 +1,11 @@
-"""Install the tools that a lab needs, at first use.
+"""Install the tools that a lab needs, such as helm or metrics-server, when the lab begins.
 
-Binaries and images stay in the nodes. Tools that run in the cluster are removed with the lab.
+A "lab" is a course exercise in which the learner repairs a cluster. Binaries and images are copied
+to the nodes immediately, and stay there. Tools that run in the cluster must disappear with the lab,
+so they are returned as "faults": changes with an undo, which the caller injects.
+
+The fault `Reserved` deletes objects at the undo, and first creates them if it has a manifest.
+`Directory` puts files below /root on a node, and `Script` runs a command there.
 """
 
 from __future__ import annotations
@@ -29,14 +34,15 @@ from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths
 from kubedrill.terminal.console import Reporter
 
-# Where a node finds the binaries of the images in its store.
+# A glob for the directories in a node that hold the binaries of its unpacked container images.
 IN_IMAGES = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
+# The node on which the learner works.
 FIRST = "control-plane-1"
 # Nodes that an older kubedrill created lack the links to etcdctl, etcdutl and vim.
 _LINK_BASIC_TOOLS = f"""for one in {IN_IMAGES}/etcdctl {IN_IMAGES}/etcdutl /usr/bin/vim.tiny; do
     name=$(basename "$one" .tiny); command -v "$name" || [ ! -e "$one" ] || ln -s "$one" "/usr/bin/$name"
 done"""  # noqa: E501
-# Makes a repository for apt of the binaries in /srv/packages. $1 is their version.
+# Builds an apt repository from the binaries in /srv/packages. $1 is their version.
 _MAKE_APT_REPOSITORY = """set -e
 cd /srv/packages
 for name in kubeadm kubelet kubectl; do
@@ -56,9 +62,9 @@ apt-get update -qq -o Dir::Etc::sourcelist=$list -o Dir::Etc::sourceparts=- -o A
 
 
 def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[Fault]:
-    """Fetch or build tools, and copy them to nodes. Every lab also gets ssh and nano.
+    """Fetch or build tools, and copy them to the nodes. Every lab also gets ssh and nano.
 
-    Return the faults that install the tools that run in the cluster.
+    Return the faults that the caller must inject to deploy the tools that run in the cluster.
     """
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.run(["sh", "-c", _LINK_BASIC_TOOLS], show=False)
@@ -71,6 +77,7 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
 
 
 def _provide_binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    """Copy a binary from conda-forge to all control planes."""
     planes = of_role(cluster.nodes, "control-plane")
     conda_tools.send(tool, f"/usr/local/bin/{tool}", planes, console)
     return ()
@@ -79,14 +86,15 @@ def _provide_binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[
 def _provide_metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     get_api_service = ["kubectl", "get", "apiservice", metrics_server.API_SERVICE]
     listing = cluster.node(FIRST).run([*get_api_service, "--ignore-not-found", "--output=name"])
-    if listing.stdout.strip():  # the cluster has its own
+    if listing.stdout.strip():  # the cluster already has a metrics-server
         return ()
-    spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)
+    spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)  # loads its image
     objects = metrics_server.objects()
     return (Reserved.of(objects, to_yaml(objects)),)
 
 
 def _provide_traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    """Copy Traefik to a node, and return the faults that deploy it with the Gateway API's CRDs."""
     node = cluster.node(FIRST)
     conda_tools.send("traefik", traefik.BINARY, [node], console)
     crds = traefik.gateway_kinds(console.say)
@@ -94,24 +102,26 @@ def _provide_traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     objects = traefik.objects(node.name)
     return (
         Reserved(crd_names, manifest="---\n".join(crds.values())),
-        Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # no undo: it is deleted with its CRD
+        Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # no undo: deleting the CRD removes it
         Reserved.of(objects, to_yaml(objects)),
     )
 
 
 def _provide_metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    """Give the learner MetalLB's manifest to apply, and reserve its objects for the undo."""
     manifest = applications.prepare_metallb(cluster, console)
     objects = filter(None, yaml.safe_load_all(manifest))
     return Reserved.of(objects), Directory(FIRST, "metallb", (("metallb.yaml", manifest),))
 
 
 def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    """Offer the next Kubernetes version to apt, and load its images.
+    """Make the next minor version of Kubernetes available to apt, and load its images.
 
-    Only the lab's checkpoint takes them away.
+    There is no undo: a lab that needs this restores a checkpoint of the whole cluster.
     """
     platform = clusters.local_platform(console)
     next_minor = versions.next_minor(versions.minor_of(cluster.spec.version()))
+    # A bundle holds the binaries and images of one Kubernetes version.
     _, bundle = build.upgrade_bundle(
         platform.docker, next_minor, platform.missing, console.say, prefer=cluster.source
     )

@@ -225,7 +225,7 @@ def test_a_tool_is_announced_until_it_is_compiled(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     offline = cast(Cluster, SimpleNamespace(pulls=False))
     labs = [REPAIR, catalogue.find("autoscale")]
-    assert practice._uncompiled(offline, labs) == ["metrics-server"]
-    assert practice._uncompiled(cast(Cluster, SimpleNamespace(pulls=True)), labs) == []
+    assert practice._list_uncompiled_tools(offline, labs) == ["metrics-server"]
+    assert practice._list_uncompiled_tools(cast(Cluster, SimpleNamespace(pulls=True)), labs) == []
     components.cached("metrics-server", "any compiler").mkdir(parents=True)
-    assert practice._uncompiled(offline, labs) == []
+    assert practice._list_uncompiled_tools(offline, labs) == []
