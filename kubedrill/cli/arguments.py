@@ -1,8 +1,19 @@
-"""Rewrite a command line into the form that Invoke can parse. Imports nothing slow.
+"""Rewrite a command line into the form that Invoke, the task runner, can parse.
 
-Users write `shell worker-1` or `scenario drain dns`. Invoke knows only a fixed number of words for
-each task, so this module puts each word behind its flag. It also refuses mistaken lines with
-advice. A "word" is an argument without a flag. The "core" flags are Invoke's own, such as `--dry`.
+Users write `shell worker-1` or `scenario drain dns`, but Invoke supports only a fixed number of
+positional arguments for each task. So before Invoke parses the line, this module turns each
+positional argument into a flag: `shell --node worker-1`. It also rejects invalid lines with advice.
+It runs for every command, so it imports nothing slow.
+
+Terms:
+- A "task" is a command. Invoke allows several tasks on one line: `invoke up test`.
+- A "word" is a positional argument. Names like `task_words` mean any tokens of the line.
+- The "core" flags are Invoke's own, such as `--dry` and `--help`.
+- "Our" tasks are those that kubedrill declares. Users may define tasks of their own beside them.
+
+The class of a task says which positional arguments it takes: `MayName` an optional one,
+`MayNameCluster` an optional cluster name, `DrillNames` any number of drills (failure tests), and
+`TakesCommand` a shell command, which is the rest of the line.
 """
 
 from __future__ import annotations
@@ -30,13 +41,15 @@ _JSON_OUTPUT = re.compile(r"(-o ?=?|--output[ =])json")
 
 
 def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:
-    """Return a command line with each word behind its flag.
+    """Return a command line in which each positional argument is preceded by its flag.
 
     `shell worker-1` gives `shell --node worker-1`. If the line asks for the help of a task, only
     that request is returned.
 
     Args:
-        typed: the command line from its first task on.
+        typed: the command line, starting at the name of its first task.
+        tasks: all known tasks.
+        core: the description of Invoke's own flags.
     """
     unread = deque(typed)
     rewritten: list[str] = []
@@ -47,7 +60,7 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
             follows_our_task = previous_name and isinstance(tasks[previous_name], CommandTask)
             if has_only_our_tasks(tasks) or follows_our_task:
                 raise habits.unknown_command(name, list(tasks.task_names), previous_name)
-            return [*rewritten, name, *unread]  # Invoke says what is wrong
+            return [*rewritten, name, *unread]  # Invoke will report the unknown task
         previous_name = name
 
         task = tasks[name]
@@ -56,23 +69,26 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
         if "--help" in core_words:
             return _build_help_request(name, context)
         if is_our_task(task) and task.optional and not context.positional_args:
-            # After `test --host`, Invoke would take `--dry` for the optional value.
+            # Put the core flags first. After `test --host`, Invoke would take `--dry` for the
+            # optional value of `--host`.
             rewritten += [name, *core_words, *task_words]
         else:
-            # While a word is missing, Invoke would take even `--dry` for that word.
+            # Put the core flags last. While a positional argument is missing, Invoke would take
+            # even `--dry` for its value.
             rewritten += [name, *task_words, *core_words]
     return rewritten
 
 
 def has_only_our_tasks(tasks: Collection) -> bool:
-    """Return False if a user has imported kubedrill's tasks among other tasks."""
+    """Return whether all tasks are kubedrill's, and none is from a user's own tasks.py."""
     if tasks.collections:
         return False
     return all(isinstance(task, CommandTask) for task in tasks.tasks.values())
 
 
 def is_our_task(task: Task[Any]) -> TypeGuard[CommandTask]:
-    """Return False for a user's task, even if it has one of kubedrill's classes."""
+    """Return whether kubedrill declared a task. A user's task may use the same classes."""
+    # Only the commands that kubedrill declares belong to a group in the help.
     return isinstance(task, CommandTask) and task.declaration.group is not None
 
 
@@ -80,12 +96,15 @@ def _build_context(task: Task[Any]) -> ParserContext:
     """Return Invoke's description of the flags and words of a task."""
     help_by_flag = dict(task.help)
     context = ParserContext(args=task.get_arguments(ignore_unknown_help=True))
-    task.help = help_by_flag  # get_arguments empties it
+    task.help = help_by_flag  # get_arguments has emptied task.help
     return context
 
 
 def _build_help_request(name: str, context: ParserContext) -> list[str]:
-    """Return `TASK --help`, with empty words. Invoke would take `--help` for a missing word."""
+    """Return the line `TASK --help`, with an empty value for each positional argument.
+
+    Without these values, Invoke would take `--help` for a missing positional argument.
+    """
     line = [name]
     for argument in context.positional_args:
         line += [to_flag(str(argument.name)), ""]
@@ -93,7 +112,7 @@ def _build_help_request(name: str, context: ParserContext) -> list[str]:
 
 
 class _TaskReader:
-    """Takes the flags and words of one task off the front of a command line."""
+    """Consumes the flags and positional arguments of one task from the front of `unread`."""
 
     def __init__(
         self,
@@ -110,7 +129,7 @@ class _TaskReader:
         self._core = core
         # If the task and Invoke have the same flag, the task's wins.
         self._flags = _index_flags(core) | _index_flags(context)
-        # The arguments that words still fill, in their order.
+        # The positional arguments that have no value yet, in their order.
         self._missing: list[Any] = context.missing_positional_args
         if isinstance(task, MayName) and task.word:
             self._missing = [context.args[task.word]]
@@ -118,12 +137,13 @@ class _TaskReader:
         self._given_as_words: list[str] = []
         self._task_words: list[str] = []
         self._core_words: list[str] = []
-        # The node that the line names, and the flag before it, if any.
+        # The node that the line names, and the flag that precedes it, if any. They are kept to
+        # detect a cluster's name in place of a node's.
         self._node = ""
         self._node_flag = ""
 
     def read(self) -> tuple[list[str], list[str]]:
-        """Return the task's part of the line, and the core flags that stood within that part."""
+        """Return the task's rewritten arguments, and the core flags that were among them."""
         while self._unread:
             word = self._unread[0]
             if word == "--" and not self._expects_command():
@@ -157,6 +177,7 @@ class _TaskReader:
         """Return whether the rest of the line is a command for a node, as in `exec`."""
         if not isinstance(self._task, TakesCommand):
             return False
+        # The command is the last positional argument. Is that the next one to be filled?
         return bool(self._missing[:1] == self._context.positional_args[-1:])
 
     def _ends_task(self, word: str) -> bool:
@@ -168,13 +189,16 @@ class _TaskReader:
         if takes_list and word in task_names and self._may_end_list():
             return True
         if isinstance(self._task, MayNameCluster):
+            # The cluster's name is optional. An empty word, a task or a misspelled task is not
+            # taken for it.
             return not word or word in self._tasks or habits.is_mistyped(word, task_names)
         return False
 
     def _may_end_list(self) -> bool:
-        """Return whether a task's name ends a list of words here.
+        """Return whether a task's name would begin the next task, and not extend a list argument.
 
-        In `scenario --fresh upgrade` it does not: no drill is chosen yet, so `upgrade` is one.
+        A drill may have the name of a task. In `scenario --fresh upgrade`, no drill is chosen yet,
+        so `upgrade` is read as a drill.
         """
         if isinstance(self._task, DrillNames) and not self._given_as_words:
             flag_names = [flag.name for flag in self._given_as_flags if flag]
@@ -182,7 +206,7 @@ class _TaskReader:
         return bool(self._given_as_flags)
 
     def _read_remainder(self) -> None:
-        """Pass on `--` and all that follows. kubedrill's tasks take nothing there."""
+        """Pass on `--` and the rest of the line. Raise for kubedrill's tasks, which take none."""
         has_remainder = len(self._unread) > 1
         wants_help = "--help" in self._core_words
         if isinstance(self._task, CommandTask) and has_remainder and not wants_help:
@@ -194,7 +218,7 @@ class _TaskReader:
         self._unread.clear()
 
     def _read_word(self) -> None:
-        """Put the next word behind the flag of the first missing argument."""
+        """Use the next word as the value of the first missing positional argument."""
         argument = self._missing[0]
         word = _take_command(self._unread) if self._expects_command() else self._unread.popleft()
         self._task_words += [to_flag(argument.name), word]
@@ -227,7 +251,7 @@ class _TaskReader:
             self._missing = [other for other in self._missing if other is not argument]
 
     def _require_one_cluster(self, argument: Argument | None) -> None:
-        """Raise for `--name` if a word has already named the cluster."""
+        """Raise if `argument` is `--name`, but a positional argument already named the cluster."""
         task = self._task
         if not isinstance(task, MayNameCluster):
             return
@@ -235,7 +259,7 @@ class _TaskReader:
             raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
 
     def _require_once(self, argument: Argument) -> None:
-        """Raise for a second value of a flag that takes one. Invoke would read it as a command."""
+        """Raise if a flag with a single value is repeated. Invoke would misread it as a task."""
         if not isinstance(self._task, CommandTask) or argument not in self._given_as_flags:
             return
         if argument.takes_value and argument.kind is not list:
@@ -255,6 +279,7 @@ class _TaskReader:
 
         flag, words = self._take_flag()
         wants_help = any(word in _HELP_FLAGS for word in self._unread)
+        # Skip the checks for `--no-...` flags, which are valid, and if the user only wants help.
         if flag in self._context.inverse_flags or wants_help:
             return flag, words
         if flag not in self._flags:
@@ -269,7 +294,8 @@ class _TaskReader:
 
     def _require_value(self, task: CommandTask, flag: str, words: list[str]) -> None:
         """Raise if a flag has no value, another flag as its value, or text for a number."""
-        # The value of --arguments is for the user's runbook, which may have a dry run of its own.
+        # `--arguments --dry-run` is allowed: that value is passed to the user's own script or
+        # playbook, which may have a dry run of its own.
         if is_our_task(task) and words[1:] == ["--dry-run"] and flag != "--arguments":
             raise refusal(f"{flag} needs a value before --dry-run")
         argument = self._flags[flag]
@@ -280,12 +306,14 @@ class _TaskReader:
             raise refusal(f"{flag} needs a value: {usage}", f"see: invoke {task.typed_name} --help")
 
     def _take_json_output(self, task: CommandTask) -> bool:
-        """Take kubectl's `-o json` off the line if it means --json. Return whether it did."""
+        """Consume kubectl's `-o json` if it means `--json` here; return whether it was consumed."""
         task_flags = self._context.flags
         if "--json" not in task_flags or task_flags["--json"].takes_value:
             return False
+        # In some commands, -o is the short form of another flag, whose value may be "json".
         if self._unread[0].startswith("-o") and task.typed_name in short_flags.JSON_IS_A_VALUE:
             return False
+        # The flag is one token (`-ojson`) or two (`-o json`).
         for word_count in (1, 2):
             beginning = " ".join(itertools.islice(self._unread, word_count))
             if _JSON_OUTPUT.fullmatch(beginning):
@@ -295,12 +323,12 @@ class _TaskReader:
         return False
 
     def _take_flag(self) -> tuple[str, list[str]]:
-        """Take a flag and its value off the line, and return the flag's name and those words.
+        """Consume a flag and its value; return the flag's name and the consumed tokens.
 
-        Of a group such as `-kn`, only the first flag is taken.
+        Of combined short flags such as `-kn`, only the first is consumed.
 
         Raises:
-            ParseError: `--dry` stands where the flag's value is missing.
+            ParseError: `--dry` or its short form `-R` stands in place of the flag's value.
         """
         word = self._unread.popleft()
         is_long = word.startswith("--")
@@ -333,9 +361,10 @@ def _extract_value(flag: str, words: Sequence[str]) -> str:
 
 
 def _take_command(unread: deque[str]) -> str:
-    """Take the command for a node off the line, and return it as a line for bash.
+    """Consume the shell command of `exec`, and return it as one command line for bash.
 
-    A single word is such a line already. Several words are quoted, so they arrive unchanged.
+    A single token is taken as a complete command line. Several tokens are quoted, so that they
+    arrive in the node unchanged.
     """
     first_word, *further_words = unread
     is_quoted_line = re.search(r"\s", first_word)
@@ -343,7 +372,7 @@ def _take_command(unread: deque[str]) -> str:
     if first_word == "--":
         unread.popleft()
     elif is_quoted_line or only_name_follows:
-        # The rest of the line has flags of the task.
+        # The command is only the first token. The rest of the line holds flags of the task.
         return unread.popleft()
     words = list(unread)
     unread.clear()

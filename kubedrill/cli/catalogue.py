@@ -1,4 +1,10 @@
-"""Collect the declared commands, and compare them with the lists of `program_name`."""
+"""Collect the declared commands at start-up, and check that hints know all of them.
+
+A hint is a command line that kubedrill suggests in a message, such as `invoke heal`. Before a hint
+is printed, `program_name` adds `--name CLUSTER` to it if the command works on one cluster. That
+module has its own two lists of commands: ON_ONE_CLUSTER and OTHER_TASKS. This module raises if the
+lists disagree with the declarations.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +18,7 @@ from kubedrill.cli.declaration import DefaultCluster, InvalidDeclaration
 from kubedrill.cli.task import CommandTask
 from kubedrill.terminal import program_name
 
-_LISTS = "kubedrill/terminal/program_name.py"
+_FILE_WITH_LISTS = "kubedrill/terminal/program_name.py"
 
 
 def collect(package: str, path: Iterable[str]) -> dict[str, CommandTask]:
@@ -21,6 +27,7 @@ def collect(package: str, path: Iterable[str]) -> dict[str, CommandTask]:
     for entry in pkgutil.iter_modules(path):
         module = importlib.import_module(f"{package}.{entry.name}")
         for attribute, command in vars(module).items():
+            # Skip commands that the module has merely imported.
             if not isinstance(command, CommandTask) or command.__module__ != module.__name__:
                 continue
             if any(command.typed_name == other.typed_name for other in commands.values()):
@@ -30,23 +37,28 @@ def collect(package: str, path: Iterable[str]) -> dict[str, CommandTask]:
 
 
 def require_known_to_hints(commands: Collection[CommandTask]) -> None:
-    """Raise unless the lists of `program_name` agree with the commands.
+    """Raise unless the two lists in `program_name` agree with the declared commands.
 
-    Hints are also printed where no command is imported, as in pytest. So they need their own lists.
+    `program_name` cannot derive the lists from the commands, because hints are also printed by
+    processes that do not import the commands, such as pytest.
     """
-    on_one_cluster: set[str] = set()
+    cluster_commands: set[str] = set()
     other_commands: set[str] = set()
     for command in commands:
-        forms = _list_forms_on_one_cluster(command)
-        on_one_cluster.update(forms)
-        if not forms:
+        prefixes = _list_forms_on_one_cluster(command)
+        cluster_commands.update(prefixes)
+        if not prefixes:
             other_commands.add(command.typed_name)
-    _require_listed(on_one_cluster, program_name.ON_ONE_CLUSTER, "ON_ONE_CLUSTER")
+    _require_listed(cluster_commands, program_name.ON_ONE_CLUSTER, "ON_ONE_CLUSTER")
     _require_listed(other_commands, program_name.OTHER_TASKS, "OTHER_TASKS")
 
 
 def _list_forms_on_one_cluster(command: CommandTask) -> list[str]:
-    """Return the beginnings of the command lines to which hints must add a cluster's name."""
+    """Return the prefixes of the command lines to which a hint must add `--name CLUSTER`.
+
+    That is the command's name if it always needs a cluster. If only some flags need a cluster, it
+    is the name with each of those flags, such as `course --check`.
+    """
     cluster = command.declaration.cluster
     if command.declaration.needs_cluster:
         return [command.typed_name]
@@ -56,9 +68,12 @@ def _list_forms_on_one_cluster(command: CommandTask) -> list[str]:
 
 
 def _require_listed(declared: set[str], listed: Collection[str], title: str) -> None:
+    """Raise unless the list named `title` holds exactly the declared commands."""
     missing = declared.difference(listed)
     if missing:
-        raise InvalidDeclaration(min(missing), f"must be added to {title} in {_LISTS}")
+        raise InvalidDeclaration(min(missing), f"must be added to {title} in {_FILE_WITH_LISTS}")
     surplus = set(listed) - declared
     if surplus:
-        raise InvalidDeclaration(min(surplus), f"must be removed from {title} in {_LISTS}")
+        raise InvalidDeclaration(
+            min(surplus), f"must be removed from {title} in {_FILE_WITH_LISTS}"
+        )

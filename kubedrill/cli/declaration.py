@@ -1,4 +1,11 @@
-"""What kubedrill must know about a command beyond its flags. Imports nothing slow."""
+"""The types with which each command declares what kubedrill must know beyond its flags.
+
+The decorator `task` builds a `Declaration` for every command. It says where the command appears in
+the help, which cluster it uses without `--name`, and what its "effect" is: the text with which
+`--dry` completes the sentence "this would ...". `lab` is the default name of a cluster.
+
+Every command imports this module at start-up, so it imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +22,7 @@ READS_ONLY = "only read"
 
 
 class HelpGroup(enum.Enum):
-    """A part of `kubedrill --help`. Daily commands come first, each with its summary."""
+    """A section of `kubedrill --help`. DAILY comes first, with a summary of each command."""
 
     DAILY = "Daily"
     CLUSTERS = "Clusters"
@@ -27,15 +34,15 @@ class HelpGroup(enum.Enum):
 
 
 class DefaultCluster(enum.Enum):
-    """The cluster that a command takes without --name."""
+    """The rule by which a command chooses its cluster if the user gives no --name."""
 
-    # The command works on none of kubedrill's clusters.
+    # The command does not work on a cluster that kubedrill created.
     NONE = enum.auto()
-    # $KUBEDRILL_NAME, else lab. For commands that delete data: they never guess.
+    # $KUBEDRILL_NAME, else `lab`. For commands that delete data, which must never guess.
     NAMED = enum.auto()
     # As NAMED, but the command also works if that cluster does not exist.
     OPTIONAL = enum.auto()
-    # $KUBEDRILL_NAME, else lab if it exists, else the only cluster.
+    # $KUBEDRILL_NAME, else the only cluster if there is exactly one, else `lab`.
     ONLY_ONE = enum.auto()
     # The command chooses by itself: all clusters, a new one, or the one in a file.
     OWN_CHOICE = enum.auto()
@@ -44,14 +51,18 @@ class DefaultCluster(enum.Enum):
 
 
 class ByFlag(Generic[_Choice]):
-    """A choice that depends on flags. The first of the listed flags that the user gave decides."""
+    """A value that depends on which flags the user gave.
+
+    `ByFlag(A, merge=B)` is B if `--merge` is given, and A otherwise. If several of the listed flags
+    are given, the first one in the list decides.
+    """
 
     def __init__(self, otherwise: _Choice, /, **by_flag: _Choice) -> None:
         self.otherwise = otherwise
         self.by_flag = by_flag
 
     def choose(self, flags: Mapping[str, Any]) -> _Choice:
-        """Return the choice for the flags of one call."""
+        """Return the value for one call of the command. `flags` maps flag names to values."""
         for flag, choice in self.by_flag.items():
             if flags[flag]:
                 return choice
@@ -63,7 +74,18 @@ class ByFlag(Generic[_Choice]):
 
 
 class Declaration(NamedTuple):
-    """The facts about one command. `task` in task.py explains each."""
+    """The facts about one command, from the arguments of the decorator `task`.
+
+    Attributes:
+        group: the command's section in the help; None for a task that a user has defined.
+        rank: the command's position within that section.
+        cluster: how the command chooses its cluster without --name.
+        effect: what `--dry` says that the command would do, or READS_ONLY. It is a template that
+            may contain `{cluster}` and the names of flags in braces.
+        values: for each flag, the placeholder of its value in the help, such as FILE.
+        command_may_follow: whether `up test` means two commands even if a cluster is named test.
+        sections: the headings of the command's own help, each with its flags.
+    """
 
     group: HelpGroup | None
     rank: int
@@ -75,7 +97,7 @@ class Declaration(NamedTuple):
 
     @property
     def needs_cluster(self) -> bool:
-        """Whether the command works on an existing cluster of kubedrill's, and on no other."""
+        """Whether the command always works on an existing cluster that kubedrill created."""
         if DefaultCluster.NONE in self.cluster.choices():
             return False
         return self.cluster.otherwise in (DefaultCluster.NAMED, DefaultCluster.ONLY_ONE)
@@ -85,7 +107,7 @@ class Declaration(NamedTuple):
         return list(itertools.chain.from_iterable(self.sections.values()))
 
     def flags_in_effects(self) -> list[str]:
-        """Return the flags that choose an effect, or whose values an effect shows."""
+        """Return the flags that select an effect, or that an effect's template contains."""
         fields = re.findall(r"\{(.*?)\}", " ".join(self.effect.choices()))
         return [*self.effect.by_flag, *(field for field in fields if field != "cluster")]
 

@@ -1,4 +1,9 @@
-"""Choose the cluster of a command that has no --name. Imports nothing slow."""
+"""Choose the cluster for a command that the user ran without --name.
+
+Each command declares a rule for this choice (`DefaultCluster`). In general, the environment
+variable $KUBEDRILL_NAME comes first, and the default name `lab` last. Every command imports this
+module at start-up, so slow modules are imported inside the functions.
+"""
 
 from __future__ import annotations
 
@@ -10,15 +15,15 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
 def choose(rule: DefaultCluster) -> str | None:
-    """Return the name of the cluster that a rule gives, or None to leave it to the command."""
+    """Return the name of the cluster that a rule selects, or None if the command decides itself."""
     if rule in (DefaultCluster.NONE, DefaultCluster.OWN_CHOICE):
         return None
     from_environment = os.environ.get(CLUSTER_VARIABLE)
     if from_environment:
         return from_environment
-    if rule is DefaultCluster.VARIABLE:
+    if rule is DefaultCluster.VARIABLE:  # without the variable, the command decides itself
         return None
-    if rule is DefaultCluster.ONLY_ONE:
+    if rule is DefaultCluster.ONLY_ONE:  # if exactly one cluster exists, use it
         names = existing()
         if len(names) == 1:
             return names[0]

@@ -1,6 +1,12 @@
-"""Pytest plugin for `--repeat` and `--compare`: one item for each run, and one table at the end.
+"""Pytest plugin for `scenario --repeat` and `--compare`: run one drill many times.
 
-It takes the place of drill_summary.py. Each run is executed as a single drill is.
+A drill is a test that breaks a cluster and measures the downtime. A "series" consists of several
+runs of one drill. With `--compare`, the runs alternate between "variants": different values of one
+cluster setting. The plugin creates a pytest item for each run, records each result as an `Attempt`,
+and prints a table that ranks the variants. It replaces the plugin in drill_summary.py.
+
+On a `DrillItem`, `ended` is the finished run with its directory (None if no run was recorded),
+`plan` is set after a dry run, and `pool` holds the clusters that the session has created.
 """
 
 from __future__ import annotations
@@ -32,7 +38,7 @@ from kubedrill.terminal.terminal_text import printable
 
 
 class SeriesSummary(Summary):
-    """Plugin that multiplies the only drill of a session, and saves the result after each run."""
+    """Plugin that repeats the session's only drill, and saves the result after each run."""
 
     def __init__(
         self,
@@ -48,7 +54,7 @@ class SeriesSummary(Summary):
         self._attempts: list[Attempt] = []
         self._runs_begun = 0
         self._directory: Path | None = None
-        # The variants of which a run has reached a fault, or its end.
+        # The variants that are known to work: one of their runs has injected a fault, or finished.
         self._working_variants: set[str] = set()
         self._why_stopped = ""
 
@@ -59,6 +65,7 @@ class SeriesSummary(Summary):
         items.clear()
         if not drills:  # its file cannot be imported
             return
+        # Give the drill enough nodes for every variant.
         drill = self._series.widen(drills[0].drill)
         parent = drills[0].parent
         assert parent
@@ -72,7 +79,7 @@ class SeriesSummary(Summary):
             items.append(item)
 
     def pytest_runtest_setup(self, item: DrillItem) -> None:
-        """Say how long the rest takes. Remove the last run's cluster if each run gets its own."""
+        """Print the remaining time. If each run needs a new cluster, remove the previous one."""
         earlier_runs = self._runs_begun
         self._runs_begun += 1
         if earlier_runs and self._series.changes_clusters:
@@ -86,7 +93,7 @@ class SeriesSummary(Summary):
         self._console.line(printable(f"{progress}; about {several(minutes, 'minute')} left"))
 
     def _estimate_minutes(self, drill: Scenario) -> float:
-        """Estimate the remaining runs from the finished ones, or else from the matrix's table."""
+        """Estimate the remaining minutes from the finished runs, or else from matrix.toml."""
         run_count = len(self._turns)
         finished_minutes = [attempt.seconds / 60 for attempt in self._attempts]
         if finished_minutes:
@@ -94,7 +101,7 @@ class SeriesSummary(Summary):
         names = [shipped.name for shipped in discovery.drills(discovery.own())]
         estimates = matrix.load(drills=names).minutes
         drill_minutes = estimates.drills.get(drill.name, estimates.drill) * run_count
-        # Each new cluster counts as one minute.
+        # Add one minute for each new cluster. A drill with a user's runbook needs one for each run.
         cluster_count = run_count if self._series.changes_clusters or drill.runbook else 1
         return drill_minutes * estimates.margin + cluster_count
 
@@ -104,7 +111,7 @@ class SeriesSummary(Summary):
         if item.plan:
             return
         if item.run_number == 1 and not item.ended and outcome.verdict == "inconclusive":
-            item.session.shouldfail = "the first run did not begin"
+            item.session.shouldfail = "the first run did not begin"  # ends the pytest session
             return
         if dry_run.is_on():
             return
@@ -113,13 +120,15 @@ class SeriesSummary(Summary):
             self._console.line(printable(f"{outcome.verdict.upper()}: {outcome.reason}") + "\n")
         self._attempts.append(attempt)
         self._save_result(item.drill.name)
+        # The cause "other" means inconclusive for another reason than a busy host. The cluster may
+        # then be broken, so remove it before the next run creates a new one.
         if not item.ended or item.ended[0].cause == "other":
-            item.pool.close()  # broken clusters must not pile up beside their successors
+            item.pool.close()
         self._stop_at_mistake(item, outcome, attempt.variant)
 
     def _build_attempt(self, item: DrillItem, outcome: DrillOutcome) -> Attempt:
         index = item.run_number - 1
-        # comparison.json has always called a crash of the drill 'failed'.
+        # In comparison.json, a crash of the drill has the verdict 'failed'. Readers rely on that.
         verdict = "failed" if outcome.verdict == "error" else outcome.verdict
         attempt = Attempt(
             self._turns[index].name,
@@ -141,10 +150,14 @@ class SeriesSummary(Summary):
         self._reply(self._directory / page.JSON)
 
     def _stop_at_mistake(self, item: DrillItem, outcome: DrillOutcome, variant: str) -> None:
-        """End the series if no run of a variant reaches a fault, and no busy host explains that."""
+        """End the series if a variant has never got as far as a fault, unless the host was busy.
+
+        Such a variant is probably misconfigured, and further runs would waste time.
+        """
         if item.ended:
-            run = item.ended[0]
-            if run.faults or not run.ended:
+            run, _ = item.ended
+            was_aborted = bool(run.ended)  # `run.ended` is the reason for an early end
+            if run.faults or not was_aborted:
                 self._working_variants.add(variant)
             is_mistake = run.cause != "busy"
         else:
@@ -175,8 +188,9 @@ class SeriesSummary(Summary):
 
 
 def _with_seed(drill: Scenario, seed: int) -> Scenario:
-    """Return the drill with a fixed seed for the random moments of its faults."""
+    """Return the drill with a fixed seed for the random timing of its faults."""
 
+    # A `Lab` is the object through which a drill acts on its cluster. `fact` adds to the report.
     def body(lab: Lab) -> object:
         lab.moments.seed(seed)
         lab.fact("seed of the faults' moments", seed)
@@ -197,6 +211,6 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def register(config: pytest.Config, request: DrillRequest, reply: Callable[[object], None]) -> None:
-    """Make a session run the series of a request."""
+    """Register the plugin for a request. `reply` sends results to the parent process."""
     planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
     drill_summary.register(config, SeriesSummary(Console(), planned, reply))

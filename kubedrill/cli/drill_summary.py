@@ -1,7 +1,13 @@
 """Pytest plugin that prints a summary of drills instead of pytest's own report.
 
-The process that runs the drills of a command registers it. Users who call pytest directly get
-pytest's report.
+A drill is a test that breaks a cluster and measures the downtime. Commands such as `scenario` run
+drills as pytest items in a child process, which registers this plugin. The plugin converts each
+item's result to a `DrillOutcome`, and sends it to the parent process. Users who call pytest
+directly get pytest's report.
+
+A drill is "inconclusive" if it could neither pass nor fail, for example without a cluster. On a
+`DrillItem`, `ended` is the finished run with its directory (None if no run was recorded), and
+`plan` is set after a dry run.
 """
 
 from __future__ import annotations
@@ -26,8 +32,8 @@ from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console, several
 
-# Characters of a reason in the summary. The full reason is printed above the summary, and is in the
-# report.
+# The maximum length of a reason in the summary, in characters. The full reason is printed above the
+# summary, and is in the report.
 _LONGEST_REASON = 120
 
 
@@ -35,8 +41,8 @@ class Summary:
     """Plugin that records how each drill ends, and prints the summary at the end of the session.
 
     Args:
-        reply: gets the outcome of each drill. When a drill begins, it gets the outcome that holds
-            if no other follows.
+        reply: is called with the outcome of each drill. It is also called with "interrupted" when a
+            drill begins, so that the parent has the right outcome if this process dies.
     """
 
     def __init__(self, console: Console, reply: Callable[[object], None] = lambda _: None) -> None:
@@ -46,20 +52,20 @@ class Summary:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self, session: pytest.Session) -> None:
-        """Silence pytest's reporter.
+        """Silence pytest's terminal reporter.
 
-        The reporter stays, since other plugins and the exit status depend on it.
+        The reporter stays registered, since other plugins and the exit status depend on it.
         """
         session.config.get_terminal_writer().write = _write_nothing  # type: ignore[method-assign]
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        """Note each drill as not run."""
+        """Record each drill as not run."""
         self._outcomes = {
             item.nodeid: _build_outcome(item, outcomes.NOT_RUN) for item in session.items
         }
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
-        """Note a drill as interrupted, until it ends."""
+        """Record a drill as interrupted. Its real outcome replaces that when the drill ends."""
         self._note(nodeid, replace(self._outcomes[nodeid], verdict=outcomes.INTERRUPTED))
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -68,6 +74,7 @@ class Summary:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Record how a drill ended, and print an error that nothing has printed yet."""
         report = yield
+        # A successful setup or teardown says nothing about the drill.
         if call.when != "call" and report.passed:
             return report
         error = call.excinfo.value if call.excinfo else None
@@ -86,7 +93,7 @@ class Summary:
         self._reply(outcome)
 
     def _after_drill(self, item: pytest.Item, outcome: DrillOutcome) -> None:
-        """Do nothing. A series of runs saves its result here."""
+        """Hook for subclasses, called after each drill. `--repeat` saves its results here."""
 
     def pytest_exception_interact(
         self,
@@ -110,7 +117,8 @@ class Summary:
         try:
             return (yield)
         finally:
-            # A signal may have come during a drill's clean-up, before its outcome was noted.
+            # Record drills that finished their run, but were interrupted by a signal during the
+            # clean-up, before their outcome was recorded.
             for item in getattr(session, "items", []):
                 if not isinstance(item, DrillItem) or not item.ended:
                     continue
@@ -138,7 +146,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def register(config: pytest.Config, plugin: Summary) -> None:
-    """Let a summary and the live line take the place of pytest's output."""
+    """Register a summary plugin, and show the terminal's progress line during the session."""
     config.pluginmanager.register(plugin, "kubedrill-summary")
     stack = contextlib.ExitStack()
     stack.enter_context(live_line.shown())
@@ -176,7 +184,7 @@ def _build_outcome(item: pytest.Item, verdict: str, reason: str = "") -> DrillOu
 def _read_outcome(
     item: pytest.Item, error: BaseException | None, report: pytest.TestReport
 ) -> DrillOutcome:
-    """Return how an item has ended."""
+    """Convert the result of a pytest item to an outcome."""
     if isinstance(item, DrillItem) and item.plan:
         outcome = _build_outcome(item, outcomes.PLANNED, item.plan.change)
         return replace(outcome, notes=item.plan.details)
@@ -198,6 +206,7 @@ def _read_outcome(
 
 
 def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
+    """Return the outcome of a drill that has finished its run and written a report."""
     return replace(
         _build_outcome(item, run.verdict, sentences.verdict(run)),
         seconds=run.duration,
@@ -208,7 +217,7 @@ def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
 
 
 def _summarize_error(error: BaseException) -> str:
-    """Return the first line of an error. Unless the error is kubedrill's, its type comes first."""
+    """Return the first line of an error, prefixed by its type unless it is kubedrill's own."""
     lines = str(error).splitlines()
     first_line = lines[0] if lines else ""
     if isinstance(error, KubedrillError | DrillInconclusive):
@@ -220,7 +229,7 @@ def _summarize_error(error: BaseException) -> str:
 def _format_error(item: pytest.Item, error: BaseException, report: pytest.TestReport) -> str:
     """Return the full text of an error.
 
-    For a crash in a drill, that is the traceback from the drill's file on.
+    For an unexpected exception in a drill, that is the traceback, starting at the drill's file.
     """
     if isinstance(item, DrillItem) and not isinstance(error, KubedrillError | DrillInconclusive):
         return "\n".join(traced(error, item.path))
@@ -231,5 +240,5 @@ def _write_nothing(*_: object, **__: object) -> None:
     """Write nothing. Replaces the `write` method of pytest's terminal writer."""
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this class.
 Line = DrillOutcome

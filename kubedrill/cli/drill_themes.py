@@ -1,4 +1,8 @@
-"""The themes of kubedrill's own drills, and their measured seconds. Imports nothing slow."""
+"""The built-in drills, grouped by theme, with the typical duration of each.
+
+A drill is a test that breaks a cluster and measures the downtime. `scenario --list` prints the
+drills in this order, and tab completion offers their names. The module imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +10,8 @@ from collections.abc import Mapping
 
 # The drills that a newcomer should run, in this order.
 FIRST = ("drain", "node-failure", "ha-failover", "selfhosting")
-# The drills of each theme, each with the seconds of one passed run. docs/drills.md says how they
-# were measured, and a test compares its tables with this one.
+# Maps each theme to its drills, and each drill to the seconds that one passed run took.
+# docs/drills.md says how the times were measured, and a test checks that its tables agree.
 THEMES: Mapping[str, Mapping[str, int]] = {
     "Workers and their pods": {
         "hello": 24,

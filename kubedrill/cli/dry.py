@@ -1,4 +1,10 @@
-"""Run a command up to its first change, and print its plan: `--dry`. Imports nothing slow."""
+"""Implement `--dry`: run a command up to its first change, and print what it would do.
+
+Commands call `dry_run.stop_before_change` before they change anything. In a dry run, that call
+raises `dry_run.Stopped`, which may describe the change. If it does not, the command's declared
+"effect" is printed: a template such as "stop {cluster}", which completes the sentence "this would
+...". This module imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +21,19 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 def run(
     command: Callable[[], object], declaration: Declaration, flags: Mapping[str, Any]
 ) -> object:
-    """Run a command until it calls `dry_run.stop_before_change`, and print what it would change."""
+    """Run a command until it calls `dry_run.stop_before_change`, and print what it would change.
+
+    A command that only reads runs normally.
+
+    Args:
+        command: calls the command with its arguments.
+        flags: the values of the command's flags, by name.
+    """
     declared_change = describe_change(declaration.effect, flags)
     if not declared_change:
         return command()
-    if declaration.group is None:  # a user's own task does not stop by itself
+    is_users_task = declaration.group is None
+    if is_users_task:  # it would not stop before its first change, so do not start it
         print_plan(declared_change, ())
         return None
     try:
@@ -30,6 +44,7 @@ def run(
         return None
 
 
+# `friendly` turns errors, such as a closed pipe, into messages and exit statuses.
 @friendly
 def print_plan(change: str, details: Sequence[str]) -> None:
     """Print what a command would change."""
@@ -42,7 +57,7 @@ def print_plan(change: str, details: Sequence[str]) -> None:
 
 
 def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
-    """Return the end of 'this would ...' for one call of a command; '' if the call only reads."""
+    """Return the words that complete 'this would ...' for a call; '' if the call only reads."""
     template = effect.choose(flags)
     if template == READS_ONLY:
         return ""
@@ -50,11 +65,13 @@ def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
 
 
 def _describe_cluster(flags: Mapping[str, Any]) -> str:
-    """Return the text for `{cluster}` in an effect: what the flags make the command work on."""
+    """Return the text for `{cluster}` in an effect: the cluster or files that the flags select."""
     has_files = flags.get("filename") or flags.get("chart")
-    if has_files and "patch" in flags:  # `checkup` on files needs no cluster
+    # Only `checkup` has the flag --patch. With files, it examines those instead of a cluster.
+    if has_files and "patch" in flags:
         sources = [flags["chart"], *(flags["filename"] or ())]
         return ", ".join(source for source in sources if source)
+    # With --provider, the context names the cluster that hosts the nodes, not the target.
     if flags.get("context") and not flags.get("provider"):
         return f"the cluster of the context '{flags['context']}'"
     if flags.get("kubeconfig"):

@@ -1,6 +1,8 @@
-"""Run a command: errors become messages and exit statuses.
+"""Wrap a command so that errors and signals become readable messages and exit statuses.
 
-Imports nothing slow, not even Invoke.
+Every command runs inside the wrapper `friendly`. Importing this module also tunes the garbage
+collector for a short-lived process. The module imports nothing slow, not even Invoke, the task
+runner behind the command line.
 """
 
 from __future__ import annotations
@@ -14,37 +16,40 @@ from typing import Any
 
 from kubedrill.system import endings, live_line
 
-# The exit status for errors of commands whose status 1 is a result, as that of grep and diff is.
+# The exit status after an error, for commands whose status 1 is a regular result. grep and diff use
+# the same convention.
 ERROR = 2
-# A command creates mostly modules, which are never garbage. Looking for garbage every 700 objects
-# took a twelfth of the time that a command's imports take.
+# Collect garbage less often. A command mostly creates modules, which never become garbage, and the
+# default threshold of 700 objects costs a twelfth of the import time.
 gc.set_threshold(20_000)
-# At the end of the process there is no garbage either. Looking for it would take 0.05 to 0.15 s.
+# Skip the garbage collection at exit, which would take 0.05 to 0.15 s and achieve nothing.
 atexit.register(gc.freeze)
 
 
 def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., None]:
-    """Make a command print errors for people, and exit with a status.
+    """Wrap a command so that it prints known errors without a traceback, and exits with a status.
 
     The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129
     (the terminal was closed) or 141 (nobody reads the output), or the one that the command returns.
     An interrupted command cleans up before it exits.
 
     Args:
+        body: the command's function, which returns its exit status, or None for 0.
         failed: the status after an error, in place of 1.
     """
 
     @functools.wraps(body)
     def wrapped(*args: Any, **kwargs: Any) -> None:
-        # Invoke forbids bytecode files. Without them, each run in a checkout would compile its
-        # modules again.
+        # Invoke turns off the writing of .pyc files. Restore the interpreter's setting, or each run
+        # in a checkout would compile its modules again.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
         from kubedrill.errors import KubedrillError
         from kubedrill.terminal.console import fail
 
+        # Inside this block, SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does.
         with endings.heeded():
             try:
-                with live_line.shown():
+                with live_line.shown():  # the progress line at the bottom of the terminal
                     status = body(*args, **kwargs)
             except KubedrillError as error:
                 fail(error)
@@ -53,7 +58,7 @@ def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., 
                 from kubedrill.system.system_errors import explained
 
                 explanation = explained(error)
-                if explanation is None:
+                if explanation is None:  # not a known problem of the system, so probably a bug
                     raise
                 fail(explanation)
                 sys.exit(failed)

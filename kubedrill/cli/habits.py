@@ -1,6 +1,12 @@
-"""Understand commands of kind, k3d, minikube and kubectl, and mistyped ones. Imports nothing slow.
+"""Handle command lines that users type out of habit from kind, k3d, minikube or kubectl.
 
-A habit that only reads or creates is translated. For any other, the error has the exact command.
+Before a command line is parsed, a foreign command that only reads or creates is translated: `create
+cluster` becomes `up`. Any other foreign command, such as `delete cluster`, is rejected with an
+error that shows the equivalent kubedrill command. The module also builds the errors for mistyped
+commands and flags, with suggestions. It imports nothing slow.
+
+`refusal(problem, *advice)` builds such an error, and `program()` is the name under which the user
+started kubedrill: `invoke` or `kubedrill`. A "lab" is an exercise of the command `course`.
 """
 
 from __future__ import annotations
@@ -17,7 +23,7 @@ from kubedrill.cli import default_cluster
 from kubedrill.cli.invoke_flags import refusal
 from kubedrill.terminal.program_name import program
 
-# Our commands, each with the words of other tools that are translated to it.
+# Maps each kubedrill command to the phrases of other tools that are translated to it.
 _TRANSLATED = {
     "status": (
         "list",
@@ -44,7 +50,7 @@ _TRANSLATED = {
     "course --check": ("course check",),
     "scenario --list": ("scenario list",),
 }
-# Our commands, each with the words of other tools that are refused with advice to use it.
+# Maps each kubedrill command to the phrases that are rejected with the advice to use it.
 _ADVISED = {
     "down": (
         "delete cluster",
@@ -67,7 +73,7 @@ _ADVISED = {
     "--print-completion-script": ("completion",),
 }
 _BEGIN_LAB = "to begin a lab, which undoes the open one: invoke course --break"
-# Words that learners type for the flags of `course`, each with the advice. No lab or lesson has
+# Words that learners type instead of a flag of `course`, each with advice. No lab or lesson has
 # such a name.
 COURSE_WORDS = {
     **dict.fromkeys(("start", "begin", "break", "next"), _BEGIN_LAB),
@@ -78,7 +84,7 @@ COURSE_WORDS = {
     "hint": "for a hint: invoke course --hint",
     "solution": "to see the solution, after which the lab does not count: invoke course --solution",
 }
-# Flags of other tools, each with ours.
+# Maps flags of other tools to kubedrill's flags.
 _OUR_FLAGS = {
     "--agents": "--workers",
     "--cluster": "--name",
@@ -94,18 +100,19 @@ _OUR_FLAGS = {
     "-o": "--json",
     "-p": "--name",
 }
-# The name of a node, with or without that of its cluster.
-_NODE = re.compile(r"(.+-)?((control-plane|worker|etcd)-\d+|load-balancer)")
+# Matches the name of a node, with or without its cluster's name as a prefix.
+_NODE_NAME = re.compile(r"(.+-)?((control-plane|worker|etcd)-\d+|load-balancer)")
 
 
 def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool) -> list[str]:
-    """Return a command line with its first words in kubedrill's form.
+    """Return a command line in which a leading command of another tool is translated.
 
     Args:
-        is_valid: returns whether kubedrill accepts a line. No other line is advised.
+        words: the command line, starting with the command.
+        is_valid: returns whether kubedrill accepts a line. Only such lines are suggested.
 
     Raises:
-        ParseError: the words are another tool's for a command that changes or removes something.
+        ParseError: the line is another tool's command that changes or removes something.
     """
     if not words:
         return []
@@ -114,6 +121,7 @@ def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool
     is_kind_load = command == "load" and first_argument in ("docker-image", "image-archive")
     if is_kind_load and len(arguments) > 1:
         return ["load", *arguments[1:]]
+    # `minikube ssh` without a node opens the first control plane.
     if command == "ssh" and not _names_node(arguments):
         return ["shell", "control-plane-1", *arguments]
     if command == "create":
@@ -126,6 +134,7 @@ def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool
             todo.append("to check manifests or a cluster for causes of downtime: invoke checkup")
         raise refusal(f"there is no command '{command}'", *todo)
 
+    # Try the longer phrase first: "delete node" before "delete".
     for word_count in (2, 1):
         phrase = " ".join(words[:word_count])
         translation = _translate_phrase(phrase, list(words[word_count:]), is_valid)
@@ -143,6 +152,7 @@ def _names_node(arguments: Sequence[str]) -> bool:
 
 
 def _require_no_kind_image(words: Sequence[str]) -> None:
+    """Raise if the line names a node image of kind, and suggest --kubernetes instead."""
     image = re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))
     if image:
         raise refusal(
@@ -154,7 +164,11 @@ def _require_no_kind_image(words: Sequence[str]) -> None:
 def _translate_phrase(
     phrase: str, arguments: list[str], is_valid: Callable[[list[str]], bool]
 ) -> list[str] | None:
-    """Return our line for another tool's command; None if neither table has the phrase."""
+    """Return kubedrill's line for another tool's command; None if the phrase is unknown.
+
+    Raises:
+        ParseError: the phrase is in `_ADVISED`.
+    """
     for our_command, phrases in _TRANSLATED.items():
         if phrase in phrases:
             begins_with_word = bool(arguments) and not arguments[0].startswith("-")
@@ -170,10 +184,11 @@ def _translate_phrase(
 
 
 def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
-    """Return the command with the flag that a learner means by a word; nothing for any other word.
+    """Return advice with the flag of `course` that a learner means by `word`, or [] for none.
 
     Args:
-        rest: what follows the word. The command keeps it, since it may name the lab or the cluster.
+        rest: the arguments after the word. The advice keeps them, since they may name the lab or
+            the cluster.
     """
     if word not in COURSE_WORDS:
         return []
@@ -190,9 +205,9 @@ def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
 def _advise_command(
     command: str, arguments: Sequence[str], is_valid: Callable[[list[str]], bool]
 ) -> str:
-    """Return the advice to run a command of ours.
+    """Return advice to run a kubedrill command with the user's arguments.
 
-    If the arguments do not clearly fit the command, point to its help.
+    If the arguments do not clearly fit the command, the advice points to its help instead.
     """
     words = _translate_flags(arguments)
     if command.endswith("--help"):
@@ -202,6 +217,7 @@ def _advise_command(
         return f"run: {program()} {command} {shell}"
     if command in ("start", "stop") and "--all" in words:
         return f"{command} takes one cluster at a time; to list them: {program()} status"
+    # Suggest these commands only if it is unambiguous which cluster they would affect.
     if command in ("down", "start", "stop"):
         if words and not words[0].startswith("-"):
             words = ["--name", *words]
@@ -224,9 +240,11 @@ def _translate_flags(arguments: Sequence[str]) -> list[str]:
 
 
 def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
-    """Return the error for a word that is no command.
+    """Return the error for a word that is not a command.
 
-    `after` is the command before it, which took no such word.
+    Args:
+        commands: the names of all commands.
+        after: the preceding command on the line, if any. The word may be meant as its argument.
     """
     guesses = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
     advice = [f"did you mean: invoke {guess}" for guess in guesses]
@@ -246,11 +264,13 @@ def unknown_command(word: str, commands: Collection[str], after: str = "") -> Pa
 
 
 def is_mistyped(word: str, commands: Collection[str]) -> bool:
-    """Return whether a word is so near a command that it is probably no cluster's name."""
+    """Return whether a word is so similar to a command that it is probably not a cluster's name."""
     for command in commands:
         has_swapped_letters = command != word and sorted(command) == sorted(word)
         if has_swapped_letters:
             return True
+    # Short words, and words with digits or dashes, are likely cluster names even if they are
+    # similar.
     if len(word) <= 5 or not word.isalpha():
         return False
     return bool(difflib.get_close_matches(word, commands, n=1, cutoff=0.9))
@@ -262,7 +282,7 @@ def require_node_not_cluster(command: str, word: str, flag: str) -> None:
     Args:
         flag: the flag before the word, or '' if the word stands alone.
     """
-    if _NODE.fullmatch(word):
+    if _NODE_NAME.fullmatch(word):
         return
     todo = f"to name the cluster, write: --name {shlex.quote(word)}"
     if flag == "-n":
@@ -272,7 +292,7 @@ def require_node_not_cluster(command: str, word: str, flag: str) -> None:
 
 
 def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
-    """Return the error for a flag that a command lacks, with the nearest one that it has."""
+    """Return the error for a flag that a command lacks, suggesting the most similar of `flags`."""
     long_flags = [name for name in flags if name.startswith("--")]
     if _OUR_FLAGS.get(flag) in long_flags:
         guesses = [_OUR_FLAGS[flag]]

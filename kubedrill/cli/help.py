@@ -1,4 +1,12 @@
-"""The texts of `kubedrill --help` and `kubedrill COMMAND --help`. Imports nothing slow."""
+"""Build the texts of `kubedrill --help` and `kubedrill COMMAND --help`.
+
+The texts come from each command's docstring and from its `declaration`, the arguments of the
+decorator `task`. A "task" is a command, as in Invoke, the task runner behind the command line. A
+"word" is a positional argument; `task.word` names the optional one, if the command has one.
+
+`program()` is the name under which the user started kubedrill, `invoke` or `kubedrill`, and
+`hinted` writes that name into the commands in a text. This module imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +25,15 @@ from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
 
-# A flag or an argument, and its explanation.
+# One entry of the help: the label of a flag or an argument, and its explanation.
 _Row = tuple[str, str]
-_DRY = ("    --dry", "change nothing; say what the command would do")
+_DRY_ROW = ("    --dry", "change nothing; say what the command would do")
+# A label of this many characters or more gets a line of its own.
+_LONG_LABEL = 30
 
 
 def overview(tasks: Mapping[str, CommandTask]) -> str:
-    """Return what kubedrill is, and all its commands, on one screen of 80 by 24."""
+    """Return the text of `kubedrill --help`, which fits a screen of 80 columns and 24 lines."""
     groups = group_commands(tasks)
     daily = groups.pop(HelpGroup.DAILY)
     lines = [
@@ -70,13 +80,13 @@ def describe_usage(name: str, task: CommandTask, arguments: Sequence[Argument]) 
         if argument.name == task.word:
             dots = "..." if argument.kind is list else ""
             words.append(f"[{task.word.upper()}{dots}]")
-    if isinstance(task, TakesCommand):  # what follows that command belongs to it
+    if isinstance(task, TakesCommand):  # as in `exec`, flags must precede the node's command
         return " ".join([program(), name, "[FLAGS]", *words])
     return " ".join([program(), name, *words, "[FLAGS]"])
 
 
 def name_value(task: CommandTask, argument: Argument) -> str:
-    """Return the word for what a flag takes: N, FILE."""
+    """Return the placeholder for a flag's value, such as N or FILE."""
     default_word = _long_flag(argument).removeprefix("--").upper()
     return task.declaration.values.get(str(argument.name), default_word)
 
@@ -106,9 +116,9 @@ def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: i
         else:
             flag_rows[str(argument.name)] = (_show_as_flag(task, argument), explanation)
 
-    # A very long label gets a line of its own, and does not move the second column.
-    labels = [label for label, _ in [*word_rows, *flag_rows.values(), _DRY]]
-    column = 4 + max(len(label) for label in labels if len(label) < 30)
+    # The explanations begin after the longest label that is not on a line of its own.
+    labels = [label for label, _ in [*word_rows, *flag_rows.values(), _DRY_ROW]]
+    column = 4 + max(len(label) for label in labels if len(label) < _LONG_LABEL)
     sections = {"Arguments": word_rows, **_arrange_flags(task, flag_rows)}
     lines = []
     for title, rows in sections.items():
@@ -122,13 +132,13 @@ def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: i
 
 
 def _arrange_flags(task: CommandTask, flags: Mapping[str, _Row]) -> dict[str, list[_Row]]:
-    """Return the rows under each heading. `--dry` ends the first section."""
+    """Return the rows under each heading of the help. `--dry` is added to the first section."""
     sections = task.declaration.sections or {"Flags": list(flags)}
     arranged = {}
     for title, names in sections.items():
         arranged[title] = [flags[name] for name in names if name in flags]
     first_section = next(iter(arranged.values()))
-    first_section.append(_DRY)
+    first_section.append(_DRY_ROW)
     return arranged
 
 
@@ -138,9 +148,10 @@ def _is_required_word(argument: Argument) -> bool:
 
 def _explain(argument: Argument) -> str:
     """Return the help of a flag, with its default."""
+    # A help text that needs a slow import is declared as a function.
     declared: str | Callable[[], str] = argument.help or ""
     text = declared if isinstance(declared, str) else declared()
-    # A repeatable flag without a default has `inspect.Parameter.empty`.
+    # A repeatable flag without a default has the class `inspect.Parameter.empty` as its default.
     has_default = argument.default and not isinstance(argument.default, type)
     if has_default and argument.kind is not bool and "default" not in text:
         return f"{text} (default: {argument.default})"
@@ -148,16 +159,16 @@ def _explain(argument: Argument) -> str:
 
 
 def _show_as_word(task: CommandTask, argument: Argument) -> str:
-    """Return NODE for an argument that the help lists as a word."""
+    """Return the label of a positional argument, such as NODE."""
     if _is_required_word(argument):
         return name_value(task, argument)
     return task.word.upper()
 
 
 def _show_as_flag(task: CommandTask, argument: Argument) -> str:
-    """Return a flag with a familiar short form and its value: '-f, --filename PATH'."""
+    """Return the label of a flag: '-f, --filename PATH'. Only familiar short forms are shown."""
     flag = _long_flag(argument)
-    if argument.default is True:
+    if argument.default is True:  # the flag is on by default, so show how to turn it off
         return "    " + flag.replace("--", "--no-", 1)
     if argument.takes_value:
         flag += f" {name_value(task, argument)}"
@@ -177,7 +188,7 @@ def _format_row(label: str, explanation: str, column: int, width: int) -> list[s
     """Return the lines of one flag. Its explanation begins at `column`."""
     wrapped = _wrap(explanation, max(width - column, 30))
     lines = [" " * column + line for line in wrapped] or [""]
-    if len(label) + 4 > column:
+    if len(label) + 4 > column:  # the label and two spaces on each side do not fit
         return [f"  {label}", *lines]
     first_line = f"  {label}".ljust(column) + lines[0].lstrip()
     return [first_line, *lines[1:]]

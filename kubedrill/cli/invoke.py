@@ -1,7 +1,12 @@
-"""Fit Invoke to kubedrill's commands: words without a flag, help, and mistakes.
+"""Adapt Invoke, the task runner behind the command line, to kubedrill's commands.
 
-Importing this module replaces two methods of Invoke's `Program`; its last lines say why.
-It imports nothing slow.
+Invoke calls a command a "task", and its own flags, such as `--dry`, the "core" flags. This module
+adds what Invoke lacks: optional positional arguments, kubedrill's help and tab completion, the
+commands of similar tools (`habits`), and advice for mistyped lines. A user's tasks.py may mix
+kubedrill's tasks ("our" tasks) with others, which are left to Invoke.
+
+Importing this module replaces two methods of Invoke's class `Program`; the comment near the end
+says why. The module imports nothing slow.
 """
 
 from __future__ import annotations
@@ -32,18 +37,23 @@ def _parse_tasks(self: Program) -> None:
     if has_only_our_tasks(self.collection):
         typed = _handle_version_and_help(self, typed)
         typed = habits.translate(typed, lambda line: _is_valid_line(self, line))
+        # `--help WORD` with an unknown word gets the same advice as an unknown command.
         topic = self.args.help.value
         if isinstance(topic, str) and topic not in self.collection:
             raise habits.unknown_command(topic, list(self.collection.task_names))
 
     try:
+        # `flagged` turns each positional argument into a flag, which Invoke can parse.
         self.core.unparsed = flagged(typed, self.collection, self.initial_context)
         _original_parse_tasks(self)
     except ParseError as error:
+        # With --json, even a parse error must be printed as a JSON document.
         if "--json" in typed:
             from kubedrill.cli.drill_runs import document
 
             document.print_refusal(typed, str(error))
+        # For a `Gating` task, such as `checkup`, status 1 means findings, so errors need another
+        # one.
         begins_with_task = bool(typed) and typed[0] in self.collection.task_names
         if begins_with_task and isinstance(self.collection[typed[0]], Gating):
             raise Exit(str(error), code=ERROR) from None
@@ -55,7 +65,8 @@ def _parse_tasks(self: Program) -> None:
 
 
 def _accept_leading_dry_run(program: Program) -> None:
-    """Parse Invoke's own flags again, with `--dry` for each `--dry-run` before the command."""
+    """Replace each `--dry-run` before the command by `--dry`, and parse the core flags again."""
+    # Invoke does not know `--dry-run`: it is left unparsed, or taken for another core flag's value.
     core_values = [argument.value for argument in program.args.values()]
     if "--dry-run" in (*program.core.unparsed[:1], *core_values):
         words = list(program.argv)
@@ -65,7 +76,7 @@ def _accept_leading_dry_run(program: Program) -> None:
 
 
 def _read_typed_words(program: Program) -> list[str]:
-    """Return the command line from its first task on; nothing if `--help` stands before that."""
+    """Return the command line from its first task on; [] if `--help` precedes that task."""
     if program.args.help.value:
         return []
     typed: list[str] = program.core.unparsed
@@ -118,7 +129,7 @@ def _parse_cleanup(self: Program) -> None:
 
 
 def _show_requested_help(program: Program) -> None:
-    """If the line is empty or asks for the help of kubedrill's commands, print that and exit."""
+    """Print kubedrill's help and exit, if the line is empty or asks for help on our tasks."""
     # True for a plain `--help`, and the task's name for `TASK --help`.
     topic = program.args.help.value
     has_request = topic or program.tasks or program.args.list.value or program.args.complete.value
@@ -163,9 +174,9 @@ def _print(text: str) -> None:
     raw(text)
 
 
-# Invoke's parser knows a fixed number of words for each task, and takes every flag for its own. The
-# program `invoke` loads these tasks between reading the command line and parsing it, and has no
-# other place to change that.
+# Patch Invoke, because its parser supports only a fixed number of positional arguments for each
+# task, and treats every flag as its own. The program `invoke` imports these tasks after it has read
+# the command line and before it parses the tasks, and it offers no hook for changing the parser.
 _original_parse_tasks = Program.parse_tasks
 _original_parse_cleanup = Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]

@@ -1,4 +1,10 @@
-"""Check Invoke's own flags: each works as its help says, is refused, or gets a warning."""
+"""Check the flags of Invoke, the task runner behind the command line, after a line is parsed.
+
+Invoke accepts its own flags, such as `--hide` or `-f`, with every command, but many of them make no
+sense for kubedrill's commands. This module makes sure that each either works as documented, is
+rejected, or gets a warning. It also rejects lines in which Invoke would take a cluster's name for a
+second command. `lab` is the name of the default cluster.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,7 @@ from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.task import CommandTask, MayNameCluster
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
-# Invoke. Each has the advice that ends its warning.
+# Invoke. Each maps to the advice that is appended to its warning.
 _NO_EFFECT = {
     "command-timeout": "; to limit the time, put `timeout SECONDS` in front",
     "hide": "",
@@ -26,8 +32,8 @@ _NO_EFFECT = {
     "pty": "",
     "warn-only": "; to ignore a failure, append `|| true`",
 }
-# After a command, these flags would swallow a word that was meant for it: `down -c shop` would
-# remove another cluster.
+# These flags are rejected after a command, where they would consume an argument that was meant for
+# the command: `down -c shop` would remove the default cluster instead of `shop`.
 _ONLY_BEFORE_COMMAND = (
     "collection",
     "search-root",
@@ -38,11 +44,11 @@ _ONLY_BEFORE_COMMAND = (
 
 
 def check(program: Program) -> None:
-    """Act on Invoke's flags, wherever they stand in a parsed line with a command of kubedrill's.
+    """Apply or reject Invoke's own flags in a parsed line that contains a kubedrill command.
 
     Raises:
         Exit: the line asks for the version, which is printed.
-        ParseError: the line would do something else than it seems to.
+        ParseError: the line would not do what it seems to say.
     """
     flags_after_command = program.core_via_tasks.args
     if flags_after_command["version"].value:
@@ -65,11 +71,12 @@ def check(program: Program) -> None:
             from kubedrill.terminal.console import note
 
             note(f"Invoke's flag --{name} has no effect on kubedrill's commands{advice}")
+    # Keep Invoke from prompting for a password that nothing would use.
     program.args["prompt-for-sudo-password"].value = False
 
 
 def _require_no_misplaced_flag(program: Program) -> None:
-    if program.args["list"].value:
+    if program.args["list"].value:  # no command will run
         return
     flags_after_command = program.core_via_tasks.args
     for name in _ONLY_BEFORE_COMMAND:
@@ -82,7 +89,7 @@ def _require_no_misplaced_flag(program: Program) -> None:
 
 
 def refusal(problem: str, *todo: str) -> ParseError:
-    """Return the error for a command line that is not run."""
+    """Return the error that rejects a command line. Each `todo` is a line of advice."""
     from kubedrill.errors import InvalidSpec
     from kubedrill.terminal.program_name import hinted
 
@@ -91,6 +98,7 @@ def refusal(problem: str, *todo: str) -> ParseError:
 
 
 def _configures_invoke(file: Path) -> bool:
+    """Return whether a file is a configuration of Invoke, and not, say, of a cluster."""
     import yaml
 
     if file.suffix not in (".yaml", ".yml", ".json"):
@@ -103,9 +111,9 @@ def _configures_invoke(file: Path) -> bool:
 
 
 def _require_no_cluster_as_command(program: Program) -> None:
-    """Raise if the user may mean a second command as the cluster of the first.
+    """Raise if the user may mean a second command as the name of the first command's cluster.
 
-    If a cluster is named test, `down test` would remove the cluster lab, and run the tests.
+    If a cluster is named `test`, `down test` would remove the cluster `lab`, and run the tests.
     """
     for first, second in itertools.pairwise(program.tasks):
         cluster_flags = [first.args[flag] for flag in ("name", "all") if flag in first.args]
@@ -117,7 +125,7 @@ def _require_no_cluster_as_command(program: Program) -> None:
                 f"'{second.name}' is both a cluster and a command",
                 f"say which cluster {first.name} is meant for: --name {second.name}",
             )
-        # `down logs` would delete the cluster lab, and then fail to collect its logs.
+        # `down logs` would delete the cluster `lab`, and then fail to collect its logs.
         uses_default_cluster = "name" in second.args and not second.args["name"].got_value
         needs_cluster = _needs_cluster(program.collection[second.name])
         if first.name == "down" and uses_default_cluster and needs_cluster:
@@ -131,6 +139,8 @@ def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
     """Return whether users may mean the word after a command as the name of its cluster."""
     if not isinstance(task, CommandTask) or task.declaration.command_may_follow:
         return False
+    # True for commands that take the cluster as a positional argument, and for those that delete
+    # data (NAMED), where a misunderstanding is costly.
     return (
         isinstance(task, MayNameCluster)
         or task.declaration.cluster.otherwise is DefaultCluster.NAMED
@@ -138,5 +148,5 @@ def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
 
 
 def _needs_cluster(task: Task[Any]) -> bool:
-    """Return whether a task with --name fails without that cluster. A user's task may."""
+    """Return whether a task fails without its cluster. A user's own task is assumed to."""
     return not isinstance(task, CommandTask) or task.declaration.needs_cluster

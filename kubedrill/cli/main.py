@@ -1,4 +1,8 @@
-"""The program `kubedrill`: the commands of `invoke`, for users without a checkout."""
+"""The entry point of the installed program `kubedrill`.
+
+In a checkout, users run the commands with the task runner Invoke: `invoke up`. This program offers
+the same commands without a checkout: `kubedrill up`. Imports are late, to keep start-up fast.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ def program() -> Program:
 
 
 def _print_completion_script(shell: str) -> None:
-    """Print kubedrill's own script, and exit. Invoke refuses an unknown shell."""
+    """Print the tab completion script for a shell and exit. Invoke rejects an unknown shell."""
     from kubedrill.cli.completion.scripts import SCRIPTS
     from kubedrill.terminal.console import raw
 
@@ -63,11 +67,13 @@ def _print_completion_script(shell: str) -> None:
 
 def main() -> None:
     """Run the command that the command line names."""
-    program_name.called()
-    # Scripts poll `status`, and Invoke would take a quarter of its processor time.
+    program_name.called()  # messages will suggest `kubedrill COMMAND`, not `invoke COMMAND`
+    # Run a plain `status` without Invoke: scripts poll it, and Invoke would take a quarter of its
+    # CPU time.
     if sys.argv[1:] in (["status"], ["status", "--json"]):
         from kubedrill.cli.exit_status import friendly
 
+        # `friendly` turns errors into messages, and the result into the exit status.
         friendly(_status)(as_json=len(sys.argv) > 2)
     elif len(sys.argv) == 3 and sys.argv[1] == "--complete-line":
         _complete(sys.argv[2])
@@ -76,6 +82,7 @@ def main() -> None:
 
 
 def _complete(line: str) -> None:
+    """Print the tab completions for a command line, as the completion scripts request."""
     from invoke.collection import Collection
 
     from kubedrill.cli.completion import candidates
@@ -88,4 +95,4 @@ def _status(*, as_json: bool) -> int:
     from kubedrill.cli.commands.status import status
     from kubedrill.terminal.console import Console
 
-    return status(Console(), None, as_json=as_json)
+    return status(Console(), name=None, as_json=as_json)

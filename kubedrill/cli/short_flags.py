@@ -1,7 +1,9 @@
-"""The short flags of all commands. Imports nothing slow.
+"""The one-letter flags of all commands, such as `-n` for `--name`.
 
-Invoke gives each parameter the first free letter of its name. Those letters were released, so
-`LETTERS` keeps them. A flag that is not listed there has none.
+Invoke, the task runner behind the command line, would give each parameter the first unused letter
+of its name, so adding a parameter could change other letters. Released letters must keep working,
+so `LETTERS` fixes them. A flag that is not listed there has no short form. This module imports
+nothing slow.
 """
 
 from __future__ import annotations
@@ -179,7 +181,8 @@ LETTERS: Mapping[str, Mapping[str, str]] = {
 }
 # The letters that users of kubectl and kind would guess. Only these appear in the help.
 _FAMILIAR = {"filename": "f", "format": "o", "name": "n", "verbose": "v"}
-# Commands in which `-o json` was released as a value, before they had the switch --json.
+# In these commands, `-o` is the short form of a flag that takes a value. So `-o json` must not be
+# read as `--json`, as it is elsewhere.
 JSON_IS_A_VALUE = ("measure", "rehearse")
 
 
@@ -192,7 +195,11 @@ def find_letter(command: str, parameter: str) -> str | None:
 
 
 def is_shown(letter: str, parameter: str, parameters: Collection[str]) -> bool:
-    """Return whether the help of a command with these parameters shows a letter."""
+    """Return whether the help shows `letter` as the short form of `parameter`.
+
+    Args:
+        parameters: the names of all parameters of the command.
+    """
     if letter == "n" and "namespace" in parameters:  # in kubectl, -n is the namespace
         return False
     return _FAMILIAR.get(parameter) == letter

@@ -1,4 +1,13 @@
-"""Declare a command: the decorator `task`, and the kinds of commands. Imports nothing slow."""
+"""The decorator `task`, which declares a command, and the classes of commands.
+
+The command line is built on the task runner Invoke, which calls a command a "task". The parameters
+of a task's function are its flags. `CommandTask` extends Invoke's `Task`: it chooses the default
+cluster, and implements `--dry`. Its subclasses tell the parser which positional arguments ("words")
+a command takes.
+
+A user's own tasks.py may use these classes, too; such a task has no `group` in its declaration.
+`lab` is the name of the default cluster. This module imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +34,14 @@ from kubedrill.terminal import command_line, program_name
 if TYPE_CHECKING:
     from kubedrill.terminal.console import Console
 
-# The default of --name, which `CommandTask` replaces. No cluster can have this name.
+# The default value of --name, which `CommandTask` replaces by the chosen cluster. No cluster can
+# have this name.
 UNNAMED = "(default)"
+# Shared help texts: for --name, for --name in commands that delete data, and for --verbose.
 NAME = "which cluster (default: $KUBEDRILL_NAME, else 'lab' if it exists, else the only one)"
 NO_GUESS = "which cluster (default: $KUBEDRILL_NAME, else lab)"
 VERBOSE = "also print phases, every requirement, and all figures"
-# Help for commands that work on clusters of kubedrill's own and on any other.
+# Help texts for commands that work both on kubedrill's clusters and on any other cluster.
 ANY_CLUSTER = {
     "context": "context of your kubeconfig, for a cluster that kubedrill did not create",
     "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
@@ -38,13 +49,14 @@ ANY_CLUSTER = {
     "image": "name of the image with the probes, as the cluster's nodes pull it",
     "pull_secret": "name of the Secret in the namespace kubedrill with which nodes pull the image",
 }
+# The placeholders for the values of those flags in the help.
 ANY_CLUSTER_VALUES = {"kubeconfig": "FILE", "pull_secret": "NAME"}
 
 
 class CommandTask(Task):  # type: ignore[type-arg]
-    """Task of kubedrill's: it obeys Invoke's `--dry` and `--echo`, and leaves `-h` to `--help`."""
+    """A kubedrill command. It obeys Invoke's `--dry` and `--echo`, and reserves `-h` for help."""
 
-    # The flag whose value may stand alone, as an optional word.
+    # The parameter that may also be given as an optional positional argument; '' for none.
     word = ""
     # The exit status after an error.
     error_status = 1
@@ -54,7 +66,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
         self.declaration = declaration or self._assume_declaration()
 
     def _assume_declaration(self) -> Declaration:
-        """Describe a user's task, which gives a released subclass to Invoke's own decorator."""
+        """Return a default declaration for a user's task: `@invoke.task(klass=...)` gives none."""
         has_name = "name" in self.argspec(self.body).parameters
         return Declaration(
             group=None,
@@ -76,30 +88,32 @@ class CommandTask(Task):  # type: ignore[type-arg]
         return is_required or (parameter == self.word and parameter != "name")
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
-        """Return the flags, with the letters of `short_flags`. A user's task has Invoke's."""
+        """Return the flags, each with its short form, if it has one."""
         help_texts = dict(self.help)
         arguments = super().get_arguments(ignore_unknown_help)
-        self.help = help_texts  # get_arguments empties it
+        self.help = help_texts  # get_arguments has emptied self.help
         for argument in arguments:
             argument.names = (argument.names[0], *self._find_letters(argument))
         return arguments
 
     def _find_letters(self, argument: Argument) -> list[str]:
+        """Return a flag's short forms: fixed ones for kubedrill's tasks, Invoke's for a user's."""
         if self.declaration.group is None:
-            # Invoke takes the first free character of a name, even a dash.
+            # Invoke takes the first unused character of a name, even a dash or the h of -h.
             return [letter for letter in argument.names[1:] if letter not in ("h", "-", "_")]
         letter = short_flags.find_letter(self.typed_name, str(argument.name))
         return [letter] if letter else []
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run the command on its cluster. With `--dry`, stop it before its first change."""
-        sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # see `friendly`
+        # Invoke turns off the writing of .pyc files. Restore the setting, for faster starts.
+        sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
         invoke_context = args[0]
         settings = invoke_context.config.run
         call = inspect.signature(self.body).bind(*args, **kwargs)
         call.apply_defaults()
         flags = call.arguments
-        # `flags` belongs to `call`, so the command gets the values that are set below.
+        # `flags` is a view of `call`, so the command receives the values that are set below.
         if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
             rule = self.declaration.cluster.choose(flags)
             flags["name"] = default_cluster.choose(rule) or flags["name"]
@@ -107,6 +121,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
             flags["show_commands"] = True
         if settings.dry and "dry_run" in flags:
             flags["dry_run"] = True
+        # While the command runs, messages can name its cluster and repeat its command line.
         program_name.about(flags.get("name") or "")
         command_line.remember(command_line.CommandLine(self.typed_name, _select_given(call)))
         try:
@@ -122,7 +137,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
 def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
     """Return the flags of a call that differ from their defaults.
 
-    The first argument is Invoke's.
+    The first argument is skipped: it is Invoke's context.
     """
     given_flags = {}
     for name, value in list(call.arguments.items())[1:]:
@@ -132,17 +147,17 @@ def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
 
 
 class Gating(CommandTask):
-    """Task whose exit status 1 means findings. Errors and mistaken command lines give another."""
+    """Task for CI gates, whose status 1 means findings. Errors therefore exit with status 2."""
 
     error_status = ERROR
 
 
 class MustName(CommandTask):
-    """Task with required words, such as the name of a node."""
+    """Task with required positional arguments, such as the name of a node."""
 
 
 class MayName(CommandTask):
-    """Task with an optional word for the flag `word`. Invoke supports only required words."""
+    """Task with an optional positional argument for the parameter `word`. Invoke has none."""
 
 
 class MayNameCluster(MayName):
@@ -176,7 +191,7 @@ class DrillNames(MayName):
 
 
 class TakesCommand(MustName):
-    """Task whose last required word is a command: the rest of the line, as in `docker exec`."""
+    """Task whose last argument is a shell command: the rest of the line, as in `docker exec`."""
 
 
 def task(
@@ -197,17 +212,24 @@ def task(
     """Declare a command. The parameters of its function are its flags, and it returns its status.
 
     Args:
-        rank: the command's place within its group in `kubedrill --help`.
-        effect: the end of 'this would ...' for `--dry`, or READS_ONLY. It may show `{cluster}` and
-            the value of a `{flag}`. The function must call `dry_run.stop_before_change`.
+        group: the command's section in `kubedrill --help`.
+        rank: the command's position within that section.
+        cluster: how the command chooses its cluster without --name. A `ByFlag`, here and in
+            `effect`, makes the value depend on the given flags.
+        effect: the words that complete 'this would ...' for `--dry`, or READS_ONLY. They may
+            contain `{cluster}` and the name of a flag in braces. The function must call
+            `dry_run.stop_before_change`.
         help: a text for each flag, or a function that returns one if that needs a slow import.
-        values: the word for what a flag takes, such as FILE, if not the flag's name in capitals.
+        values: the placeholder for each flag's value, such as FILE. The default is the flag's name
+            in capitals.
         sections: headings for a long help, each with its flags. Every flag must be in one.
-        command_may_follow: read `up test` as two commands even if a cluster is named test. Else
-            such a line is refused for a command that deletes data, or takes its cluster as a word.
+        klass: the class of the task, which determines its positional arguments.
+        command_may_follow: read `up test` as two commands even if a cluster is named `test`.
+            Otherwise such a line is rejected if the command deletes data, or takes its cluster as a
+            positional argument.
         iterable: flags that may be repeated.
         optional: flags whose value may be left out.
-        name: the command's name, if not that of the function.
+        name: the command's name, if it differs from the function's.
     """
     declaration = Declaration(
         group=group,
@@ -273,6 +295,7 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
 def _find_problems_of_cluster(
     cluster: ByFlag[DefaultCluster], name: inspect.Parameter | None
 ) -> Iterator[str]:
+    """Yield contradictions between the rule for the default cluster and the parameter `name`."""
     if name is None:
         if set(cluster.choices()) != {DefaultCluster.NONE}:
             yield "works on a cluster, but has no parameter 'name'"
@@ -289,7 +312,7 @@ def _find_problems_of_cluster(
 
 
 def console(show_commands: bool = False, *, verbose: bool = False) -> Console:
-    """Create the console that tells the user about progress."""
+    """Create the console to which a command prints its progress and results."""
     from kubedrill.terminal.console import Console
 
     return Console(show_commands=show_commands, verbose=verbose)

@@ -1,1 +1,1 @@
-"""The work behind the tasks: functions that print, and return the exit status."""
+"""The implementations of the commands that `cli/tasks/` declares. They print their results."""

@@ -1,4 +1,10 @@
-"""The task `invoke bench`: measure, print and compare figures."""
+"""The command `bench`: measure kubedrill's own speed, memory and disk use, and print a table.
+
+A "figure" is one quantity that is measured in several runs, such as the time to create a cluster.
+Figures are measured in named "groups", such as `small` (a cluster of three nodes). A `Bench` is a
+set of figures with a description of the machine; it can be saved as JSON and compared with another
+one later. The "peer" is another tool that is measured for comparison; the only one is kind.
+"""
 
 from __future__ import annotations
 
@@ -33,14 +39,16 @@ def bench(
     """Measure figures and print them, or compare two files of figures.
 
     Args:
+        runs: how often each figure is measured.
+        only: the only group to measure; '' for the default groups.
         json_file: file that the figures are also written to, after each group; '' for none.
-        against: files of figures. One file is compared with the new figures. Two files are compared
-            with each other, and nothing is measured.
-        beside: a peer (kind) to measure in turn with kubedrill; '' for none.
+        against: files of saved figures. One file is compared with the new figures. Two files are
+            compared with each other, and nothing is measured.
+        beside: the peer to measure alternately with kubedrill; '' for none.
 
     Returns:
         The exit status: 1 if something could not be measured. All other figures are still printed
-        and saved.
+            and saved.
     """
     _require_valid_flags(runs, against, beside)
     groups = tuple(peer.sizes(only)) if beside else measure.groups(only)
@@ -56,14 +64,17 @@ def bench(
     docker_info = platform.docker.info()
     kubernetes = versions.kubernetes_version(versions.FIXED[versions.DEFAULT])
     sheet = Sheet(machine.describe(docker_info, kubernetes), groups, output_file)
+    # `reserve` keeps other benchmarks from running, and yields a runner of kubedrill commands.
     with user_commands.reserve(platform, console) as commands, contextlib.ExitStack() as cleanup:
         change = f"measure these groups, on clusters of its own: {', '.join(groups)}"
         dry_run.stop_before_change(change)
         if images.GROUP in groups:
+            # This group loads test images, which exist in Docker only during the benchmark.
             cleanup.enter_context(images.provide(platform.docker, console.say))
         if beside:
             _measure_beside_kind(platform, console, commands, sheet, groups, runs)
         else:
+            # `prepare` builds what the groups need, and returns the exact Kubernetes version.
             sheet.machine["kubernetes"] = measure.prepare(platform, console, groups)
             for group in groups:
                 sheet.add(group, partial(measure.take, group, commands, runs, sheet.left_out))
@@ -101,14 +112,15 @@ def _require_writable(file: Path) -> None:
 
 
 class Sheet:
-    """Figures measured so far.
+    """Collects the figures of a running benchmark, and saves them after each group.
 
-    If a group fails, the other groups are still measured. If the run ends early, the file keeps the
-    groups before that.
+    If a group fails, the other groups are still measured. If the benchmark is interrupted, the file
+    keeps the finished groups.
 
     Args:
         described: the description of this machine.
-        wanted: the groups that will be measured.
+        wanted: the names of the groups that will be measured.
+        file: the JSON file to save to; None to save nothing.
     """
 
     def __init__(
@@ -121,7 +133,7 @@ class Sheet:
         self._file = file
 
     def add(self, group: str, take: Callable[[], Sequence[Figure]]) -> None:
-        """Measure the figures of a group, or record why they are missing."""
+        """Measure a group by calling `take`. If that fails, record the group as missing."""
         try:
             self.figures += take()
         except KubedrillError as error:
@@ -132,7 +144,7 @@ class Sheet:
             compare.save(self.bench(), self._file)
 
     def left_out(self, what: str) -> None:
-        """Record what is missing, and why."""
+        """Record a line that says which measurement is missing, and why."""
         self.missing.append(what)
 
     def bench(self) -> Bench:
@@ -149,8 +161,9 @@ def _measure_beside_kind(
     groups: Sequence[str],
     runs: int,
 ) -> None:
-    """Measure kubedrill and kind in turn, and print their figures side by side."""
-    most_control_planes = max(measure.SIZES[group][0] for group in groups)
+    """Measure kubedrill and kind alternately, and print their figures side by side."""
+    sizes = [measure.SIZES[group] for group in groups]
+    most_control_planes = max(control_planes for control_planes, _workers, _goal in sizes)
     needs_balancer = most_control_planes > 1
     our_figures: list[Figure] = []
     kind_figures: list[Figure] = []
@@ -186,6 +199,7 @@ def _measure_beside_kind(
         "hypervisor took over 5 %",
     )
     _print_table(console, titles, peer.rows(our_figures, kind_figures))
+    # If there were too few runs to rule out chance, say how many are needed.
     for line in compare.explained(compare.compare(kind_figures, our_figures)):
         console.line(line)
 
@@ -251,5 +265,5 @@ def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
 
 
 def _print_table(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """Print a table. Older files name figures in older words, which are replaced by today's."""
+    """Print a table. Outdated terms from files of older releases are replaced by current ones."""
     console.table(titles, [[stored_words.current(cell) for cell in row] for row in rows])

@@ -1,4 +1,13 @@
-"""The command `checkup`: find causes of downtime in a cluster, and prove one by a drill."""
+"""The command `checkup` on a live cluster: find settings of workloads that cause downtime.
+
+The command reads the cluster's objects (the "inventory") and applies rules to them. Each problem,
+such as a Deployment with one replica, is a "finding". Many findings come with a patch, which
+`--patch` writes to a file. `--prove` demonstrates a workload's findings in a "drill": it evicts the
+workload's pods from one node, and measures the downtime.
+
+`inventory.serving` lists the workloads behind a Service. `finding.note` is true for a finding that
+is only informational. `checkup_files.py` implements the same command for manifest files.
+"""
 
 from __future__ import annotations
 
@@ -31,12 +40,12 @@ from kubedrill.terminal.console import Console
 
 @dataclass(frozen=True)
 class _Commands:
-    """Builds the commands that a user may paste.
+    """Builds command lines that the user can paste into a shell.
 
-    Every word is quoted, since most come from the cluster.
+    Every argument is quoted, since most arguments are names read from the cluster.
     """
 
-    # The flags that choose the cluster.
+    # The flags that select the cluster, for kubedrill and for kubectl.
     our_flags: Sequence[str]
     kubectl_flags: Sequence[str]
 
@@ -62,16 +71,21 @@ def checkup(
     form: str = "text",
     gate: CheckupGate | None = None,
 ) -> int:
-    """Examine workloads, or run a drill on one.
-
-    Return the exit status: that of the drill, or 1 if anything was found.
+    """Examine the workloads of a cluster and print the findings, or run a drill on one workload.
 
     Args:
-        patch: a file for all safe changes; '' for none.
-        prove: NAMESPACE/NAME of the workload for the drill; '' for none.
+        name: one of kubedrill's clusters. `context` and `kubeconfig` select any other cluster.
+        namespace: the only namespace to examine; '' for all.
+        patch: the file to which all safe patches are written; '' for none.
+        prove: NAMESPACE/NAME of the workload for the drill; '' for no drill.
+        image: the image of the drill's probe pods; '' for kubedrill's sample image `hello`.
+        pull_secret: the name of the Secret with which nodes pull that image.
         delete_data: let the drill evict pods that have local data.
         form: the value of `--format`.
         gate: decides which findings are accepted, and which fail the command.
+
+    Returns:
+        The exit status: the drill's, or else 1 if a finding fails the gate.
     """
     require_one_cluster(name, context, kubeconfig)
     _require_valid_flags(prove, form, delete_data=delete_data)
@@ -80,6 +94,7 @@ def checkup(
     gate = gate or CheckupGate()
     target_namespace = prove.partition("/")[0]
     inventory = _read_inventory(login, target_namespace or namespace)
+    # Mark the objects whose findings the user accepts. The notes report names that match no object.
     gate_notes = gate.annotate(inventory)
     all_findings = rules.findings_of(inventory)
     findings = [finding for finding in all_findings if not finding.accepted]
@@ -87,6 +102,7 @@ def checkup(
         target = live.find_workload(inventory.serving, prove)
         findings = [finding for finding in findings if finding.subject is target.item]
         proof.victim(target, delete_data=delete_data)  # raises if no pod may be evicted
+        # Raise if the user lacks a permission for the drill, or the cluster would refuse the drill.
         rights.require(login.kubectl, rights.CHECKUP)
         obstacles.require_none(login.kubectl, rights.CHECKUP)
     elif not all_findings and not inventory.serving:
@@ -126,13 +142,13 @@ def _require_valid_flags(prove: str, form: str, *, delete_data: bool) -> None:
 
 
 def _write_patches(file: str, findings: Sequence[Finding], inventory: Inventory) -> list[str]:
-    """Write the patches to a file. If that moves other content aside, return a note about it."""
+    """Write the patches to a file. If its old content was backed up, return a note about that."""
     backup = patch_file.write(Path(file), patch_file.text(findings, inventory))
     return [f"{file} had other content, which is now in {backup}"] if backup else []
 
 
 def _log_in(name: str, context: str, kubeconfig: str) -> Login:
-    """Log in to the user's context, or else to that of one of kubedrill's clusters."""
+    """Log in to the given kubeconfig context, or else to the context of a kubedrill cluster."""
     if context or kubeconfig:
         login = Login.of(context, kubeconfig)
     else:
@@ -143,7 +159,7 @@ def _log_in(name: str, context: str, kubeconfig: str) -> Login:
             merge = shlex.join(["invoke", "kubeconfig", "--merge", "--name", cluster_name])
             todo = [f"if the cluster exists: {merge}", *error.todo]
             raise NotFound(error.what, evidence=error.evidence, todo=todo) from error
-    login.begin()
+    login.begin()  # runs the context's credential plugin, which may prompt the user
     return login
 
 
@@ -166,7 +182,7 @@ def _read_inventory(login: Login, namespace: str) -> Inventory:
 def _list_proofs(
     findings: Sequence[Finding], inventory: Inventory, commands: _Commands
 ) -> dict[str, list[str]]:
-    """Return for each workload the lines with commands that show its findings."""
+    """Return, for each workload, lines with the commands that demonstrate its findings."""
     workload_by_object = {id(workload.item): workload for workload in inventory.serving}
     lines_by_workload: dict[str, list[str]] = {}
     for finding in findings:
@@ -185,9 +201,9 @@ def _list_proofs(
 def _build_proof_commands(
     finding: Finding, workload: Workload, inventory: Inventory, commands: _Commands
 ) -> list[str]:
-    """Return the commands that show a finding.
+    """Return the commands that demonstrate a finding: one, or two that run side by side.
 
-    There are none if they would restart pods that hold data.
+    Return none if the finding cannot be demonstrated, or if that would restart pods with data.
     """
     if finding.provable is None or state.holds(workload):
         return []
@@ -197,11 +213,13 @@ def _build_proof_commands(
             commands.invoke("measure", "--service", workload.address()),
             commands.kubectl("--namespace", workload.namespace, *restart),
         ]
+    # `victim` is called only to see whether it raises, in which case the drill would refuse to run.
     try:
         proof.victim(workload)
-    except KubedrillError:  # the drill would refuse
+    except KubedrillError:
         return []
-    # The downtime would last until the drill gives up.
+    # Pods that are pinned to one node cannot move, so the downtime would last until the drill gives
+    # up.
     if placement.why_pinned(workload, inventory, placement.HOST):
         return []
     return [commands.invoke("checkup", "--prove", str(workload))]
@@ -210,7 +228,7 @@ def _build_proof_commands(
 def _list_advice(
     findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: CheckupGate
 ) -> Iterator[str]:
-    """Yield how to get or apply the patches, and what they would do."""
+    """Yield advice on how to write or apply the patches, and on their side effects."""
     problems = [finding for finding in findings if not finding.note]
     has_patches = any(finding.patch for finding in problems)
     if has_patches and patch:
@@ -233,6 +251,7 @@ def _list_advice(
 
 
 def _build_no_workloads_error(login: Login, inventory: Inventory, namespace: str) -> NotFound:
+    """Return the error for a cluster or a namespace in which there is nothing to examine."""
     problem = "there are no workloads behind a Service"
     if namespace:
         problem += f" in {namespace}"
@@ -240,6 +259,7 @@ def _build_no_workloads_error(login: Login, inventory: Inventory, namespace: str
         if namespaces and namespace not in namespaces:
             problem = f"there is no namespace '{namespace}'{nearest(namespace, namespaces)}"
     todo = ["see all namespaces: kubectl get services --all-namespaces"]
+    # The last line of `left_out` lists what checkup can never examine, which is no evidence here.
     return NotFound(problem, evidence=scope.left_out(inventory)[:-1], todo=todo)
 
 

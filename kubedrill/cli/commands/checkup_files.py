@@ -1,6 +1,12 @@
-"""The task `checkup --filename`: examine manifests without a cluster.
+"""The command `checkup` on manifests or a Helm chart: find causes of downtime without a cluster.
 
-It imports only what that needs.
+The command reads the objects of an application (the "inventory") and applies rules to them. Each
+problem, such as a Deployment with one replica, is a "finding". `--patch` writes the fixes as a
+kustomize component. `--from` names an old version of the application to compare with.
+
+`finding.known` is true if the old version has the same finding, and `finding.note` if the finding
+is only informational. The "gate" decides which findings fail the command. To start fast, this
+module imports no code for clusters.
 """
 
 from __future__ import annotations
@@ -30,9 +36,10 @@ _FIRST_MINOR_WITH_SLEEP = 30
 
 
 def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: CheckupGate) -> int:
-    """Examine the objects in files, and return the exit status.
+    """Examine the objects in files, print the findings, and return the exit status.
 
     Args:
+        sources: the files and the chart, and where to find their old version.
         patch: a directory for the kustomize component; '' for none.
         form: the value of `--format`.
         gate: decides which findings are accepted, and which fail the command.
@@ -46,9 +53,11 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
         )
     application = versions.read(sources)
     namespace = application.namespace
+    # With an old version, examine the chart as Helm renders it for an upgrade.
     inventory = _build_inventory(application.upgraded or application.new, namespace)
     if application.old:
         inventory = replace(inventory, previous=_build_inventory(application.old, namespace))
+    # Mark the objects whose findings the user accepts. The notes report names that match no object.
     gate_notes = gate.annotate(inventory)
     all_findings = rules.findings_of(inventory)
     findings = [finding for finding in all_findings if not finding.accepted]
@@ -57,7 +66,7 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
         component.write(Path(patch), component_files)
 
     shown_findings = [finding for finding in findings if not (finding.known and gate.only_new)]
-    fixes = _find_values(application, gate, findings)
+    fixes = _find_chart_value_fixes(application, gate, findings)
     release_name = application.chart.release if application.chart else ""
     advice = [
         *scope.describe_comparison(inventory, sources.old, release_name),
@@ -70,6 +79,7 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
         advice.append("to fail only on findings that the old version does not have: --only-new")
 
     status = gate.status(findings)
+    # A check that compared or examined nothing must not pass, here and below.
     if status == 0 and application.old and not scope.count_common(inventory):
         raise InvalidSpec(
             "nothing could be compared: the two versions have no object in common",
@@ -98,27 +108,29 @@ def _build_inventory(version: Installation, namespace: str) -> Inventory:
     return defaults.inventory(version.objects, namespace, version.omissions, version.later_hooks)
 
 
-def _find_values(
+def _find_chart_value_fixes(
     application: Versions, gate: CheckupGate, findings: Sequence[Finding]
 ) -> ValueFixes:
-    """Search the chart's values that fix findings.
+    """Search for values of the Helm chart that would fix findings.
 
-    Each try takes a run of Helm, so findings that the old version has too are left out.
+    Each attempt takes a run of Helm, so findings that the old version also has are skipped.
     """
     chart = application.chart
     fixable = [
         finding for finding in findings if chart_values.can_fix(finding) and not finding.known
     ]
     if chart and chart.kubernetes and _parse_minor(chart.kubernetes) < _FIRST_MINOR_WITH_SLEEP:
+        # The fix for this rule is a preStop sleep, which this Kubernetes version lacks.
         fixable = [finding for finding in fixable if finding.rule != "abrupt-end"]
     if chart is None or not fixable:
         return ValueFixes()
     other_objects = [item for item in application.new.objects if not item.is_of_chart]
 
     def render(settings: Sequence[str]) -> Inventory:
+        """Return the inventory that the chart gives with additional `--set` values."""
         changed_chart = replace(chart, settings=[*chart.settings, *settings])
         rendered = objects.read([], application.namespace, [changed_chart])
-        # These findings do not depend on CRDs, which are most of the text.
+        # Leave out CRDs for speed: they are most of the text, and no finding here depends on them.
         items = [item for item in rendered.objects if item["kind"] != "CustomResourceDefinition"]
         items += other_objects
         inventory = defaults.inventory(items, application.namespace, (), rendered.later_hooks)
@@ -133,7 +145,7 @@ def _parse_minor(version: str) -> int:
 
 
 def show(console: Console, result: Checked, form: str) -> None:
-    """Print a result. Only text is wrapped and colored."""
+    """Print a result in the format `form`. Only the format `text` is wrapped and colored."""
     text = formats.writer(form)(result)
     if form != "text":
         raw(text)
@@ -159,10 +171,12 @@ def list_warnings(findings: Sequence[Finding]) -> Iterator[str]:
 
 
 def _replaces_pods(finding: Finding) -> bool:
+    """Return whether a finding's patch changes a pod template, which causes a rollout."""
     return any("template" in patch["spec"] for patch in finding.patches)
 
 
 def _list_advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
+    """Yield advice on how to write or use the patches. `patch` is the value of `--patch`."""
     patched = [finding for finding in findings if finding.patch]
     subjects = [finding.subject for finding in patched]
     is_helm = any(isinstance(item, Located) and item.template for item in subjects)

@@ -1,4 +1,9 @@
-"""The commands that create clusters and reach into them.
+"""The commands `up`, `exec`, `shell`, `kubeconfig` and `logs`: create a cluster and access it.
+
+A "spec" holds the settings of a cluster. A "twin" is a local cluster with the settings of another
+running cluster, such as production (`up --like CONTEXT`). A "bare" cluster has only nodes, on which
+a learner runs kubeadm by hand (`up --bare`). The "platform" is Docker and the provider that creates
+nodes on this machine.
 
 Modules that `up` does not need are imported inside functions, so that `up` starts fast.
 """
@@ -45,10 +50,22 @@ def up(
     apply: Sequence[str] = (),
     like: str | None = None,
 ) -> None:
-    """Bring up a cluster, and print the commands to use and to remove it."""
+    """Create or repair a cluster, and print the commands to use and to remove it.
+
+    Args:
+        config: the path of a configuration file; '-' for standard input.
+        flags: the settings given as flags, by field of the spec. They override `config` and `like`.
+        source: where the Kubernetes binaries come from: the value of `--source`.
+        keep: keep the nodes if the bring-up fails.
+        bare: only create the nodes, and do not run kubeadm.
+        delete_data: replace a half-joined node even if that deletes its volumes.
+        apply: manifests to apply as soon as the API server responds.
+        like: the kubeconfig context of the cluster to create a twin of.
+    """
     _require_compatible_flags(config, like, apply, bare=bare)
     installation = objects.read(apply)
     manifests = objects.as_manifests(installation.objects)
+    # Tell the user which parts of the files will not be applied.
     for line in omissions.describe(installation.omissions):
         console.say(printable(line))
 
@@ -59,6 +76,7 @@ def up(
     platform = cluster.local_platform(console)
     if not config and like is None:
         requested_spec = _with_stored_settings(platform.provider, requested_spec)
+    # Refuse to repair a cluster that is broken on purpose for a lab (a course exercise).
     fault_journals.require_no_lab(requested_spec.name)
     new_cluster = bring_up(
         platform,
@@ -108,7 +126,12 @@ def _load_twin_spec(console: Console, context: str, flags: Mapping[str, Any]) ->
 
 
 def save_twin(console: Console, like: str | None, target: str, *, has_other_flags: bool) -> None:
-    """Write the twin of a running cluster into a directory, and say how it would differ."""
+    """Write the configuration of a twin into the directory `target`: `up --like CONTEXT --save`.
+
+    Args:
+        like: the kubeconfig context of the cluster to copy.
+        has_other_flags: whether the user also gave flags that only apply to creating a cluster.
+    """
     from kubedrill.config.twins import twin_directory
     from kubedrill.twin import saving
 
@@ -125,7 +148,8 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
     directory = Path(target).expanduser()
     twin_directory.require_unused(directory)
     with saving.save_temporarily(like, console.say) as temporary_twin:
-        spec_loader.load(temporary_twin, {}, console.say)  # says how the twin would differ
+        # Called for its output: loading prints how the twin would differ from the original.
+        spec_loader.load(temporary_twin, {}, console.say)
         dry_run.stop_before_change(f"save the twin of {like} in {target}")
         files = [file for file in temporary_twin.iterdir() if file.name in twin_directory.FILES]
         twin_directory.write(directory, {file.name: file.read_text() for file in files})
@@ -141,9 +165,9 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
 
 
 def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -> ClusterSpec:
-    """Return the settings of the file and the flags.
+    """Return the spec that the configuration file and the flags describe.
 
-    If these name no cluster, the environment may.
+    If neither names the cluster, its name comes from $KUBEDRILL_NAME, if that is set.
     """
     file = Path(config) if config else None
     settings = spec_loader.load(file, convert_flags(flags), console.say)
@@ -152,8 +176,8 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
     if name and "name" not in settings.model_fields_set:
         valid_name = spec.load_mapping({"name": name}, source=f"${variable}").name
         settings = settings.model_copy(update={"name": valid_name})
-    program_name.about(settings.name)
-    if settings.kind.elsewhere:
+    program_name.about(settings.name)  # commands suggested from here on name this cluster
+    if settings.kind.elsewhere:  # the nodes are pods of another cluster, the host cluster
         from kubedrill.remote.login import Login
 
         Login.of(settings.host_cluster.context).begin()  # fails early if the context is unknown
@@ -183,10 +207,11 @@ def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     if ready_cluster.spec.network == "none":
         from kubedrill.clusters.health.status import cluster_status
 
+        # Without a network plugin, `waits` says what the user must install before pods can run.
         network_note = cluster_status(ready_cluster).waits
         if network_note:
             console.say(network_note)
-    kubectl.offer()
+    kubectl.offer()  # links kubectl into the virtual environment if the machine has none
     _print_export_command(console)
     console.line()
     console.next_commands(
@@ -206,11 +231,13 @@ def _print_export_command(console: Console) -> None:
 
 
 def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> ClusterSpec:
-    """Return the settings of the existing cluster of that name, but for those that the user gave.
+    """Return the stored spec of the existing cluster, overridden by the settings the user gave.
 
-    So a plain `invoke up --name NAME` repairs any cluster.
+    This lets a plain `invoke up --name NAME` repair any cluster. If the cluster does not exist,
+    return `requested_spec`.
     """
     provider.check()
+    # A cluster's spec is stored in the metadata of its network.
     network = provider.network(requested_spec.name)
     if network is None or "spec" not in network.metadata:
         return requested_spec
@@ -227,10 +254,10 @@ def _select_given_fields(model: BaseModel) -> dict[str, Any]:
 
 
 def execute(console: Console, name: str, node: str, command: str) -> int:
-    """Run a command line in a node as a part of this host's pipe, and return its exit status.
+    """Run a shell command in a node with this process's streams, and return its exit status.
 
-    The command gets a terminal only if this process has nothing but a terminal: a terminal changes
-    the bytes that pass.
+    The command gets a terminal only if all three standard streams are terminals, because a terminal
+    would alter piped data.
     """
     platform = cluster.local_platform(console)
     has_terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
@@ -243,7 +270,7 @@ def execute(console: Console, name: str, node: str, command: str) -> int:
 def open_shell(console: Console, name: str, node: str) -> int:
     """Open a shell in a node, and return the shell's exit status.
 
-    Without a terminal, it reads commands from a pipe.
+    If standard input is not a terminal, the shell reads commands from it.
     """
     platform = cluster.local_platform(console)
     with live_line.suspended():
@@ -263,7 +290,7 @@ def _find_running_node(platform: cluster.Platform, name: str, node: str) -> Node
 
 
 def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
-    """Print the cluster's kubeconfig, or merge it into the user's."""
+    """Print the cluster's kubeconfig, or merge it into the user's kubeconfig file."""
     platform = cluster.local_platform(console)
     named_cluster = cluster.attach(platform.provider, name)
     if merge:
@@ -278,9 +305,10 @@ def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
 
 
 def logs(console: Console, name: str, out: str | None) -> None:
-    """Collect the logs of all nodes in a directory."""
+    """Collect the logs of all nodes in the directory `out`, by default in a new one."""
     platform = cluster.local_platform(console)
     nodes = cluster.attach(platform.provider, name).nodes
+    # `log_folder` creates a directory, so a dry run must stop before it.
     if not out:
         dry_run.stop_before_change()
     directory = Path(out) if out else cluster.log_folder(name)
@@ -311,7 +339,7 @@ def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
     return values
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this function.
 typed = convert_flags
 
 # Released names that have moved to other modules.

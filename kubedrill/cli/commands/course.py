@@ -1,7 +1,12 @@
 """The command `course`: lessons to read, and labs in which a learner repairs a cluster.
 
-A lab is a `Repair`, and a learner's progress in the open lab is a `Practice`. Except in `course`,
-the parameter `name` is the name of the cluster.
+A "lab" is an exercise: `--break` breaks a cluster on purpose, the learner repairs it, `--check`
+verifies the repair, and `--undo` removes the lab. From `--break` to `--undo` the lab is "open".
+Labs are grouped by the "domains" of the CKA curriculum. An exam is a timed set of labs.
+
+The class `Repair` describes a lab, and `Practice` is the learner's progress in the open lab.
+`progress.since` is the timestamp at which the lab began; it is 0 while the lab is being prepared or
+undone. Except in the function `course`, the parameter `name` is the name of the cluster.
 """
 
 from __future__ import annotations
@@ -46,7 +51,13 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 def course(
     console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER
 ) -> None:
-    """Print a page of the course: the first one, a domain, a lab, a lesson, or all lessons."""
+    """Print a page of the course.
+
+    Args:
+        name: a lab, a domain, a lesson, or 'lessons' for the list of lessons; None for the
+            overview.
+        language: 'en' or 'zh'; '' for the language of the locale.
+    """
     language = syllabus.language(language)
     lessons = syllabus.lessons()
     labs = {lab.name: lab for lab in catalogue.repairs()}
@@ -69,6 +80,7 @@ def course(
         lines = syllabus.contents(lessons, language)
     else:
         lesson = syllabus.lesson(name)
+        # The lesson's commands need --name, unless the environment already selects this cluster.
         if cluster_name != os.environ.get(CLUSTER_VARIABLE):
             lesson = syllabus.for_cluster(lesson, cluster_name)
         lines = syllabus.lesson_page(lesson, language)
@@ -93,6 +105,7 @@ def show(console: Console, lines: Iterable[str]) -> None:
 
 
 def _build_no_page_error(name: str, page_names: list[str], labs: Iterable[Repair]) -> InvalidSpec:
+    """Return the error for an unknown page, with the labs of that topic or a similar name."""
     problem = f"there is no lesson or lab '{name}'"
     labs_of_topic = [lab.name for lab in labs if name in lab.covers]
     guesses = difflib.get_close_matches(name, page_names, n=1, cutoff=0.5)
@@ -105,7 +118,7 @@ def _build_no_page_error(name: str, page_names: list[str], labs: Iterable[Repair
 
 
 def require_one(*flags: bool) -> None:
-    """Raise if a command line asks for several steps of a lab at once."""
+    """Raise if more than one of the mutually exclusive flags of `course` is set."""
     if sum(flags) > 1:
         raise InvalidSpec(
             "give only one of --break, --hint, --check, --solution, --undo, --exam and --list"
@@ -113,10 +126,11 @@ def require_one(*flags: bool) -> None:
 
 
 def begin(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Undo the last lab, and break the cluster for another.
+    """Undo the open lab, if any, and break the cluster for a new lab: `--break`.
 
     Args:
-        lab: a lab, or a lesson for its first lab. Without one, the next lab to study begins.
+        lab: the name of a lab, or of a lesson, which stands for its first lab. None for the next
+            lab in the order of study.
     """
     language = syllabus.language(language)
     lab_by_lesson = {lesson.name: lesson.labs[0] for lesson in syllabus.lessons() if lesson.labs}
@@ -147,13 +161,14 @@ def prepare_cluster(
     choose_lab: Callable[[ClusterSpec], Repair],
     exam_flags: str = "",
 ) -> Iterator[tuple[Cluster, Repair]]:
-    """Lock a cluster, undo its open lab, and yield the cluster with the lab to begin.
+    """Lock a cluster, undo its open lab, and yield the cluster and the lab to begin.
 
-    If the chosen lab needs another kind of cluster, the open lab stays.
+    If the chosen lab needs another kind of cluster, the open lab is not undone.
 
     Args:
         first_lab: if the cluster is missing, it is created to fit this lab.
-        exam_flags: the flags that begin the exam, for advice; '' for a single lab.
+        choose_lab: returns the lab to begin, given the cluster's settings.
+        exam_flags: the flags that begin the exam, to repeat in advice; '' for a single lab.
 
     Raises:
         KubedrillError: the cluster cannot be used for the chosen lab.
@@ -162,7 +177,7 @@ def prepare_cluster(
     platform.provider.check()
     if name not in platform.provider.clusters():
         up.up(platform, practice.spec_of(first_lab, name), console)
-        kubectl.offer()
+        kubectl.offer()  # links kubectl into the virtual environment if the machine has none
     with lock_cluster(console, name) as (_, lab_cluster):
         _require_no_exam(name)
         lab = choose_lab(lab_cluster.spec)
@@ -171,6 +186,8 @@ def prepare_cluster(
             require_healed(name)
             obstacles = practice.misfits(lab, lab_cluster)
         else:
+            # The open lab makes the cluster unhealthy, so check only its settings before the undo,
+            # and look for the user's own pods afterwards.
             obstacles = practice.needs_another(lab, lab_cluster.spec)
             if not obstacles:
                 lab_cluster = _undo_lab(console, lab_cluster, progress, for_next=True)
@@ -199,22 +216,23 @@ def _build_unfit_error(
 def _undo_lab(
     console: Console, lab_cluster: Cluster, progress: Practice, *, for_next: bool
 ) -> Cluster:
-    """Undo a lab or an exam, and return the cluster's new handle.
+    """Undo the open lab or exam, and return an up-to-date object for the cluster.
 
     Args:
-        for_next: wait for a healthy cluster even if the lab has left the control plane alone.
+        for_next: another lab follows, so wait until the cluster is healthy in any case.
     """
     open_exam = exam.current(lab_cluster.spec.name)
     lab_names = open_exam.labs if open_exam else [progress.lab]
     labs = [lab for lab in catalogue.repairs() if lab.name in lab_names]
-    # A lab that takes time to settle has usually stopped a part of the control plane.
-    has_hit_control_plane = any(lab.settles and lab.exam is None for lab in labs)
+    # A lab whose fix takes time to show (`settles`), and that cannot share a cluster with others in
+    # an exam, has usually stopped a part of the control plane.
+    has_broken_control_plane = any(lab.settles and lab.exam is None for lab in labs)
     dry_run.stop_before_change(f"undo {progress.lab} in {lab_cluster.spec.name}")
     with console.step(f"undo of {progress.lab}"):
-        practice.undo(lab_cluster, lambda _: None, console)
-        if for_next or has_hit_control_plane:
+        practice.undo(lab_cluster, tell=lambda _: None, console=console)
+        if for_next or has_broken_control_plane:
             lab_cluster = recovery.await_health(lab_cluster, console)
-        if has_hit_control_plane:
+        if has_broken_control_plane:
             recovery.await_control_plane(lab_cluster, console)
     if any(lab.checkpoint for lab in labs):
         console.say(
@@ -225,6 +243,7 @@ def _undo_lab(
 
 
 def _require_no_exam(name: str) -> None:
+    """Raise if an exam is running in the cluster. An exam with a result has ended."""
     open_exam = exam.current(name)
     if not open_exam or open_exam.result:
         return
@@ -245,6 +264,7 @@ def hint(console: Console, name: str, language: str) -> None:
     """Print the next hint of a cluster's lab."""
     language = syllabus.language(language)
     repair, progress = _read_open_lab(name)
+    # A number beyond the last hint prints that there are no more hints.
     hint_number = min(progress.hints + 1, len(repair.hints) + 1)
     dry_run.stop_before_change()
     console.line(pages.hint(repair, hint_number, name, language))
@@ -253,15 +273,15 @@ def hint(console: Console, name: str, language: str) -> None:
 
 
 def check(console: Console, name: str, language: str, *, wait: bool = False) -> int:
-    """Say whether the cluster works, after a lab or `up --bare`; return 0 if it does, else 1.
+    """Check the learner's repair, or installation after `up --bare`; return 0 if it works, else 1.
 
     Args:
-        wait: repeat the checks of a lab for as long as a right fix may take to show.
+        wait: repeat the checks of a lab for as long as a correct fix may need to take effect.
     """
     language = syllabus.language(language)
     _require_cluster_or_lab(console, name)
     with lock_cluster(console, name) as (platform, lab_cluster):
-        if lab_cluster.installing:
+        if lab_cluster.installing:  # created by `up --bare`, for the learner to run kubeadm
             return _check_installation(console, platform, lab_cluster, language)
         repair, progress = _read_open_lab(name)
         dry_run.stop_before_change()
@@ -283,8 +303,8 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         if not progress.solved:
             progress = replace(progress, solved=time.time())
         outages = practice.outages(lab_cluster, repair, progress)
-        practice.note(name, progress)
-        practice.record(progress)
+        practice.note(name, progress)  # saves the state of the open lab
+        practice.record(progress)  # adds the lab to the user's solved labs
     seconds = progress.solved - progress.since
     lines = pages.end(repair, seconds, progress.hints, outages, language, peeked=progress.peeked)
     show(console, lines)
@@ -292,7 +312,10 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
 
 
 def _require_cluster_or_lab(console: Console, name: str) -> None:
-    """Advise --break if there is no cluster at all. The usual advice, `up`, would open no lab."""
+    """Raise with the advice to use --break if there is neither a cluster nor an open lab.
+
+    The usual error for a missing cluster advises `up`, which would not begin a lab.
+    """
     provider = cluster.local_platform(console).provider
     provider.check()
     if not provider.clusters():
@@ -319,9 +342,10 @@ def _check_installation(
 
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Print the solution of a lab, by default of the open one.
+    """Print the solution of a lab. Reading it early keeps the open lab from counting as solved.
 
-    If the lab is open and unsolved, it then does not count as solved.
+    Args:
+        lab: the name of a lab, or the number of a task of the exam; None for the open lab.
     """
     language = syllabus.language(language)
     _require_no_exam(name)
@@ -349,7 +373,7 @@ def _find_lab_of_task(name: str, number: str) -> str:
 
 
 def parse_task_number(open_exam: exam.Exam, word: str) -> int:
-    """Return the number that a word gives. Raise InvalidSpec if the exam has no such task."""
+    """Parse the number of an exam's task. Raise InvalidSpec if the exam has no such task."""
     valid_words = [str(number) for number in range(1, len(open_exam.labs) + 1)]
     if word not in valid_words:
         todo = [f"give a number from 1 to {len(open_exam.labs)}"]
@@ -396,7 +420,7 @@ def _read_open_lab(name: str) -> tuple[Repair, Practice]:
 
 
 def _choose_next_lab(spec: ClusterSpec) -> Repair:
-    """Return the next lab to study that fits the cluster. If all are solved, return any."""
+    """Return the next unsolved lab that fits the cluster; a random one if all are solved."""
     progress = practice.current(spec.name)
     solved_labs = practice.solved()
     fitting_labs = [lab for lab in catalogue.repairs() if not practice.needs_another(lab, spec)]

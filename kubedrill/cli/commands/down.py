@@ -1,11 +1,15 @@
-"""The command `down`. It has a module of its own, so that it imports nothing of a bring-up."""
+"""The command `down`: delete one cluster, or all clusters, with their data.
+
+The command has a module of its own so that it starts fast: it imports none of the code that creates
+clusters.
+"""
 
 from __future__ import annotations
 
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster
-from kubedrill.clusters.down import down as remove
-from kubedrill.clusters.down import everything
+from kubedrill.clusters.down import down as remove_cluster
+from kubedrill.clusters.down import everything as list_removable_clusters
 from kubedrill.errors import NotFound
 from kubedrill.system import dry_run
 from kubedrill.terminal import program_name
@@ -13,18 +17,20 @@ from kubedrill.terminal.console import Console
 
 
 def down(console: Console, name: str | None, *, ignore_not_found: bool = False) -> None:
-    """Remove a cluster. Without a name, remove all clusters and whatever killed runs left."""
+    """Remove a cluster. If `name` is None, remove all clusters and the leftovers of killed runs."""
     platform = cluster.local_platform(console)
-    platform.provider.check()
+    platform.provider.check()  # raises if Docker is not available
     if name is None:
         _remove_all(console, platform)
-    elif remove(platform.provider, name, console):
+    elif remove_cluster(platform.provider, name, console):
         console.say(f"{name} is gone")
     elif ignore_not_found:
         console.say(f"there is no cluster '{name}'; nothing was removed")
     else:
         existing = platform.provider.clusters()
         advice = "see: invoke status"
+        # The user probably gave no name, and meant the only cluster. `down` never guesses, so
+        # suggest the command.
         if len(existing) == 1 and name == program_name.DEFAULT_CLUSTER:
             advice = f"to delete it with all its data: invoke down --name {existing[0]}"
         raise NotFound(
@@ -36,10 +42,10 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
 
 def _remove_all(console: Console, platform: cluster.Platform) -> None:
     if dry_run.is_on():
-        names = ", ".join(everything(platform.provider)) or "none"
+        names = ", ".join(list_removable_clusters(platform.provider)) or "none"
         dry_run.stop_before_change(details=[f"clusters: {names}"])
-    # Remove builders first. One that copied disks for a killed run still uses them, and Docker
-    # would refuse to remove these disks.
+    # Remove the helper containers of builds first. A helper that was copying disks when its run was
+    # killed still uses those disks, and Docker would refuse to remove them.
     platform.docker.remove_builders()
     _remove_clusters(console, platform)
     console.say("all clusters are removed")
@@ -47,8 +53,8 @@ def _remove_all(console: Console, platform: cluster.Platform) -> None:
 
 def _remove_clusters(console: Console, platform: cluster.Platform) -> None:
     for_each(
-        everything(platform.provider),
-        lambda name: remove(platform.provider, name, console),
-        "some clusters could not be removed completely",
-        lambda _: "when no other process uses them, run: invoke down --all",
+        list_removable_clusters(platform.provider),
+        act=lambda name: remove_cluster(platform.provider, name, console),
+        what="some clusters could not be removed completely",
+        todo=lambda _: "when no other process uses them, run: invoke down --all",
     )

@@ -1,4 +1,10 @@
-"""Print the list of drills: `scenario --list`."""
+"""Print the list of drills for `scenario --list`, as text or as JSON.
+
+A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime. The list
+begins with the drills recommended to newcomers (`FIRST`). The other built-in drills follow, grouped
+by theme, and the user's own drills come last. Each line shows a drill's name, its typical duration,
+the cluster that it needs, and its title.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +22,7 @@ from kubedrill.scenario import Scenario, discovery
 from kubedrill.terminal.console import Console, raw
 from kubedrill.terminal.terminal_text import printable
 
+# The version of the JSON format.
 SCHEMA = 1
 _FIRST_HEADING = "Begin with these"
 _USERS_HEADING = "Your drills"
@@ -24,13 +31,13 @@ _LEGEND = (
     "Times are from 2 cores (VMs: emulated), without the creation of the cluster.",
     "Run one: invoke scenario NAME",
 )
-# The least number of columns for a title, even if its line must wrap.
+# The minimum width of a title in columns, even if its line must then wrap.
 _SHORTEST_TITLE = 20
 
 
 @dataclass(frozen=True)
 class _ListedDrill:
-    """A drill with its theme, and its seconds if they were measured."""
+    """A drill with its theme and its typical duration; `seconds` is None for a user's drill."""
 
     drill: Scenario
     theme: str
@@ -44,7 +51,7 @@ class _ListedDrill:
 
 
 def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool = False) -> int:
-    """Print the drills for newcomers, then the others by theme, then the user's own."""
+    """Print the list of drills, and return the exit status 0."""
     entries = _arrange(drills)
     if as_json:
         document = {"schema": SCHEMA, "drills": [_to_json(entry) for entry in entries]}
@@ -60,19 +67,25 @@ def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool =
 
 
 def _arrange(drills: Sequence[Scenario]) -> list[_ListedDrill]:
-    """Return the drills in the order of the list. A user's copy of a drill was not measured."""
-    shipped = {drill.name: drill for drill in drills if not discovery.is_users(drill)}
-    themed = {}
+    """Return the drills in the order in which they are listed.
+
+    A user's drill that replaces a built-in one of the same name is listed as the user's, without a
+    duration.
+    """
+    built_in = {drill.name: drill for drill in drills if not discovery.is_users(drill)}
+    themed_entries = {}
     for theme, seconds_by_name in THEMES.items():
         for name, seconds in seconds_by_name.items():
-            if name in shipped:
-                themed[name] = _ListedDrill(shipped[name], theme, seconds)
-    first = [themed[name] for name in FIRST if name in themed]
-    further = [entry for entry in themed.values() if entry.heading != _FIRST_HEADING]
-    users = [
-        _ListedDrill(drill, _USERS_HEADING, None) for drill in drills if drill.name not in themed
+            if name in built_in:
+                themed_entries[name] = _ListedDrill(built_in[name], theme, seconds)
+    first_entries = [themed_entries[name] for name in FIRST if name in themed_entries]
+    other_entries = [entry for entry in themed_entries.values() if entry.heading != _FIRST_HEADING]
+    user_entries = [
+        _ListedDrill(drill, _USERS_HEADING, None)
+        for drill in drills
+        if drill.name not in themed_entries
     ]
-    return [*first, *further, *users]
+    return [*first_entries, *other_entries, *user_entries]
 
 
 def _to_json(entry: _ListedDrill) -> dict[str, object]:
@@ -87,7 +100,7 @@ def _to_json(entry: _ListedDrill) -> dict[str, object]:
 
 
 def _print_rows(console: Console, entries: Sequence[_ListedDrill]) -> None:
-    """Print one line for each drill. A terminal gets short texts, and a pipe the whole ones."""
+    """Print one line for each drill. Texts are shortened for a terminal, but not for a pipe."""
     describe_cluster = _describe_nodes if console.on_terminal else discovery.needs
     clusters = [describe_cluster(entry.drill) for entry in entries]
     cluster_width = max(map(len, clusters))
@@ -103,7 +116,7 @@ def _print_rows(console: Console, entries: Sequence[_ListedDrill]) -> None:
 
 
 def _describe_nodes(drill: Scenario) -> str:
-    """Describe a drill's cluster without its settings: '3+2', '1+0 VMs', '1+1 slow'."""
+    """Describe a drill's cluster as control planes + workers: '3+2', '1+0 VMs', '1+1 slow'."""
     words = [f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"]
     if drill.needs.get("provider") == VMS:
         words.append("VMs")
@@ -121,7 +134,7 @@ def _describe_duration(seconds: int | None) -> str:
 
 
 def _shorten(title: str, width: int) -> str:
-    """Return a title that fits. Most titles name the fault first, and then what must hold."""
+    """Shorten a title to `width` columns, keeping its first clause, which names the fault."""
     if len(title) <= width:
         return title
     first_clause = re.split(r"[:;] ", title)[0]

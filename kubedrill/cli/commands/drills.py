@@ -1,4 +1,13 @@
-"""The commands that list drills, show reports, and undo what killed drills left."""
+"""The commands `heal`, `scenario --list` and `report`.
+
+A drill is a test that injects faults into a cluster and measures the downtime. Before it injects a
+fault, it writes the fault's undo to the cluster's "journal" on disk. If the drill is killed, `heal`
+performs the undos that remain in the journal.
+
+Each "run" of a drill leaves a directory with an HTML report, which `report` opens. To "judge" a run
+is to compute its verdict (passed, failed or inconclusive) from its samples. The "history" is a file
+with the key figures of all runs, from which `report --trends` draws its page.
+"""
 
 from __future__ import annotations
 
@@ -41,11 +50,11 @@ _TIMESTAMP = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
 
 
 def heal(console: Console, name: str) -> None:
-    """Undo the faults that killed runs left, in one cluster or, without a name, in all.
+    """Undo the faults that killed runs left in the cluster `name`, or in all clusters if it is ''.
 
     Raises:
-        KubedrillError: some faults could not be undone. All others were, in each cluster that can
-            be reached.
+        KubedrillError: some faults could not be undone. The other faults are still undone, in every
+            cluster that can be reached.
     """
     names = [name] if name else fault_journals.clusters()
     if len(names) > 1:
@@ -66,14 +75,17 @@ def heal(console: Console, name: str) -> None:
 
 
 def _heal(console: Console, name: str) -> None:
+    """Undo the faults in one cluster's journal, whether or not kubedrill created the cluster."""
     try:
         journal = Journal.of(name)
-    except ValueError as error:
+    except ValueError as error:  # the name is not a valid cluster name
         raise InvalidSpec(str(error)) from None
+    # For a cluster that kubedrill did not create, the drill has stored how to log in.
     remote_login = foreign.recall(name)
     if not remote_login:
         _heal_own_cluster(console, name, journal)
         return
+    # `naming_entries` adds to a failure the commands with which the user can give up an undo.
     with locks.only_one(name), dropping.naming_entries(name):
         remote_cluster = foreign.attach(*remote_login)
         _stop_dry_run(name, journal)
@@ -81,10 +93,12 @@ def _heal(console: Console, name: str) -> None:
         lines = injection.heal(nodes, SelfHealing(journal, nodes))
         for line in lines or [f"nothing to undo in {name}"]:
             console.say(line)
+        # Delete the privileged pods through which faults and undos reach the nodes.
         hand.remove(remote_cluster.login.kubectl)
 
 
 def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
+    """Undo the faults in a cluster that kubedrill created, and report leftover probe pods."""
     platform = cluster.local_platform(console)
     if journal.is_empty():
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
@@ -102,24 +116,27 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
         broken_cluster = cluster.attach(platform.provider, name)
         _require_control_plane(broken_cluster, journal)
         _stop_dry_run(name, journal)
+        # Some faults are undone for the whole cluster, for example by restoring a checkpoint.
         cluster_undo = whole_cluster.cluster_undo(name, console)
         for line in injection.heal(broken_cluster, journal, whole=cluster_undo):
             console.say(line)
+        # If the faults belonged to a lab (a course exercise), the lab is over.
         fault_journals.lab_file(name).unlink(missing_ok=True)
         # Attach again, since the undo may have restored a checkpoint, which replaces the nodes.
         caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)
 
 
 def _stop_dry_run(name: str, journal: Journal) -> None:
+    """In a dry run, list the faults that would be undone, and stop. Otherwise do nothing."""
     entries, _ = journal.read()
     faults = [f"  {printable(entry.fault)}" for entry in entries]
     dry_run.stop_before_change(f"undo the faults that are left in {name}", faults)
 
 
 def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) -> None:
-    """Raise if an undo needs the API, but no control plane runs and no undo starts one.
+    """Raise if an undo needs a control plane, but none is running and no undo would start one.
 
-    Such an undo would wait for minutes.
+    Without this check, such an undo would wait for minutes.
     """
     entries, _ = journal.read()
     undos = [action for entry in entries for action in entry.undo]
@@ -132,6 +149,8 @@ def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) ->
     )
     if undoes_whole_cluster or starts_control_plane:
         return
+    # Instead of naming a node, an undo may ask for any control plane, all control planes, or any
+    # etcd member. The calls below raise NoControlPlane if no such node is running.
     undo_nodes = {undo.node for undo in undos}
     try:
         if undo_nodes & {ANY_CONTROL_PLANE, CONTROL_PLANES}:
@@ -153,9 +172,9 @@ def list_drills(console: Console, *, as_json: bool = False) -> int:
 
 
 def load_drills(directories: Sequence[Path]) -> list[Scenario]:
-    """Return the drills of some directories.
+    """Import and return the drills in some directories.
 
-    A drill of the user replaces kubedrill's own of the same name.
+    A user's drill replaces the built-in drill of the same name.
     """
     drills = []
     for directory in directories:
@@ -178,9 +197,12 @@ def _build_import_error(directory: Path, error: Exception) -> KubedrillError:
 
 
 def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
-    """Print the path of the newest report or of the index, and open the page in a browser.
+    """Print the path of the newest report, and open it in a browser.
 
-    If `again` is set, judge the newest run again first.
+    Args:
+        drill: consider only runs of this drill; '' for all runs.
+        index: open the index of all runs instead.
+        again: first judge the newest run again, and replace its report.
     """
     runs = paths.state() / "runs"
     directory = _find_newest_report(console, runs, drill)
@@ -233,9 +255,9 @@ def _build_no_report_error(runs: Path, drill: str) -> NotFound:
 
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:
-    """Judge a saved rehearsal or drill with today's judge.
+    """Judge a saved run again with this version's rules, and return the old and the new run.
 
-    Return the run as it was, and as it is now.
+    The run is either a drill, or a rehearsal (`invoke rehearse`), which saves other evidence.
     """
     # Imported late, since rehearsals import all rules of `checkup`.
     from kubedrill.rehearsal.report import again
@@ -246,8 +268,11 @@ def _judge_again(directory: Path) -> tuple[Run, Run]:
 
 
 def publish(console: Console) -> None:
-    """Prepare the pages of all runs for a web server, and add that of the matrix's combinations."""
-    # Imported late: it needs the code that builds nodes.
+    """Prepare the reports of all runs for a web server: `report --publish`.
+
+    Also write the page that shows when each drill last ran on each cluster of the nightly matrix.
+    """
+    # Imported late, because it imports the slow code that builds node images.
     from kubedrill.cli.commands import matrix
 
     runs = paths.state() / "runs"
@@ -261,7 +286,7 @@ def publish(console: Console) -> None:
 
 
 def show_trends(console: Console) -> None:
-    """Write and open the page of trends, and print each change beyond the noise."""
+    """Write and open the page of trends, and print each figure that changed more than noise."""
     records, skipped_count = history.kept()
     if not records:
         raise _build_no_history_error(skipped_count)
@@ -272,6 +297,7 @@ def show_trends(console: Console) -> None:
     dry_run.stop_before_change(f"write and open {file}")
     for change in trends.write(records, file):
         console.line(f"beyond the noise: {change}")
+    # A series is the values of one figure over time. Say which series could not be judged.
     count = changes.counted(records)
     if count.short:
         console.line(
@@ -308,7 +334,7 @@ def _build_no_history_error(skipped_count: int) -> NotFound:
     )
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this function.
 show = show_trends
 
 # A released name that has moved to another module.

@@ -1,4 +1,10 @@
-"""`heal --drop`: give up an undo that can never succeed."""
+"""The command `heal --drop`: give up the undo of a fault that can never succeed.
+
+Before a drill (a failure test) injects a fault, it writes an entry with the fault's undo to the
+cluster's "journal" on disk. `heal` performs these undos. An undo that always fails would block the
+cluster for ever, so the user can "drop" its entry: the entry is deleted, and the fault may remain.
+A "lab" is a course exercise, whose faults are in the same journal.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +25,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
     """Remove one entry from a journal, and say what may remain. The cluster is not touched.
 
     Args:
-        name: '' for the cluster whose journal has the entry.
+        name: the cluster; '' to search the journals of all clusters for the entry.
 
     Raises:
         NotFound: no journal has that entry.
@@ -29,12 +35,15 @@ def drop(console: Console, name: str, entry_id: str) -> None:
     journal = Journal.of(name)
     with locks.only_one(name):
         dry_run.stop_before_change()
+        # `claim` reads the entries, and raises Busy if a running process owns one. An unreadable
+        # entry is not among them, so `entry` may be None.
         entries, _ = journal.claim()
         entry = next((entry for entry in entries if entry.id == entry_id), None)
         journal.drop(entry_id)
         for line in _describe_dropped(name, entry_id, entry):
             console.line(printable(line))
         if journal.is_empty():
+            # With its last fault gone, an open lab is over.
             fault_journals.lab_file(name).unlink(missing_ok=True)
         else:
             console.line(f"the journal has more entries; undo them: invoke heal --name {name}")
@@ -42,19 +51,20 @@ def drop(console: Console, name: str, entry_id: str) -> None:
 
 @contextlib.contextmanager
 def naming_entries(name: str) -> Iterator[None]:
-    """If the block fails to heal a cluster, advise the command that drops each entry."""
+    """If healing fails in the block, add each entry's `heal --drop` command to the error."""
     try:
         yield
     except (HealFailed, BrokenJournal) as error:
         todo = []
         for advice in error.todo:
+            # DROP is generic advice to drop an entry. Replace it by the exact commands.
             todo += _list_drop_commands(name) if advice == DROP else [advice]
         error.todo = tuple(todo)
         raise
 
 
 def _list_drop_commands(name: str) -> list[str]:
-    """Return for each entry of a cluster's journal the advice with the command that drops it."""
+    """Return a line of advice, with its `heal --drop` command, for each entry of a journal."""
     journal = Journal.of(name)
     entries, _ = journal.read()
     faults = {entry.id: f"'{printable(entry.fault)}'" for entry in entries}
@@ -94,11 +104,13 @@ def _find_cluster(name: str, entry_id: str) -> str:
 
 
 def _describe_dropped(name: str, entry_id: str, entry: Entry | None) -> list[str]:
+    """Describe a dropped entry and its undo. `entry` is None if it could not be read."""
     if entry is None:
         return [
             f"dropped {entry_id} of {name}: {fault_journals.UNREADABLE}",
             f"its fault is unknown, and may remain; check the cluster: invoke status --name {name}",
         ]
+    # `whole` is an undo of the whole cluster, if any; `undo` holds the actions on single nodes.
     steps = [str(step) for step in (entry.whole, *entry.undo) if step is not None]
     lines = [
         f"dropped {entry_id} of {name}: {entry.fault}",

@@ -1,4 +1,4 @@
-"""Do the same to several clusters."""
+"""Apply an action to several clusters and collect the failures, as `down --all` and `heal` do."""
 
 from __future__ import annotations
 
@@ -10,11 +10,15 @@ from kubedrill.errors import KubedrillError
 def for_each(
     names: Sequence[str], act: Callable[[str], object], what: str, todo: Callable[[str], str]
 ) -> None:
-    """Do something to each cluster, and continue if it fails for one.
+    """Call `act` with each cluster's name. If it fails for one cluster, continue with the others.
 
     Args:
-        what: the first line of the error.
-        todo: returns what to try next for a cluster whose error does not say it.
+        what: the first line of the error that is raised if any call failed.
+        todo: returns advice for a cluster, given its name. It is used if the cluster's error has no
+            advice of its own.
+
+    Raises:
+        KubedrillError: at least one call failed. The error lists all failures.
     """
     failures: list[str] = []
     hints: list[str] = []

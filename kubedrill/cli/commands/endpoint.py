@@ -1,4 +1,13 @@
-"""Check the value of `scenario --endpoint` before anything starts, and show it for `--dry`."""
+"""Validate `scenario --endpoint` and `--fault` before a drill starts, and explain them for `--dry`.
+
+A drill is a test that breaks a cluster and measures the downtime. `--endpoint` puts another load
+balancer in front of the cluster's API servers. Its value names a "set-up": a built-in or
+user-supplied directory with configuration files, such as those of HAProxy and keepalived. A
+`Layout` is a set-up mapped to the nodes and addresses of a cluster.
+
+`layout.floating` lists the virtual IP addresses that move between nodes; without any, the proxy has
+no standby. A `Harm` is the effect of a fault on the set-up, such as the death of the proxy.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +22,33 @@ from kubedrill.scenario import Scenario, endpoint_swap
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.terminal.terminal_text import printable
 
+# The only drill that accepts `--fault`.
 _DRILL = "endpoint-failover"
 
 
 def check(
     name: str, drills: Sequence[Scenario], all_drills: Sequence[Scenario], settings: Sequence[str]
 ) -> None:
-    """Raise if the set-up cannot be mapped, or does not go with the drills or the settings."""
-    endpoint_swap.require_takers(drills, all_drills)
-    layout.arrange(directory.read(name))
+    """Raise if a set-up is invalid, or incompatible with the drills or the cluster's settings.
+
+    Args:
+        name: the value of `--endpoint`.
+        drills: the drills that will run.
+        settings: the values of `--setting`.
+    """
+    endpoint_swap.require_takers(drills, all_drills)  # each drill must support --endpoint
+    layout.arrange(directory.read(name))  # raises if the set-up cannot be mapped to a cluster
     if name != directory.DEFAULT:
         cluster_spec = spec_loader.load(None, cluster_settings.parse(settings))
         install.require_possible(cluster_spec)
 
 
 def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> None:
-    """Raise InvalidSpec unless the drills can play the fault of `--fault` on each set-up."""
+    """Raise InvalidSpec unless the drills can inject the fault of `--fault` into each set-up.
+
+    Args:
+        setups: the names of the set-ups; '' stands for the default one.
+    """
     if set(drills) != {_DRILL}:
         raise InvalidSpec(f"--fault works only with {_DRILL}", todo=["name that drill alone"])
     for name in setups:
@@ -46,13 +66,14 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
 
 
 def describe(name: str) -> list[str]:
-    """Return a set-up's files without passwords, its mapping to nodes, and the predictions."""
+    """Return lines with a set-up's files (passwords hidden), its mapping, and predicted outages."""
     setup = directory.read(name)
     setup_layout = layout.arrange(setup)
     lines = [
         f"the files in {setup.directory}, "
         f"as they would be in a new cluster in {setup_layout.addresses.subnet}:"
     ]
+    # Print a file only once if several nodes get the same text.
     nodes_by_file: dict[tuple[str, str], list[str]] = {}
     for host in setup_layout.hosts:
         for source in host.files.values():
@@ -66,7 +87,7 @@ def describe(name: str) -> list[str]:
 
 
 def _describe_predictions(setup_layout: Layout) -> list[str]:
-    """Return how long new connections would fail after each fault, and the advice."""
+    """Return lines that predict the outage after each fault, and advise how to shorten it."""
     lines = ["a prediction from the timers, not a measurement; new connections would fail:"]
     for fault, harm in causes.list_faults(setup_layout).items():
         lines.append(f"  {fault:12}{_describe_outage(setup_layout, harm)}")
@@ -82,7 +103,9 @@ def _describe_predictions(setup_layout: Layout) -> list[str]:
 
 
 def _describe_outage(setup_layout: Layout, harm: causes.Harm) -> str:
+    """Return the predicted outage in words that complete 'new connections would fail ...'."""
     predictions = causes.predict(setup_layout, harm)
+    # `explain_holders` returns UNKNOWN unless a setting makes several nodes hold the virtual IP.
     if setup_layout.floating and causes.explain_holders(setup_layout) != causes.UNKNOWN:
         return "unknown: several nodes would hold the address"
     if any(prediction.seconds is None for prediction in predictions):

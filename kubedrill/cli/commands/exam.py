@@ -1,6 +1,13 @@
-"""`invoke course --exam`: begin an exam, show its tasks, and hand it in.
+"""The command `course --exam`: begin a mock CKA exam, show its tasks, and hand it in.
 
-The parameter `name` is always the name of the cluster.
+Each task of an exam is a "lab": an exercise in which the learner repairs or changes a cluster. A
+"seed" determines which labs are chosen. An exam has one of two "forms": in `tasks` (AT_ONCE) all
+tasks are open together, and in `repairs` (IN_TURN) they come one after another. `exam.MINUTES` maps
+each form to its time limit.
+
+`exam.result` is empty until the last task is handed in. `progress.since` is the timestamp at which
+the open tasks were first shown; it is 0 between two tasks. The parameter `name` is always the name
+of the cluster.
 """
 
 from __future__ import annotations
@@ -23,7 +30,11 @@ from kubedrill.terminal.console import Console, raw
 def require_valid(
     *, is_exam: bool, check: bool, seed: str, as_json: bool, lab: str | None, form: str = ""
 ) -> None:
-    """Raise if a command line has words that do not go with --exam, or that need it."""
+    """Raise if the flags of `course` conflict with --exam, or need --exam and lack it.
+
+    Args:
+        lab: the positional argument. With --exam, it must be the number of a task.
+    """
     if seed and (check or lab or not is_exam):
         raise InvalidSpec(
             "--seed chooses the tasks of a new exam", todo=["invoke course --exam --seed WORD"]
@@ -64,15 +75,16 @@ def begin(console: Console, name: str, seed: str, language: str, form: str = "")
         open_exam = _begin_new_exam(console, name, seed, form)
         console.line()
     elif _is_between_tasks(name):
+        # The preparation of the next task was interrupted, or is under way in another process.
         with lock_cluster(console, name) as (_, exam_cluster):
             open_exam = _read_exam(name)
-            if _is_between_tasks(name):  # else another process has just prepared the task
+            if _is_between_tasks(name):  # another process may have prepared the task meanwhile
                 _prepare_next_task(console, exam_cluster, open_exam)
     show(console, exam_pages.tasks(open_exam, name, _elapsed_seconds(name), language))
 
 
 def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
-    """Return whether an exam is still running, and the flags ask for no other."""
+    """Return whether an exam is still running, and the flags ask for no other seed or form."""
     return not open_exam.result and seed in ("", open_exam.seed) and form in ("", open_exam.form)
 
 
@@ -83,6 +95,7 @@ def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
         flags += f" --form {form}"
     form = form or exam.AT_ONCE
     labs = exam.choose(seed, form)
+    # A missing cluster is created to fit the first lab, and an existing one is checked against it.
     with (
         dry_run.preparing(lambda: (f"break {name} for an exam", ())),
         prepare_cluster(console, name, labs[0], lambda _: labs[0], flags) as (exam_cluster, _),
@@ -92,7 +105,7 @@ def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
 
 
 def show_task(console: Console, name: str, word: str, language: str) -> None:
-    """Print one task of the open exam."""
+    """Print one task of the open exam. `word` is the task's number as the user typed it."""
     language = syllabus.language(language)
     open_exam = _read_exam(name)
     number = parse_task_number(open_exam, word)
@@ -144,13 +157,13 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
 
 
 def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam) -> None:
-    """Undo the task that was handed in last, and prepare the next one. This may be repeated."""
+    """Undo the task that was handed in last, and prepare the next one. Safe to call again."""
     last_lab = catalogue.find(open_exam.labs[len(open_exam.done) - 1])
     dry_run.stop_before_change(f"prepare the next task of the exam in {exam_cluster.spec.name}")
     with console.step(f"undo of task {len(open_exam.done)}"):
-        practice.remove_faults(exam_cluster, lambda _: None, console)
+        practice.remove_faults(exam_cluster, tell=lambda _: None, console=console)
         exam_cluster = recovery.await_health(exam_cluster, console)
-        if last_lab.settles:
+        if last_lab.settles:  # such a lab has usually stopped a part of the control plane
             recovery.await_control_plane(exam_cluster, console)
     exam.prepare_next(exam_cluster, open_exam, console)
     console.line()

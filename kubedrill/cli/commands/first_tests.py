@@ -1,4 +1,10 @@
-"""Run the tests of a plain `invoke test`: the quick unit tests, then one drill as users run it."""
+"""Run the tests of `invoke test` without flags: the quick unit tests, and then one drill.
+
+A drill is a test that breaks a real cluster and measures the downtime. It runs here exactly as it
+does for users, on a temporary cluster. Its "verdict" is passed or failed; a drill that could not
+decide has no verdict. The module also builds the pytest command for the other modes of `invoke
+test`.
+"""
 
 from __future__ import annotations
 
@@ -23,19 +29,21 @@ from kubedrill.terminal.console import Console
 
 DRILL = "ha-failover"
 PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."
+# Printed after a successful run, to point to the tests that did not run.
 LEFT_OUT = ("More tests: invoke test --help",)
 _PYTEST_OPTIONS = (
     "-m",
     "not vagrant and not slow and not thorough",
-    # Rewriting the assertions of all modules in each process takes longer than a thousand tests.
+    # Skip pytest's assertion rewriting: in each worker process, it takes longer than a thousand
+    # tests.
     "--assert=plain",
     "--showlocals",
-    # Twice quiet leaves out pytest's own total. The last lines have one that includes the drill.
+    # A second --quiet suppresses pytest's own total. `run` prints a total that includes the drill.
     "--quiet",
     "--quiet",
     "-rfE",
 )
-# Exit statuses of pytest: a test failed; Ctrl-C.
+# pytest's exit statuses for a failed test, and for Ctrl-C.
 _FAILED = 1
 _INTERRUPTED = 2
 
@@ -47,6 +55,7 @@ def run(console: Console) -> int:
     """
     began = time.monotonic()
     console.line(PLAN)
+    # Install and start what is missing for clusters in Docker, and print what was done.
     console.line("; ".join(host.set_up_containers()))
     with tempfile.TemporaryDirectory(prefix="kubedrill-test-") as directory:
         status, counts = _run_unit_tests(Path(directory) / "unit.json")
@@ -79,6 +88,7 @@ def pytest_command(*arguments: str | Path) -> list[str]:
 def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:
     """Return pytest's exit status, and the number of tests with each outcome."""
     tests = paths.repository() / "tests" / "unit"
+    # --counts is an option of this repository's tests: it writes the totals to a JSON file.
     command = pytest_command(tests, *in_parallel(), f"--counts={result_file}", *_PYTEST_OPTIONS)
     status = shell.interactive(command)
     counts = json.loads(result_file.read_text()) if result_file.exists() else {}
@@ -87,12 +97,14 @@ def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:
 
 def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     """Return the command's exit status, and how the drill ended."""
+    # The drill runs in a child process, and the ledger receives its outcome.
     ledger = Ledger()
     request = DrillRequest(names=(DRILL,), directories=(discovery.own(),), fresh=True)
     launch.run_drills(request, ledger, ledger.expect([DRILL]), console)
     (drill,) = ledger.outcomes
     if ledger.is_interrupted:
         return _INTERRUPTED, drill
+    # The cause "busy" means that the host was too loaded for a verdict.
     is_acceptable = drill.verdict == outcomes.PASSED or drill.cause == "busy"
     return 0 if is_acceptable else _FAILED, drill
 

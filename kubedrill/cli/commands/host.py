@@ -1,7 +1,12 @@
-"""The commands that prepare this host, build and prune.
+"""The commands that prepare this machine: `doctor`, `setup`, `build` and `prune`.
 
-They have their own module because its imports take a tenth of a second, for which `up` and other
-commands would have to wait.
+A "build" is anything that kubedrill builds once and caches. The main builds are the node image, and
+the "image store": a Docker volume with the unpacked images and binaries of one Kubernetes version.
+A "loaded" build was made on another machine, and installed with `build --load`. A "provider"
+creates nodes as containers, VMs or pods. A "drill" is a failure test.
+
+These commands have their own module because its imports take a tenth of a second, for which `up`
+and other commands would have to wait.
 """
 
 from __future__ import annotations
@@ -32,7 +37,8 @@ from kubedrill.images.formats import push
 from kubedrill.images.nodes import pod_image as pods
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.prebuilt import official_packages
-from kubedrill.images.saved import loaded, saving
+from kubedrill.images.saved import loaded as loaded_builds
+from kubedrill.images.saved import saving
 from kubedrill.images.selection import available
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.vagrant.virsh import Virsh
@@ -52,7 +58,7 @@ def doctor(
     *,
     as_json: bool,
 ) -> int:
-    """Print what this host can do and what follows from that; return 0 if `up` can work."""
+    """Print whether this machine can run a cluster of the given size; return 0 if `up` can work."""
     flags = {"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}
     wanted_spec = spec_loader.load(None, convert_flags(flags))
     dry_run.stop_before_change()
@@ -60,8 +66,9 @@ def doctor(
     try:
         is_built = building.is_built(platform.docker, wanted_spec.wanted_kubernetes())
     except (DaemonUnavailable, MissingPrerequisite):
-        is_built = False  # the table says what is missing
+        is_built = False  # the findings below report the missing prerequisite
     try:
+        # If Docker runs on another host, this builds the image that examines that host.
         surroundings.require_image(platform.docker, wanted_spec, console)
         docker_host = surroundings.read_docker_host(platform.docker, wanted_spec)
     except DaemonUnavailable:
@@ -77,7 +84,8 @@ def doctor(
         platform.provider, platform.docker, wanted_spec, platform.missing
     )
     if docker_host is not None:
-        # Imported late: these need all of the rehearsal, which `setup` and `build` do not.
+        # Add which drills the kernel supports. Imported late, since the imports are slow, and
+        # `setup` and `build` do not need them.
         from kubedrill.cli.commands import playable
         from kubedrill.scenario import support
 
@@ -90,7 +98,7 @@ def doctor(
 
 def setup(console: Console, provider: str) -> None:
     """Install and start what this host lacks for a provider."""
-    # VMs need Docker too: it builds what nodes are made of.
+    # VMs need Docker too, because their disks are built in Docker.
     setups: dict[str, Callable[[], list[str]]] = {
         CONTAINERS: set_up_containers,
         VMS: lambda: install.setup() + setup_vms.setup(),
@@ -102,9 +110,9 @@ def setup(console: Console, provider: str) -> None:
 
 
 def set_up_containers() -> list[str]:
-    """Install what containers need.
+    """Install what nodes in containers need, and return lines that say what was done.
 
-    With a loaded build, leave out the packages that only a build needs.
+    If a loaded build exists, skip the packages that are only needed for building.
     """
 
     def inspect_without_build_packages(docker_responds: Callable[[], bool]) -> install.Machine:
@@ -112,7 +120,7 @@ def set_up_containers() -> list[str]:
         packages = tuple(name for name in machine.packages if name not in _BUILD_PACKAGES)
         return replace(machine, packages=packages)
 
-    if loaded.builds():
+    if loaded_builds.builds():
         return install.setup(look=inspect_without_build_packages)
     return install.setup()
 
@@ -120,7 +128,13 @@ def set_up_containers() -> list[str]:
 def build(
     console: Console, kubernetes: str | None, source: str, *, box: bool, extras: bool = False
 ) -> None:
-    """Build what nodes are made of; skip what is already built."""
+    """Build the node image and the image store, unless they exist.
+
+    Args:
+        source: where the Kubernetes binaries come from: the value of `--source`.
+        box: also build the Vagrant box and the disk that VMs need.
+        extras: also build the add-ons that are otherwise built at first use.
+    """
     with dry_run.preparing():
         built = ensure_built(console, kubernetes, source, extras=extras)
     if not box:
@@ -136,9 +150,9 @@ def build(
 def ensure_built(
     console: Console, kubernetes: str | None, source: str, *, extras: bool
 ) -> building.Built:
-    """Build the node image, the store, and the programs of drills.
+    """Build the node image and the image store, and, if Go is installed, the binaries of drills.
 
-    With `extras`, also those of add-ons.
+    With `extras`, build all binaries that are otherwise built at first use, such as add-ons.
     """
     wanted_spec = spec_loader.load(None, {"kubernetes": kubernetes})
     platform = cluster.local_platform(console)
@@ -156,12 +170,13 @@ def ensure_built(
         binaries = saving.AT_FIRST_USE if extras else drill_binaries
         with console.step("binaries that drills use"):
             for name in binaries:
-                loaded.program(name, console.say)
+                # Compiles the binary, unless it is cached or a loaded build contains it.
+                loaded_builds.program(name, console.say)
     return built
 
 
 def list_versions(console: Console) -> None:
-    """Print which Kubernetes versions this host can have, from where, and what is built already."""
+    """Print the available Kubernetes versions, their sources, and which are already built."""
     platform = cluster.local_platform(console)
     rows = available.rows(platform.docker)
     console.table(("kubernetes", "source", "versions", "what it takes"), rows)
@@ -169,7 +184,7 @@ def list_versions(console: Console) -> None:
 
 
 def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
-    """Build the image of nodes that are pods; write it to an archive or push it to a registry."""
+    """Build the image for nodes that run as pods, and send it to `target`: a file or registry."""
     wanted_spec = spec_loader.load(None, {"kubernetes": kubernetes})
 
     def write_archive(file: Path) -> None:
@@ -198,12 +213,16 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     """Remove builds that nothing uses any more; return 1 if some could not be removed, else 0.
 
     Args:
-        everything: also remove what the next `invoke up` would use.
+        dry: only list what would be removed.
+        everything: also remove the builds that the next `invoke up` would use.
     """
     docker = cluster.local_platform(console).docker
+    # Builds are identified by content address: a hash of their inputs that is part of their names.
+    # `pruning.addresses` extracts these hashes from names.
     needed = pruning.in_use(docker, paths.state() / "vagrant")
-    # Without its loaded build, a cluster could be repaired or grow only by building.
-    needed |= pruning.addresses(" ".join(loaded.needed_by(needed)))
+    # Keep the loaded builds of existing clusters. Without them, repairing a cluster or adding a
+    # node would need a new build.
+    needed |= pruning.addresses(" ".join(loaded_builds.needed_by(needed)))
     if not everything:
         needed |= pruning.addresses(" ".join(_list_current_builds(docker)))
     locations = pruning.shelves(
@@ -224,7 +243,7 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
 
 
 def _refresh_libvirt() -> None:
-    """Let libvirt see that a disk is gone. If it does not run, it sees that at its next start."""
+    """Make libvirt notice a deleted disk. If libvirt is not running, it notices when it starts."""
     with suppress(KubedrillError):
         Virsh().refresh()
 
@@ -232,8 +251,9 @@ def _refresh_libvirt() -> None:
 def _list_current_builds(docker: Docker) -> list[str]:
     """Return the names of all builds that this checkout would use."""
     compiler = building.compiler_or_none()
-    names = [*building.wanted(docker, compiler), *loaded.names()]
+    names = [*building.wanted(docker, compiler), *loaded_builds.names()]
     if compiler is not None:
+        # Add the images for benchmarks against kind, and the image for nodes that run as pods.
         names += [
             *image.names(names, rootfs.choose(), compiler),
             *pods.names(rootfs.choose(), compiler),

@@ -1,4 +1,10 @@
-"""The commands that explain a running cluster, and `addons`, which changes it."""
+"""The commands `dashboard`, `components` and `addons`, which work on a running cluster.
+
+`dashboard` serves a live web page of the cluster. `components` lists the cluster's components
+(kubelet, etcd, CoreDNS and so on) with their health and settings. It also lists the "parts" of the
+nodes: each piece of software in them, with its version and origin. `addons` installs or removes an
+add-on manager.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +33,7 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
         )
     platform = cluster.local_platform(console)
     platform.provider.check()
+    # Hide the terminal's progress line while the server runs.
     with live_line.suspended():
         board.show(platform.provider, name, int(port), console.line, browser=browser)
 
@@ -34,7 +41,14 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
 def components(
     console: Console, name: str, node: str | None, component: str, *, as_json: bool, explained: bool
 ) -> int:
-    """Print the components of a cluster; return 1 if one of them is unhealthy, else 0."""
+    """Print the components of a cluster; return 1 if one of them is unhealthy, else 0.
+
+    Args:
+        name: the cluster.
+        node: show only this node; None for all nodes.
+        component: show only this component; '' for all.
+        explained: also explain each flag and field.
+    """
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
             f"there is no component '{component}'{spec.nearest(component, inspect.NAMES)}",
@@ -69,11 +83,12 @@ def components(
 
 def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
     """Print the version and origin of each piece of software in the nodes."""
+    # The fingerprint identifies this combination of parts on the page of `report --trends`.
     console.line(f"\nParts of the nodes (in trends: parts={fingerprint(named_cluster.parts)})")
     rows = []
     for part in named_cluster.parts:
-        name = stored_words.current(part.name)
-        short_digest = part.digest[:19]
+        name = stored_words.current(part.name)  # older releases stored other names
+        short_digest = part.digest[:19]  # "sha256:" and 12 digits
         rows.append((name, part.version or "-", part.how(), short_digest or "-"))
     console.table(("part", "version", "origin", "digest"), rows)
 
@@ -86,7 +101,7 @@ def addons(console: Console, name: str, *, remove: bool) -> None:
     with lock_cluster(console, name) as (_, named_cluster):
         lifecycle.require_running(named_cluster)
         outage.require_api(named_cluster)
-        require_healed(name)
+        require_healed(name)  # no injected fault may be left in the cluster
         foreign.require_no_other_metrics_server(named_cluster, removing=remove)
         if remove:
             manager.remove(named_cluster, console.say)

@@ -1,4 +1,14 @@
-"""The command `matrix`: show the jobs of the nightly run, or run them."""
+"""The command `matrix`: show the jobs of kubedrill's nightly CI run, or run them.
+
+The nightly run executes drills (failure tests) on many kinds of clusters. Terms:
+- The "table" is the content of matrix.toml: the axes of the matrix, and estimated durations.
+- A "cell" is one combination of the axes, and so the settings of one cluster.
+- A "job" is the drills of one cell that one CI runner executes. A "plan" is all jobs.
+- Not all jobs fit into one night. The `Rota` spreads them over a cycle of numbered "nights".
+- A "slice" is a part of the slow pytest tests. Slices rotate through the nights, too.
+- A "shard" K/N is one of N parts of the jobs that take about equally long.
+- A "minor" is a minor version of Kubernetes, such as 1.37.
+"""
 
 from __future__ import annotations
 
@@ -27,16 +37,16 @@ from kubedrill.scenario import Scenario, discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console, raw
 
-# The value of --night for everything at once.
-_ALL = "all"
+# The value of --night that selects the jobs of all nights.
+_ALL_NIGHTS = "all"
 
 
 def check_flags(*, plan: str, night: str | None, runs: bool) -> None:
-    """Raise InvalidSpec unless the flags that choose jobs go together."""
+    """Raise InvalidSpec if --plan, --night and --run conflict. `runs` is whether --run is set."""
     if plan and not runs:
         todo = ["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--plan needs --run", todo=todo)
-    if night == "":  # an unset variable must not start every job
+    if night == "":  # as from an unset shell variable, which must not start every job
         raise InvalidSpec(
             "'' is not a night", todo=["write a number, such as --night 1, or --night all"]
         )
@@ -115,13 +125,15 @@ def run(
 
     Args:
         shard: 'K/N', a part of the jobs; '' for all.
+        job: the name of the only job to run; '' for all.
         plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the
             plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
+        ledger: receives the outcome of each drill.
 
     Returns:
         The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is
-        inconclusive).
+            inconclusive).
     """
     from kubedrill.cli.commands import matrix_jobs  # slow to import, and `show` needs none of it
 
@@ -149,8 +161,9 @@ def as_data(
     """Return the plan as data for CI: the jobs, the builds with cache keys, and skipped drills.
 
     Args:
-        further: the Kubernetes minor that a drill needs built besides its cluster's, by the drill's
-            name.
+        compiler: the version of Go, which is part of the cache keys.
+        further: for each drill that needs a second Kubernetes minor, as an upgrade does, that
+            minor.
     """
     second_minors = {job.name: _find_second_minor(job, further) for job in jobs}
     minors = {str(job.cell["kubernetes"]) for job in jobs}
@@ -211,9 +224,9 @@ def build_key(minor: str, compiler: str) -> str:
 
 
 def skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
-    """Return table rows that say which drills do not run, where, and why.
+    """Return table rows that say which drills do not run, on which clusters, and why.
 
-    Drills that do not run on the same clusters for the same reason share a row.
+    Drills that are skipped on the same clusters for the same reason share a row.
     """
     cells_by_skip: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     for skip in skipped:
@@ -287,17 +300,17 @@ def _plan_for_this_host(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
 
 
 def _choose_night(rota: Rota, night_flag: str) -> Night:
-    """Return the night of `--night`, with its jobs in VMs: another host may run them."""
-    if night_flag == _ALL:
+    """Return the night that `--night` names, including jobs in VMs, which other hosts may run."""
+    if night_flag == _ALL_NIGHTS:
         return rota.everything(_read_durations())
     if not re.fullmatch(r"[0-9]{1,18}", night_flag):
-        todo = [f"write a number, such as --night 1, or --night {_ALL}"]
+        todo = [f"write a number, such as --night 1, or --night {_ALL_NIGHTS}"]
         raise InvalidSpec(f"'{night_flag}' is not a night", todo=todo)
     return rota.night(int(night_flag), _read_durations())
 
 
 def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job]:
-    """Return the jobs of a shard, or the job of a name; without either, all jobs."""
+    """Return the jobs that --shard and --job select; all jobs if neither flag is given."""
     if job_name:
         names = [job.name for job in jobs]
         if job_name not in names:

@@ -1,4 +1,10 @@
-"""Run jobs of the matrix on this host, one after another: `invoke matrix --run`."""
+"""Run jobs of the nightly test matrix on this host, one after another: `invoke matrix --run`.
+
+A drill is a test that breaks a cluster and measures the downtime. A `Job` is a list of drills for
+one CI runner; `job.cell` holds the cluster settings that they have in common. The drills of a job
+are divided into "groups", and each group runs on a new cluster. The `Ledger` lists every expected
+drill, and receives its outcome when it ends.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +27,7 @@ from kubedrill.system import dry_run
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, fail, several
 
-# Characters of a reason in the table.
+# The maximum length of a reason in the table, in characters.
 _LONGEST_REASON = 300
 
 
@@ -32,7 +38,8 @@ def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
     """
     change = f"set up your machine, and run {several(len(jobs), 'job')} on temporary clusters"
     dry_run.stop_before_change(change, _describe_plan(jobs))
-    # For each job and each of its groups, the positions of the drills in the ledger.
+    # Enter all drills in the ledger first, so that those that never start are reported, too. For
+    # each job and each of its groups, keep the positions of the drills in the ledger.
     indexes_by_job = []
     for job in jobs:
         indexes_by_job.append([ledger.expect(group.drills, job=job.name) for group in job.groups])
@@ -72,6 +79,7 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     except KubedrillError as error:
         fail(error)
         for indexes in indexes_by_group:
+            # Record an error for each drill of the job.
             ledger.close_open(indexes, outcomes.ERROR, f"invoke setup failed: {error.what}")
         return
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
@@ -80,6 +88,7 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
         launch.run_drills(_build_request(group), ledger, indexes, console)
         if ledger.is_interrupted:
             raise KeyboardInterrupt
+        # A drill that still has no outcome was not found, as in a plan of another version.
         ledger.close_open(indexes, outcomes.ERROR, "this kubedrill has no such drill")
 
 
@@ -95,7 +104,11 @@ def _build_request(group: Group) -> DrillRequest:
 
 
 def _judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
-    """Let only busy cores excuse a missing verdict. Nobody would notice drills that never run."""
+    """Return an outcome with the stricter verdict that applies in the nightly run.
+
+    An error counts as failed, and so does an inconclusive drill, unless the cause was a busy host.
+    A skipped drill counts as inconclusive. Otherwise nobody would notice a drill that never runs.
+    """
     must_be_fixed = outcome.verdict == outcomes.INCONCLUSIVE and outcome.cause == "other"
     if must_be_fixed or outcome.verdict == outcomes.ERROR:
         return replace(outcome, verdict=outcomes.FAILED)

@@ -1,4 +1,13 @@
-"""The commands that change an existing cluster."""
+"""The commands that change an existing cluster.
+
+These are `stop`, `start`, `pause`, `resume`, `checkpoint`, `restore`, `add-node`, `remove-node`,
+`upgrade`, `load` and `registry`. Each locks the cluster while it works. The parameter `name` is
+always the name of the cluster.
+
+A "checkpoint" is a saved copy of all nodes. A "drill" (a failure test) or a "lab" (a course
+exercise) injects faults into a cluster, and lists them in the cluster's `Journal`. A cluster is
+"healed" if no such fault is left; most changes require that.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +35,9 @@ from kubedrill.terminal.console import Console, several
 
 
 def stop(console: Console, name: str) -> None:
-    """Stop all nodes of a cluster in order."""
+    """Shut down all nodes of a cluster cleanly."""
     with lock_cluster(console, name) as (_, target):
+        # Warn about data that the nodes hold only in memory.
         volatile.tell_losses(target, console.say)
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
@@ -38,8 +48,10 @@ def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
     with lock_cluster(console, name) as (platform, target):
         surroundings.require_usable_docker(platform.docker, target.spec)
+        # If a drill has left faults, this is the error to raise should the cluster stay unhealthy.
         leftover_faults = fault_journals.announce_left(name, console.say)
         has_changed = lifecycle.start_and_wait(target, console, leftover_error=leftover_faults)
+        # The add-on manager's credentials may have expired while the cluster was stopped.
         addon_manager.renew(target, console.say)
     state = "is up again" if has_changed else "is already running"
     console.say(f"{name} {state}: {_describe_access(target)}")
@@ -49,6 +61,7 @@ def pause(console: Console, name: str) -> None:
     """Freeze all nodes of a cluster."""
     with lock_cluster(console, name) as (_, target):
         has_changed = lifecycle.pause(target, console)
+        # If no node was paused, either now or before, the cluster is stopped: raise that error.
         if not has_changed and "paused" not in lifecycle.states(target).values():
             lifecycle.require_running(target)
     state = "paused" if has_changed else "already paused"
@@ -64,7 +77,7 @@ def resume(console: Console, name: str) -> None:
 
 
 def _describe_access(target: Cluster) -> str:
-    """Say where the API is, or that a learner still installs it."""
+    """Return the API's address, or say that a learner is still installing Kubernetes by hand."""
     if target.installing:
         return record.describe(target.spec.name, "install", target.installing)
     return f"API at {target.server}"
@@ -105,6 +118,8 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
     """Restore a cluster to a checkpoint."""
     provider = cluster.local_platform(console).provider
     provider.check()
+    # `docker system prune` removes the network of a stopped cluster. Create it again first, since
+    # `lock_cluster` needs it to find the cluster.
     if name in provider.clusters():
         with locks.only_one(name):
             checkpoints.restore_network(provider, name, checkpoint)
@@ -128,6 +143,7 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
         after = scaling.add(platform, before, console, control_plane=control_plane)
     old_names = {node.name for node in before.nodes}
     new_names = {node.name for node in after.nodes} - old_names
+    # No node is new if the command only completed an interrupted addition.
     added = ", ".join(sorted(new_names)) or "all its nodes"
     size = f"{after.spec.control_planes} control planes, {after.spec.workers} workers"
     console.say(f"{name} now has {added}: {size}")
@@ -138,15 +154,17 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
     with lock_cluster(console, name) as (platform, before):
-        # `invoke heal` stops at a node that a drill added, if users have data on it. Only this
-        # command can go on.
+        # Allow the removal if the only remaining faults are nodes that a drill added (their undo is
+        # ShrinkBack). `invoke heal` refuses to remove such a node if it holds user data, so this
+        # command is the only way to get rid of it.
         faults, unreadable = Journal.of(name).read()
         only_added_nodes = faults and all(isinstance(fault.whole, ShrinkBack) for fault in faults)
         if unreadable or not only_added_nodes:
             require_healed(name)
         after = scaling.remove(platform.provider, before, node, console, delete_data=delete_data)
         if after.server != before.server:
-            addon_manager.renew(after, console.say)  # it reached the API through the load balancer
+            # The add-on manager reached the API through the load balancer, which is gone.
+            addon_manager.renew(after, console.say)
     console.say(
         f"removed {node}: {name} has {after.spec.control_planes} control planes and "
         f"{after.spec.workers} workers"
@@ -160,7 +178,7 @@ def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) 
     with lock_cluster(console, name) as (platform, before):
         require_healed(name)
         after = upgrades.upgrade(platform, before, to, console, delete_data=delete_data)
-    if after is not before:
+    if after is not before:  # the same object means that there was nothing to upgrade
         nodes = several(len(after.spec.node_keys()), "node")
         if after.spec.etcd_keys():
             nodes += f", {len(after.spec.etcd_keys())} etcd nodes"
@@ -169,7 +187,12 @@ def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) 
 
 
 def load(console: Console, name: str, image: str, *, registry: bool, new_name: str = "") -> None:
-    """Load an image into every node, or push it to the cluster's registry for nodes to pull."""
+    """Load an image into every node, or push it to the cluster's registry for nodes to pull.
+
+    Args:
+        image: the name or ID of an image in Docker, or the path of an image archive.
+        new_name: the image's name in the cluster; '' to keep its name.
+    """
     with lock_cluster(console, name) as (platform, target), dry_run.preparing():
         lifecycle.require_running(target)
         if registry:
@@ -190,6 +213,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
                 fallback_note = loading.distribute(archive, target.nodes, push)
             if fallback_note:
                 console.line(fallback_note)
+            # Warn about names of the form NAME@DIGEST whose digest the archive does not match.
             for unproven in archive.unproven_names():
                 console.line(
                     f"{image} does not have the digest of {unproven}; "
@@ -203,7 +227,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
 def _provide_source(
     console: Console, platform: Platform, target: Cluster, image: str
 ) -> contextlib.AbstractContextManager[object]:
-    """Provide the image as the user named it, or build its archive if it is one of kubedrill's."""
+    """Return a context that yields `image`, or a built archive if kubedrill builds that image."""
     spare_image = spare_images.named(image, target.spec.kubernetes, platform.docker)
     if spare_image:
         return spare_images.built(spare_image, target.spec.kubernetes, console.say)
@@ -218,7 +242,12 @@ def _warn_of_latest_tag(console: Console, image_names: Iterable[str]) -> None:
 
 
 def run_registry(console: Console, name: str, source: str, upstream: str) -> None:
-    """Run a registry in the cluster: for loaded images, or as a pull-through cache of `source`."""
+    """Run a registry in the cluster: for loaded images, or as a pull-through cache.
+
+    Args:
+        source: the registry to cache, such as docker.io; '' to run a registry for loaded images.
+        upstream: the URL of the cached registry, if it is not https://SOURCE.
+    """
     # Lock the cluster: two runs at once would choose the same port.
     with lock_cluster(console, name) as (_, target), dry_run.preparing():
         lifecycle.require_running(target)
@@ -276,14 +305,14 @@ def lock_cluster(console: Console, name: str) -> Iterator[tuple[Platform, Cluste
     """
     platform = cluster.local_platform(console)
     platform.provider.check()
-    cluster.attach(platform.provider, name)
+    cluster.attach(platform.provider, name)  # raises if the cluster does not exist
     with locks.only_one(name):
-        Journal.of(name).claim()
+        Journal.of(name).claim()  # raises if a running process has injected faults
         # Read the cluster again: another process may have changed it just before the lock was
         # taken.
         yield platform, cluster.attach(platform.provider, name)
 
 
-# Names of earlier releases.
+# Aliases under which earlier releases exported these functions.
 alone = lock_cluster
 need_checkpoint = require_checkpoint

@@ -1,4 +1,10 @@
-"""The rows of `doctor` on the events and drills that a host cannot play."""
+"""Tell users of `doctor` which drills and events this host cannot run, and why.
+
+A "drill" is a failure test of the command `scenario`. An "event" is a failure that the command
+`rehearse` applies to the user's application. Some of them need a kernel feature, and some drills
+need VMs. This module returns two rows for the table that `doctor` prints: one for the events, and
+one for the drills.
+"""
 
 from __future__ import annotations
 
@@ -19,24 +25,28 @@ _DRILLS_CONSEQUENCE = "scenario --all skips them, and they are refused by name"
 def findings(
     features: Sequence[Feature], no_vms: str, advice: Sequence[str]
 ) -> list[DoctorFinding]:
-    """Return a row on the events, and one on kubedrill's own drills.
+    """Return the row for the events, and the row for the built-in drills.
 
     Args:
-        features: those of the kernel that containers get.
-        no_vms: why this machine can have no VMs; '' if it can.
-        advice: the ways to another kernel.
+        features: the features of the kernel on which containers run.
+        no_vms: why this machine cannot run VMs; '' if it can.
+        advice: suggestions for getting nodes with another kernel.
     """
     needs_by_event = {name: event.kernel for name, event in EVENTS.items()}
     needs_by_drill = {}
-    without_vms = {}
+    drills_lacking_vms = {}
     for drill in discovery.drills(discovery.own()):
-        if not KINDS[drill.needs.get("provider", CONTAINERS)].virtual:
+        provider = drill.needs.get("provider", CONTAINERS)
+        needs_vms = KINDS[provider].virtual
+        if not needs_vms:
             needs_by_drill[drill.name] = drill.kernel
         elif no_vms:
-            without_vms[drill.name] = "no VMs"
+            drills_lacking_vms[drill.name] = "no VMs"
     return [
         _build_row("events", needs_by_event, features, {}, _EVENTS_CONSEQUENCE, advice),
-        _build_row("drills", needs_by_drill, features, without_vms, _DRILLS_CONSEQUENCE, advice),
+        _build_row(
+            "drills", needs_by_drill, features, drills_lacking_vms, _DRILLS_CONSEQUENCE, advice
+        ),
     ]
 
 
@@ -48,10 +58,12 @@ def _build_row(
     consequence: str,
     advice: Sequence[str],
 ) -> DoctorFinding:
-    """Return the row that says which events or drills this kernel does not support.
+    """Return the row that says which events or drills this host does not support.
 
     Args:
-        impossible: further ones that cannot run here, each with its reason.
+        needs_by_name: for each event or drill, what it needs of the kernel.
+        impossible: other drills that cannot run here, each with its reason.
+        consequence: what kubedrill does with those that lack a kernel feature.
     """
     refused = {}
     undecided = []
@@ -78,4 +90,5 @@ def _build_row(
 
 
 def _is_unknown(need: str, features: Sequence[Feature]) -> bool:
+    """Return whether a need depends on a kernel feature that cannot be detected yet."""
     return any(feature.state == "unknown" for feature in needs.features_of(need, features))

@@ -1,4 +1,10 @@
-"""The command `rehearse`: play failures on the user's manifests, and print the table."""
+"""The command `rehearse`: test how the user's application survives failures, and print the result.
+
+A "rehearsal" installs the user's manifests in a cluster, applies "events" to it (a rollout, a
+drain, the failure of a node and so on), and measures the downtime of each Service. `--event`
+selects events. It may also name a "drill", one of the failure tests of the command `scenario`. The
+package `kubedrill.rehearsal` does the work; this module checks the flags and prints.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +32,14 @@ from kubedrill.terminal.terminal_text import printable
 def rehearse(
     console: Console, settings: Settings, *, name: str, keep: bool, out: str, ledger: Ledger
 ) -> int:
-    """Rehearse, and return the exit status for the manifests as they are."""
+    """Run a rehearsal, and return the exit status for the manifests without any suggested fixes.
+
+    Args:
+        name: an existing cluster to use; '' to create one.
+        keep: keep the created cluster afterwards.
+        out: a directory for the report; '' for the default location only.
+        ledger: receives the outcome, for `--json`.
+    """
     if keep and name:
         problem = "--keep is for a new cluster, and the one of --name stays anyway"
         raise InvalidSpec(problem, todo=["leave one out"])
@@ -34,6 +47,7 @@ def rehearse(
     directory = Path(out) if out else None
 
     def show(result: RehearsalResult) -> None:
+        # With --out, `directory` is a copy of the run's own directory, `original`.
         original_directory = result.original or result.directory
         result_screen.show(result.run, original_directory, console, result.directory)
         ledger.add_run(result.run, result.directory)
@@ -43,6 +57,7 @@ def rehearse(
             settings, extra_drills, console, name=name, keep=keep, out=directory, show=show
         )
     except NothingToRelease as error:
+        # The user asked to rehearse a release, but the files show that it cannot be measured.
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
         ledger.outcomes.append(DrillOutcome(rehearsal_plan.NAME, "inconclusive", reason=error.what))
         return STATUS["inconclusive"]
@@ -63,13 +78,14 @@ def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
     drill_by_name = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
     for name in drill_names:
         if name not in drill_by_name:
-            # Cut off the list of all names that `nearest` adds if none is near.
+            # If no name is similar, `nearest` returns "; known: ..." with all names. Drop that
+            # list.
             guess = nearest(name, [*EVENTS, *drill_by_name]).partition("; known")[0]
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
                 todo=[_describe_events(), "see all drills: invoke scenario --list"],
             )
-        if drill_by_name[name].runbook:
+        if drill_by_name[name].runbook:  # it runs a user's script, whose changes are permanent
             command = f"invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"
             todo = [f"run it as a drill: {command}"]
             raise InvalidSpec(f"{name} has no undo, so it cannot be an event", todo=todo)

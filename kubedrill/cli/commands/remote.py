@@ -1,4 +1,10 @@
-"""The commands that work on clusters that kubedrill did not create."""
+"""The commands `measure` and `build --image`, for clusters that kubedrill did not create.
+
+`measure` starts probe pods in a cluster, and records the downtime while the user upgrades, drains
+or reboots it. It reaches the cluster only through a kubeconfig context. The probe pods run
+kubedrill's sample image `hello` (HELLO), which `build --image` exports so that such a cluster can
+pull it.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +35,11 @@ STATUS = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
 def image(console: Console, target: str) -> None:
-    """Write the image of measurements to an archive, or push it to a registry."""
+    """Export the image of the probe pods to `target`: an archive file, or a name in a registry."""
 
     def write_archive(file: Path) -> None:
         platform = cluster.local_platform(console)
+        # A bundle holds the images and binaries of one Kubernetes version, including `hello`.
         _, bundle = build.upgrade_bundle(
             platform.docker, versions.DEFAULT, platform.missing, console.say
         )
@@ -48,7 +55,7 @@ def image(console: Console, target: str) -> None:
 
 
 def require_one_cluster(name: str, context: str, kubeconfig: str) -> None:
-    """Raise if the flags choose both one of kubedrill's clusters and another one."""
+    """Raise if the flags select both a kubedrill cluster (--name) and another one (--context)."""
     if name and (context or kubeconfig):
         raise InvalidSpec(
             "--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"]
@@ -67,15 +74,24 @@ def measure(
     watching: Watching | None = None,
     ledger: Ledger | None = None,
 ) -> int:
-    """Measure a cluster while somebody changes it by other means. Return the exit status."""
+    """Measure a cluster while somebody changes it by other means, and return the exit status.
+
+    Args:
+        seconds: the duration as the user typed it, such as '90s' or '10m'.
+        image: the image of the probe pods; '' for `hello`.
+        pull_secret: the name of the Secret with which nodes pull that image.
+        watching: the user's own URLs and Services to measure, with their limits.
+        ledger: receives the outcome, for `--json`.
+    """
+    # A measurement runs as a drill (a failure test) that injects no fault.
     drill = measuring.measurement(measuring.duration(seconds))
     require_one_cluster(name, context, kubeconfig)
     if watching:
-        watching.require_good()
+        watching.require_good()  # raises if one of the user's URLs is already failing
     flags = cluster_flags(name, context, kubeconfig)
     if not (context or kubeconfig):
-        # Reach kubedrill's own cluster through its context, too. Its lock would keep
-        # `invoke upgrade` from changing it during the measurement.
+        # Treat a kubedrill cluster like any other, and use its context. Opening it by name would
+        # lock it, and `invoke upgrade` could then not change it during the measurement.
         context = f"{PREFIX}{name or 'lab'}"
     remote_cluster = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
     run, directory = runner.run(

@@ -1,4 +1,12 @@
-"""Check a cluster that kubedrill did not create: `invoke doctor --context`."""
+"""Check what a cluster that kubedrill did not create allows: `invoke doctor --context`.
+
+The command reports which drills (failure tests) can run in that cluster, or whether it can host the
+nodes of a kubedrill cluster as pods. Each "finding" is one row of the printed table. With `--rbac`,
+it prints the RBAC objects that grant the necessary permissions instead.
+
+`allow` is the value of `--allow`: `api` for drills that only use the API, or `nodes` to include
+drills that break nodes.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +47,11 @@ def examine_host(
     *,
     as_json: bool,
 ) -> int:
-    """Print whether a cluster can run the nodes of another one as pods; return 0 if it can."""
+    """Print whether a cluster can host a kubedrill cluster's nodes as pods; return 0 if it can.
+
+    Args:
+        size: the flags `control_planes` and `workers` of the cluster to be hosted.
+    """
     login = _log_in(context, kubeconfig)
     wanted_spec = load(None, convert_flags(size))
     findings = hosting.examine(login.kubectl, wanted_spec)
@@ -50,7 +62,7 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
         document = json.dumps([asdict(finding) for finding in findings], indent=1)
-        raw(hinted(document) + "\n")
+        raw(hinted(document) + "\n")  # `hinted` adapts suggested commands to the program's name
     else:
         rows = [
             (finding.verdict, stored_words.current(finding.name), finding.found, finding.follows)
@@ -63,15 +75,17 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
 def print_rbac(
     context: str, kubeconfig: str, *, allow: str, user: str, hosting_labs: bool = False
 ) -> None:
-    """Print the objects that give a user the permissions for drills, for `kubectl apply -f -`.
+    """Print the RBAC objects that let a user run drills, for `kubectl apply -f -`.
 
     Args:
-        hosting_labs: print the permissions to run nodes as pods of this cluster instead.
         user: the name by which the API knows the user, or group:NAME; '' for the user of the
             context.
+        hosting_labs: print the permissions to run nodes as pods of this cluster instead.
     """
     rules_by_purpose = {**rights.drills(allow), "optional": rights.OPTIONAL}
     kubectl = None
+    # The cluster is needed to look up the current user, and to tailor the rules for hosting. If the
+    # user is given and the context does not exist, the generic rules are enough.
     if hosting_labs or not user:
         try:
             kubectl = _log_in(context, kubeconfig).kubectl

@@ -1,4 +1,11 @@
-"""Check a runbook before a cluster is made, and say what its run will be like."""
+"""Check the user's runbook before a cluster is created, and describe its run for `--dry`.
+
+A "runbook" is the user's own Ansible playbook or script (`scenario --runbook FILE`). A "drill" runs
+it against a cluster, and measures the downtime. Two drills accept one: `maintenance`, in which the
+runbook may also upgrade Kubernetes (`--upgrade-to`), and `etcd-disaster`, in which it must restore
+etcd from a snapshot. `Work` names the kinds of work, such as a restore, that the runbook is
+expected to contain.
+"""
 
 from __future__ import annotations
 
@@ -30,22 +37,24 @@ from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
 _RESTORING_DRILL = "etcd-disaster"
-# The cluster has no addresses yet. This one is reserved for documentation.
-_ANY_ADDRESS = "192.0.2.1"
+# A placeholder for node addresses, since the cluster does not exist yet. It is from a range that is
+# reserved for documentation.
+_PLACEHOLDER_ADDRESS = "192.0.2.1"
 
 
 def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -> list[str]:
-    """Raise if the runbook cannot run or cannot pass. Return the lines of `--dry` about it."""
+    """Raise if the runbook cannot run or cannot pass. Return the lines that `--dry` prints."""
     runbook = request.runbook
     assert runbook
     if not drills or not all(map(runbook_drills.takes_runbook, drills)):
         what = f"--runbook works only with maintenance and {_RESTORING_DRILL}"
         raise InvalidSpec(what, todo=["name one of these drills alone"])
-    checked_work = _choose_checked_work(runbook, drills)
+    expected_work = _find_expected_work(runbook, drills)
     runbook_files = files.collect(runbook)
     spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
     preparation.require_possible(spec)
     if runbook.upgrade_to:
+        # The target version must be newer than the cluster's, by one minor version at most.
         offer.require_next(spec.kubernetes, runbook.upgrade_to)
 
     file_count = several(len(runbook_files.contents), "file")
@@ -53,10 +62,11 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     for path, reason in runbook_files.left_out.items():
         lines.append(f"  left out: {path} ({reason})")
     try:
-        lines += _load(console, runbook, runbook_files, spec, checked_work)
+        lines += _load(console, runbook, runbook_files, spec, expected_work)
         if runbook.upgrade_to:
-            _warn(console, _offer_upgrade(console, runbook))
+            _warn(console, _fetch_upgrade_version(console, runbook))
     except dry_run.Stopped as step:
+        # In a dry run, the checks stop where they would have to build something. Report that step.
         lines += [
             f"first it would {step.change or 'build the version to upgrade to'}",
             *step.details,
@@ -69,14 +79,16 @@ def _load(
     runbook: Runbook,
     runbook_files: files.RunbookFiles,
     spec: ClusterSpec,
-    checked_work: Sequence[Work],
+    expected_work: Sequence[Work],
 ) -> Sequence[str]:
-    """Load the runbook, print its warnings, and return its notes."""
+    """Load the runbook, print its warnings, and return its notes for `--dry`."""
     try:
-        loaded = loading.load(runbook, runbook_files, _list_nodes(spec), checked_work, console.say)
+        loaded = loading.load(
+            runbook, runbook_files, _build_inventory(spec), expected_work, console.say
+        )
     except (BuildFailed, DaemonUnavailable, MissingPrerequisite) as error:
-        # This host is at fault, and not the runbook. The drill meets that again, and is
-        # inconclusive.
+        # The problem is this host, not the runbook, so only warn. The drill will meet the same
+        # problem, and end as inconclusive.
         _warn(console, [f"the playbook could not be checked yet: {error.what}"])
         return []
     _warn(console, loaded.warnings)
@@ -88,10 +100,14 @@ def _warn(console: Console, warnings: Sequence[str]) -> None:
         console.say(printable(f"warning: {warning}"))
 
 
-def _choose_checked_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequence[Work]:
+def _find_expected_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequence[Work]:
+    """Return the work that the runbook must do. Raise if its flags do not fit the drills.
+
+    A runbook gets the path of the etcd snapshot through the placeholder `{snapshot}`.
+    """
     has_snapshot = placeholders.SNAPSHOT in placeholders.list_used(runbook)
     if any(drill.name == _RESTORING_DRILL for drill in drills):
-        if runbook.upgrade_to or drills[1:]:
+        if runbook.upgrade_to or len(drills) > 1:
             raise InvalidSpec(
                 f"{_RESTORING_DRILL} only restores",
                 todo=["name it alone, and without --upgrade-to"],
@@ -108,13 +124,16 @@ def _choose_checked_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequen
 def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> ClusterSpec:
     """Return the settings of the named cluster, or of the one that the drill will create."""
     if request.cluster:
-        with contextlib.suppress(KubedrillError):  # the drill says why it cannot use that cluster
+        # If the cluster cannot be read, go on: the drill will report that later.
+        with contextlib.suppress(KubedrillError):
             return clusters.attach(clusters.local_platform(console).provider, request.cluster).spec
-    chosen = cluster_settings.parse(request.settings)
-    of_file = {}
+    flag_settings = cluster_settings.parse(request.settings)
+    file_settings = {}
     if request.config:
-        of_file = cluster_settings.read_file(request.config, drill.needs, chosen=chosen)
-    settings = cluster_settings.merge(of_file, chosen)
+        file_settings = cluster_settings.read_file(
+            request.config, drill.needs, chosen=flag_settings
+        )
+    settings = cluster_settings.merge(file_settings, flag_settings)
     has_endpoint = bool(request.endpoint)
     drill = runbook_drills.choose_cluster(
         drill, request.runbook, settings, is_new=True, has_endpoint=has_endpoint
@@ -122,18 +141,19 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
     return spec_loader.load(None, drill.within(settings).needs)
 
 
-def _list_nodes(spec: ClusterSpec) -> list[InventoryNode]:
+def _build_inventory(spec: ClusterSpec) -> list[InventoryNode]:
+    """Return the nodes that the cluster will have, for the runbook's Ansible inventory."""
     nodes = []
     for key in [*spec.node_keys(), *spec.etcd_keys()]:
-        role = key.rpartition("-")[0]
-        nodes.append(InventoryNode(f"{spec.name}-{key}", key, role, _ANY_ADDRESS))
+        role = key.rpartition("-")[0]  # "worker-1" gives "worker"
+        nodes.append(InventoryNode(f"{spec.name}-{key}", key, role, _PLACEHOLDER_ADDRESS))
     return nodes
 
 
-def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
-    """Fetch the version to upgrade to, and say which it is.
+def _fetch_upgrade_version(console: Console, runbook: Runbook) -> list[str]:
+    """Fetch the Kubernetes version to upgrade to, and print its package version.
 
-    Return what may keep it from working here.
+    Return warnings about anything that may keep this version from working here.
     """
     platform = clusters.local_platform(console)
     built, _ = build.upgrade_bundle(

@@ -1,4 +1,9 @@
-"""The commands that move a build between machines: `invoke build --save` and `--load`."""
+"""The commands that move a build between machines: `invoke build --save` and `--load`.
+
+A "build" is what kubedrill needs to create nodes of one Kubernetes version: the node image, the
+cluster's images, and some binaries. Saving it to a file or a registry lets another machine create
+clusters without building anything.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ from kubedrill.terminal.console import Console
 
 
 def require_without(flag: str, other_flags: Mapping[str, object]) -> None:
-    """Raise if one of the other flags is set."""
+    """Raise if `flag` is combined with any of `other_flags`, which maps flag names to values."""
     conflicts = [f"--{name}" for name, value in other_flags.items() if value]
     if conflicts:
         raise InvalidSpec(
@@ -37,15 +42,21 @@ def save(
     """Build what is missing, and save the build to a file or a registry.
 
     Args:
-        extras: first compile everything that is otherwise compiled at first use.
+        kubernetes: the value of `--kubernetes`; None for the default version.
+        source: where the Kubernetes binaries come from: the value of `--source`.
+        target: FILE.tar, or oci://REGISTRY/PATH[:TAG].
+        overwrite: replace the target if it exists.
+        extras: also include the binaries that are otherwise compiled at first use.
     """
     location = saved_location.parse_target(target, _resolve_version(kubernetes))
     docker = cluster.local_platform(console).docker
     saving.require_free(docker, location, overwrite=overwrite)
+    # A dry run stops in this block, and reports the save together with any build that it needs.
     with dry_run.preparing(lambda: (f"save the build to {location}", ())):
         built = host.ensure_built(console, kubernetes, source, extras=extras)
         dry_run.stop_before_change()
     with console.step(f"saving to {location}"):
+        # The pinned location includes the digest of the saved build.
         pinned_location, description = saving.save(
             docker, built, location, console.say, overwrite=overwrite
         )
@@ -54,7 +65,7 @@ def save(
 
 
 def load(console: Console, kubernetes: str | None, origin: str) -> None:
-    """Install a saved build, and print the command that creates a cluster from it."""
+    """Install the saved build at `origin`, and print the command that creates a cluster from it."""
     location = saved_location.parse_origin(origin, _resolve_version(kubernetes))
     with console.step(f"loading {location}"):
         docker = cluster.local_platform(console).docker
@@ -70,6 +81,7 @@ def _resolve_version(kubernetes: str | None) -> str:
 
 
 def _say_contents(console: Console, verb: str, description: Description) -> None:
+    """Print what a build contains and lacks. `verb` is "saved" or "loaded"."""
     console.say(
         f"{verb} Kubernetes {description.kubernetes} for {description.architecture}, "
         f"from {description.source}"

@@ -1,4 +1,16 @@
-"""The command `scenario`: check a request, and run its drills."""
+"""The command `scenario`: validate its flags, and run the requested drills.
+
+A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime. A
+`DrillRequest` holds the flags of the command. All flags are checked here first, because creating a
+cluster takes time. The drills then run in a child process, and a `Ledger` receives their outcomes.
+
+Terms:
+- `request.elsewhere` describes a cluster that kubedrill did not create (`--context`).
+- A "twin" is a new cluster with the settings of a running one (`--like`).
+- A "series" runs one drill several times (`--repeat`), or with several variants (`--compare`).
+- A "runbook" is the user's playbook or script that a drill runs (`--runbook`).
+- The "endpoint" is the load balancer in front of the API servers (`--endpoint`).
+"""
 
 from __future__ import annotations
 
@@ -39,7 +51,8 @@ def run(
     """Run the drills of a request, and return the exit status.
 
     Args:
-        like: the context of a cluster, on whose twin the drills run.
+        everything: whether `--all` was given.
+        like: the kubeconfig context of a cluster; the drills then run on a twin of that cluster.
     """
     request = replace(request, directories=tuple(discovery.folders()), is_dry=dry_run.is_on())
     all_drills = load_drills(request.directories)
@@ -65,7 +78,7 @@ def _check_and_run(
         runbook_plan = runbooks.check(console, request, drills if request.names else [])
         drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
-    runs = 0
+    runs = 0  # the number of runs in a series; 0 without a series
     request = replace(request, fresh=request.fresh or request.config is not None)
     if request.is_series:
         planned = _plan_series(request, drills, all_drills)
@@ -74,7 +87,7 @@ def _check_and_run(
     indexes = ledger.expect([drill.name for drill in drills], runs=runs)
     launch.run_drills(request, ledger, indexes, console)
 
-    if ledger.verdict == outcomes.PLANNED:
+    if ledger.verdict == outcomes.PLANNED:  # a dry run: the child process only made a plan
         change, details = _describe_plan(ledger.outcomes)
         dry_run.stop_before_change(change, [*details, *runbook_plan, *_describe_endpoint(request)])
     if all(outcome.verdict == outcomes.SKIPPED for outcome in ledger.outcomes):
@@ -83,14 +96,18 @@ def _check_and_run(
 
 
 def require_values(flags: Mapping[str, str | None]) -> None:
-    """Raise InvalidSpec for a flag with an empty value, as from a variable that is not set."""
+    """Raise InvalidSpec if a flag has an empty value, as from an unset shell variable."""
     for flag, value in flags.items():
         if value == "":
             raise InvalidSpec(f"{flag} is empty", todo=["give it a value, or leave it out"])
 
 
 def choose_other_cluster(flags: Elsewhere) -> Elsewhere | None:
-    """Return the cluster of `--context`; None if the drills run on clusters of kubedrill's."""
+    """Return `flags` if they select a cluster by context or kubeconfig, else None.
+
+    Raises:
+        InvalidSpec: a flag that applies only to such a cluster is given without `--context`.
+    """
     if flags.context or flags.kubeconfig:
         return flags
     for name, value in asdict(flags).items():
@@ -101,7 +118,7 @@ def choose_other_cluster(flags: Elsewhere) -> Elsewhere | None:
 
 
 def with_provider(settings: Sequence[str], provider: str) -> tuple[str, ...]:
-    """Return the words of `--setting`, with one more for `--provider`."""
+    """Return the values of `--setting`, extended by `provider=...` if `--provider` is given."""
     if not provider:
         return tuple(settings)
     if any(cluster_settings.path_of(pair) == ["provider"] for pair in settings):
@@ -130,7 +147,7 @@ def _check_cluster_flags(
     request: DrillRequest,
     drills: Sequence[Scenario],
 ) -> None:
-    """Raise unless the flags that choose or describe a cluster go together."""
+    """Raise if the flags that select or describe a cluster conflict with each other."""
     flag_settings = cluster_settings.parse(request.settings)
     file_settings = _check_config(console, request, drills[0]) if request.config else {}
     if not request.cluster and not request.elsewhere:
@@ -148,6 +165,7 @@ def _check_cluster_flags(
         if request.delete_emptydir_data:
             todo = ["leave out --delete-emptydir-data"]
             raise InvalidSpec("with --context, a drain evicts only the drill's own pods", todo=todo)
+        # Raise if a drill is not safe on a shared cluster, or needs more than --allow permits.
         require_shared(drills, request.elsewhere.allow)
         request.elsewhere.check(request.watching)
     if request.cluster and request.fresh and not request.checkpoint:
@@ -159,7 +177,7 @@ def _check_cluster_flags(
 
 
 def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> dict[str, Any]:
-    """Return the settings in the file of `--config`, and say what is left out of it."""
+    """Return the settings in the file of `--config`, and print which of its keys are ignored."""
     assert request.config
     if request.cluster or request.checkpoint or request.elsewhere:
         todo = ["leave out --name and --context"]
@@ -170,11 +188,13 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> d
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
     flag_settings = cluster_settings.parse(request.settings)
+    # `lenient` drops the settings that the drill only prefers, so that the file can override them.
     return cluster_settings.read_file(path, drill.lenient().needs, console.say, flag_settings)
 
 
 def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
-    """Raise if the settings name a network plugin that the drill's cluster could not get."""
+    """Raise if the settings name a network plugin that cannot be installed in the cluster."""
+    # A user-supplied plugin is a mapping; a built-in one is a string.
     if isinstance(settings.get("network"), Mapping):
         from kubedrill.clusters.network_plugin.sources import PluginSource
 
@@ -188,7 +208,7 @@ def _check_drill_flags(
     request: DrillRequest,
     all_drills: Sequence[Scenario],
 ) -> None:
-    """Raise unless the drills can take the user's load balancer, checkpoint and URLs."""
+    """Raise if the values of --endpoint, --fault, --from-checkpoint or --url cannot be used."""
     named_drills = [drill for drill in all_drills if drill.name in request.names]
     if request.endpoint:
         endpoints.check(request.endpoint, named_drills, all_drills, request.settings)
@@ -198,7 +218,7 @@ def _check_drill_flags(
         endpoints.check_fault(request.fault, request.names, setups)
     if request.checkpoint:
         operations.require_checkpoint(console, request.checkpoint, request.cluster)
-    request.watching.require_good()
+    request.watching.require_good()  # raises if one of the user's URLs is already failing
 
 
 def _plan_series(
@@ -206,6 +226,7 @@ def _plan_series(
     drills: Sequence[Scenario],
     all_drills: Sequence[Scenario],
 ) -> series.RunSeries:
+    """Return the runs of `--repeat` and `--compare`. Raise if one of them could not run."""
     planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
     cluster_flags = {
         "--name": request.cluster,
@@ -218,7 +239,7 @@ def _plan_series(
 
 
 def _describe_plan(planned: Sequence[DrillOutcome]) -> tuple[str, list[str]]:
-    """Return the end of 'this would ...' for all drills, and further lines."""
+    """Describe a dry run: the words that complete 'this would ...', and lines with details."""
     if len(planned) == 1:
         return planned[0].reason, list(planned[0].notes)
     lines = []
@@ -234,7 +255,7 @@ def _describe_plan(planned: Sequence[DrillOutcome]) -> tuple[str, list[str]]:
 
 
 def _describe_endpoint(request: DrillRequest) -> list[str]:
-    """Return what the cluster would get of the user's load balancer."""
+    """Return the lines of a dry run that describe the load balancer of `--endpoint`."""
     if request.endpoint or request.fault:
         return endpoints.describe(request.endpoint or "default")
     return []

@@ -1,4 +1,9 @@
-"""Check `scenario --repeat` and `--compare` before the first run: the last may begin in hours."""
+"""Validate `scenario --repeat` and `--compare` before the first run begins.
+
+These flags run one drill (a failure test) as a "series" of runs. `--compare KEY=A,B` gives the
+series one "variant" of the cluster's settings for each value. A series may take hours, so every
+variant is checked in advance.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,14 @@ from kubedrill.scenario.request import DrillRequest
 
 
 def require_commas(compare: str, names: Sequence[str], drill_names: Sequence[str]) -> None:
-    """Raise InvalidSpec if a space has cut values off `--compare`. They look like drills."""
+    """Raise InvalidSpec if the values of `--compare` seem to be separated by spaces.
+
+    In `scenario drain --compare KEY=A B`, the value B arrives as the name of a drill.
+
+    Args:
+        names: the drills that the user named.
+        drill_names: all drills that exist.
+    """
     unknown_names = [name for name in names if name not in drill_names]
     if unknown_names and len(unknown_names) < len(names):
         raise InvalidSpec(
@@ -23,7 +35,12 @@ def require_commas(compare: str, names: Sequence[str], drill_names: Sequence[str
 
 
 def require_unchanged_clusters(series: RunSeries, drill: Scenario, request: DrillRequest) -> None:
-    """Raise InvalidSpec if the runs of a drill without an undo would share or pile up clusters."""
+    """Raise InvalidSpec unless each run of a drill that cannot be undone gets a clean cluster.
+
+    A drill that runs the user's runbook (a playbook or script) changes its cluster for good. Its
+    runs cannot share a cluster, and keeping their clusters would pile them up.
+    """
+    # There is no problem if a checkpoint is restored before each run, or if there is only one run.
     if not drill.runbook or request.checkpoint or len(series.list_turns()) == 1:
         return
     if request.cluster:
@@ -62,8 +79,9 @@ def check(
             todo=[f"leave out {given_flags[0]}"],
         )
     for variant in series.variants:
-        if variant.endpoint:
+        if variant.endpoint:  # the variant has its own load balancer for the API
             endpoint.check(variant.endpoint, drills, all_drills, variant.settings)
+    # Give the drill enough nodes for every variant.
     drill = series.widen(drills[0])
     for variant in series.variants:
         settings = cluster_settings.parse(variant.settings)

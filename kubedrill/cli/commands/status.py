@@ -1,4 +1,9 @@
-"""The command `status`. Scripts poll it, so it imports as little as it can."""
+"""The command `status`: print each cluster with its nodes, its problems, and how to fix them.
+
+Scripts poll this command, so the module imports as little as it can. A "lab" is a course exercise
+in which a learner repairs a cluster that was broken on purpose. A "drill" is a failure test; if it
+is killed, it may leave faults behind.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +21,9 @@ from kubedrill.terminal.program_name import hinted
 
 
 def status(console: Console, name: str | None, *, as_json: bool) -> int:
-    """Print clusters and their nodes; return 0 if all are healthy, else 1."""
-    # pydantic would read the metadata of every installed package to look for plugins.
+    """Print the cluster `name`, or all clusters; return 0 if all are healthy, else 1."""
+    # Save start-up time: pydantic would read the metadata of every installed package to look for
+    # plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     platform = cluster.local_platform(console)
     platform.provider.check()
@@ -29,6 +35,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
             named_cluster = cluster.attach(platform.provider, cluster_name)
             reports.append(_read_status(named_cluster))
         except KubedrillError as error:
+            # When listing all clusters, print the error and go on with the next cluster.
             if name:
                 raise
             fail(error)
@@ -37,6 +44,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     statuses = [status for status, _ in reports]
     if as_json:
         document = json.dumps([asdict(status) for status in statuses], indent=1)
+        # `hinted` adapts the commands suggested in the text to the program's name.
         raw(hinted(document, keep_names=True) + "\n")
     elif not cluster_names:
         console.line("there is no cluster; create one with: invoke up")
@@ -48,8 +56,9 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
 
 
 def _read_status(named_cluster: Cluster) -> tuple[ClusterStatus, list[str]]:
-    """Return the state of a cluster, and its Services that never get an address."""
+    """Return the state of a cluster, and its LoadBalancer Services that will get no address."""
     pending_services: list[str] = []
+    # The callback runs with an API client, if the API responds.
     status = cluster_status(
         named_cluster, lambda api: pending_services.extend(without_address(named_cluster, api))
     )
@@ -66,6 +75,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
             console.line(
                 f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}"
             )
+    # During a lab, advice on repairs would give away the solution.
     if fault_journals.has_lab(status.name):
         console.line(
             f"a lab is open here, for you to repair: invoke course --check --name {status.name}"
@@ -73,7 +83,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
     else:
         for line in _list_next_steps(status):
             console.line(line)
-    for claim in status.lost_claims:
+    for claim in status.lost_claims:  # PersistentVolumeClaims whose data is gone
         console.line("\n".join(claim.lines()))
     if status.plugin:
         console.line(
@@ -81,9 +91,9 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
         )
     elif status.plugin_problem:
         console.line(status.plugin_problem)
-    if status.waits:
+    if status.waits:  # what the user must install before pods can run
         console.line(status.waits)
-    if status.hollow:
+    if status.hollow:  # the number of simulated nodes
         console.line(status.of_hollow)
     if pending_services:
         console.line(f"without an address: {', '.join(pending_services)}")
@@ -91,7 +101,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
 
 
 def _print_nodes(console: Console, status: ClusterStatus) -> None:
-    # Each column is named as the field that it shows.
+    # Each column has the name of the node's attribute that it shows.
     columns = ["role", "state", "address", "kubernetes"]
     if any(node.zone for node in status.nodes):
         columns.append("zone")
@@ -103,10 +113,10 @@ def _print_nodes(console: Console, status: ClusterStatus) -> None:
 
 
 def _list_next_steps(status: ClusterStatus) -> list[str]:
-    """Return what is wrong beyond the table of nodes, and the commands that help."""
+    """Return lines on problems that the table of nodes omits, and commands that fix them."""
     lines = [f"`kubeadm reset` ran on {name}" for name in status.reset]
     unregistered = []
-    if status.api == ANSWERS:
+    if status.api == ANSWERS:  # the API responds, so a node of unknown state is not registered
         running = [node for node in status.nodes if node.state == "running"]
         unregistered = [node.name for node in running if node.kubernetes == "unknown"]
     lines += [f"{name} has no Node object" for name in unregistered if name not in status.reset]
@@ -114,7 +124,9 @@ def _list_next_steps(status: ClusterStatus) -> list[str]:
         lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(status.name, name)}")
     if status.left_faults:
         return [*lines, *fault_journals.describe_left(status.name, status.left_faults)]
-    if "invoke " in status.kubernetes:  # an interrupted command must go on first
+    # After an interrupted command, such as an upgrade, these fields already name the command that
+    # continues it. Do not advise another one.
+    if "invoke " in status.kubernetes:
         return lines
     if status.reset or unregistered:
         lines.append(f"repair the cluster: invoke up --name {status.name}")

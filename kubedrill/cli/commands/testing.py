@@ -1,4 +1,9 @@
-"""The task that runs this repository's tests."""
+"""The command `test`: run kubedrill's own tests with pytest, in a checkout.
+
+Unit tests run in parallel. Tests on real clusters run one after another, after the node image is
+built. A "drill" is one of kubedrill's failure tests. A "slice" is the selection of tests for one CI
+run: the main tests, and a rotating part of the others.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +20,12 @@ from kubedrill.images import build as building
 from kubedrill.system import dry_run, paths, shell
 from kubedrill.terminal.console import Console
 
-# The test that examines the drill of a plain `invoke test` in depth. Each CI run requires it.
+# The pytest ID of the thorough test of the drill that `invoke test` runs without flags. Every CI
+# run must include it.
 FIRST_DRILLS = ("cluster/drills/test_drills.py::test_the_drill_passes[ha-failover]",)
 # pytest's exit status if no test matches.
 _NO_TESTS = 5
-# Processors of emulated hosts: tests/host/processors.py.
+# The CPU architectures that can be emulated; see tests/host/processors.py.
 _PROCESSORS = ("amd64", "arm64")
 
 
@@ -33,12 +39,17 @@ def test(
     turn: str | None = None,  # noqa: PT028
     more: bool = False,  # noqa: PT028
 ) -> int:
-    """Run the unit tests in parallel, then build, and run tests on real clusters one after another.
+    """Run the unit tests, and then the tests on real clusters.
 
-    Without any flag, the only test on a cluster is one drill (first_tests.py).
+    Without any flag, the only test on a cluster is one drill; see first_tests.py.
 
     Args:
-        turn: the value of `--slice`.
+        unit: run only the unit tests.
+        everything: also run the slow tests.
+        vagrant: run only the tests in VMs.
+        keyword: run only the tests that match, as with pytest's -k.
+        turn: the number of the slice to run; None for no slice.
+        more: run all tests except the slow ones.
 
     Returns:
         pytest's exit status.
@@ -58,6 +69,7 @@ def test(
             "pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"]
         )
     if not (unit or more or everything or vagrant or keyword or is_slice):
+        # A dry run reports what would have to be installed first, and stops here.
         if dry_run.is_on():
             with dry_run.preparing():
                 host.set_up_containers()
@@ -78,9 +90,9 @@ def test(
         unit_status = _run_pytest(tests / "unit", *first_tests.in_parallel(), *arguments)
     if unit or unit_status not in (0, _NO_TESTS):
         return unit_status
-    host.build(console, None, building.AUTO, box=vagrant)
+    host.build(console, kubernetes=None, source=building.AUTO, box=vagrant)
     if is_slice:
-        # The plan chooses the tests, whatever their marks.
+        # The slice alone selects the tests, so drop the filter by marks.
         arguments = [*keyword_options, f"--slice={turn}"]
     cluster_status = _run_pytest(tests, f"--ignore={tests / 'unit'}", *arguments)
     if cluster_status == _NO_TESTS:  # a keyword may match only unit tests
@@ -89,12 +101,13 @@ def test(
 
 
 def in_emulated_host(processor: str, keyword: str, other_flags: Mapping[str, bool]) -> int:
-    """Run the checks of tests/host, and return pytest's exit status.
+    """Run the tests in tests/host on an emulated machine, and return pytest's exit status.
 
-    These checks install and build what they need.
+    These tests install and build what they need themselves.
 
     Args:
-        other_flags: whether each flag that chooses other tests was given.
+        processor: the CPU architecture to emulate.
+        other_flags: for each flag that selects other tests, whether it was given.
     """
     if processor not in _PROCESSORS:
         raise InvalidSpec(

@@ -1,5 +1,5 @@
-"""Shell completion.
+"""Tab completion for bash, zsh and fish.
 
-A script of `scripts` passes the command line to `candidates`, which finds the flag or argument at
-the cursor. `values` knows what that one takes.
+`scripts` holds the shell scripts, which pass the command line to kubedrill. `candidates` finds the
+flag or argument at the cursor, and `values` lists the values that it accepts.
 """

@@ -1,4 +1,9 @@
-"""Find the words that may stand at the cursor of a command line."""
+"""Tab completion: find the commands, flags or values that may stand at the cursor.
+
+Two kinds of shell scripts call this module: kubedrill's own (see `scripts.py`), and those of
+Invoke, the task runner on which the command line is built. A "task" is a command. One line may hold
+several commands, and a user's tasks.py may add tasks that kubedrill does not complete.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +20,10 @@ from kubedrill.cli.completion.scripts import SCRIPTS
 from kubedrill.cli.task import CommandTask, MayNameCluster, TakesCommand
 
 _Tasks = Mapping[str, Task[Any]]
-_FLAGS_OF_ALL = ("--dry", "--dry-run", "--help")
-_FLAGS_OF_PROGRAM = (*_FLAGS_OF_ALL, "--list", "--print-completion-script", "--version")
-# Marks the cursor, so that an empty last word survives the split. No command line contains it.
+_COMMON_FLAGS = ("--dry", "--dry-run", "--help")
+_TOP_LEVEL_FLAGS = (*_COMMON_FLAGS, "--list", "--print-completion-script", "--version")
+# Appended to the line to mark the cursor, so that an empty last word survives the split. No real
+# command line contains this character.
 _CURSOR = "\0"
 
 
@@ -29,7 +35,10 @@ class Candidates(NamedTuple):
 
 
 def respond_to_script(line: str, tasks: _Tasks) -> str:
-    """Return the output for a script of `scripts`, given the line up to the cursor."""
+    """Return the output for kubedrill's own completion script, given the line up to the cursor.
+
+    The first line of the output says whether the shell should also offer files.
+    """
     *finished, current = _split(line + _CURSOR)
     candidates = find_candidates(finished[1:], current.removesuffix(_CURSOR), tasks) or Candidates()
     kind = "files" if candidates.has_files else "words"
@@ -37,12 +46,12 @@ def respond_to_script(line: str, tasks: _Tasks) -> str:
 
 
 def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
-    """Return the output for Invoke's own scripts, or None to leave a user's task to Invoke.
+    """Return the output for Invoke's completion scripts; None to let Invoke complete a user's task.
 
-    Those scripts do not say whether the last word is finished. It counts as unfinished if it only
-    begins a candidate.
+    These scripts do not say whether the cursor is still in the last word. The word counts as
+    unfinished if it is a prefix of a candidate without being a candidate itself.
     """
-    words = _split(line)[1:]
+    words = _split(line)[1:]  # without the program's name
     if words:
         candidates = find_candidates(words[:-1], words[-1], tasks)
         if candidates is None:
@@ -51,6 +60,7 @@ def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
             return "".join(f"{word}\n" for word in candidates.words)
         if candidates.has_files and not candidates.words:
             return ""  # bash and zsh then offer files
+    # The last word is finished, so complete the next one.
     candidates = find_candidates(words, "", tasks)
     return None if candidates is None else "".join(f"{word}\n" for word in candidates.words)
 
@@ -75,7 +85,7 @@ def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Can
     elif finished and finished[-1] == "--print-completion-script":
         candidates = Candidates(list(SCRIPTS))
     else:
-        candidates = Candidates(_FLAGS_OF_PROGRAM if current.startswith("-") else list(tasks))
+        candidates = Candidates(_TOP_LEVEL_FLAGS if current.startswith("-") else list(tasks))
     fitting = {word for word in candidates.words if word.startswith(current)}
     return Candidates(sorted(fitting), candidates.has_files)
 
@@ -91,26 +101,29 @@ def _split(line: str) -> list[str]:
 
 
 class _CommandLine:
-    """The words of one command, as far as they are typed."""
+    """Parser state for one command: which arguments it has got, and what it expects next."""
 
     def __init__(self, task: CommandTask) -> None:
         self._task = task
         self._context = ParserContext(args=task.get_arguments())
         required = [name for name in task.positional if name not in task.iterable]
+        # `task.word` names the command's optional positional argument, if it has one.
         names = [task.word] if task.word else required
-        # The arguments that words without a flag still fill.
+        # The positional arguments that have no value yet.
         self._missing: list[Argument] = [self._context.args[name] for name in names]
         # The flag whose value comes next.
         self._open_flag: Argument | None = None
+        # The value of --name. Names of nodes and checkpoints are looked up in this cluster.
         self._cluster = ""
-        # The rest of the line is for another program, as in `exec`.
-        self._is_foreign = False
+        # Whether the rest of the line is a command for another program, as in `exec`.
+        self._in_foreign_command = False
 
     def may_end(self) -> bool:
-        """Return whether the name of a command would begin that command here."""
-        # A drill or a lesson may be named like a command, as `upgrade` is.
+        """Return whether a command's name at this position would begin a new command."""
+        # If a positional argument is expected, the word is its value. For example, `upgrade` is
+        # both a command and a valid argument of `scenario`.
         takes_word = bool(self._missing) and not isinstance(self._task, MayNameCluster)
-        return not (self._open_flag or self._is_foreign or takes_word)
+        return not (self._open_flag or self._in_foreign_command or takes_word)
 
     def add(self, word: str) -> None:
         """Read one more finished word."""
@@ -128,11 +141,11 @@ class _CommandLine:
                 self._open_flag = argument
         elif self._missing:
             self._fill(self._missing[0], word)
-            self._is_foreign = isinstance(self._task, TakesCommand) and not self._missing
+            self._in_foreign_command = isinstance(self._task, TakesCommand) and not self._missing
 
     def complete(self, current: str, tasks: _Tasks) -> Candidates:
         """Return all candidates for the next word."""
-        if self._is_foreign:
+        if self._in_foreign_command:
             return Candidates()
         if self._open_flag:
             return self._list_values(self._open_flag)
@@ -144,10 +157,11 @@ class _CommandLine:
             return Candidates(self._list_flags())
         if self._missing:
             return self._list_values(self._missing[0])
-        # Another command may follow, but few lines have one.
+        # Few lines have a second command, so offer commands only after the user has typed a letter.
         return Candidates(list(tasks) if current else self._list_flags())
 
     def _fill(self, argument: Argument, value: str) -> None:
+        """Record that an argument has got a value."""
         if argument.name == "name":
             self._cluster = value
         if argument in self._missing and argument.kind is not list:
@@ -162,4 +176,4 @@ class _CommandLine:
         arguments = self._context.args.values()
         # A switch that is on by default is offered as --no-open.
         flags = [to_flag(flag.names[0]) for flag in arguments if flag.default is not True]
-        return [*flags, *self._context.inverse_flags, *_FLAGS_OF_ALL]
+        return [*flags, *self._context.inverse_flags, *_COMMON_FLAGS]

@@ -1,7 +1,12 @@
-"""The values that a flag or an argument takes. Each source imports late, and runs no user's code.
+"""Tab completion: list the values that a flag or a positional argument accepts.
 
-The word in a command's `values=` is enough for choices (`en|zh`) and paths (`FILE`). All other
-values need an entry in `_SOURCES`.
+Each command declares a placeholder for the value of a flag, which its help shows. A lowercase
+placeholder lists the choices (`en|zh`), and one such as `FILE` means a path. All other values come
+from a "source": a function in `_SOURCES`, such as the one that lists the existing clusters.
+
+Completion must be fast and safe, so each source imports its modules late, and none runs a user's
+code. "Drills" are the failure tests of the command `scenario`, and "events" the failures of
+`rehearse`.
 """
 
 from __future__ import annotations
@@ -20,14 +25,15 @@ from kubedrill.cli.drill_themes import THEMES
 from kubedrill.cli.task import CommandTask
 from kubedrill.errors import KubedrillError
 
-# Returns the values, given the cluster that the line names; '' if it names none.
+# A source gets the cluster that the line names ('' for none), and returns the values.
 _Source = Callable[[str], Iterable[str]]
 
 _PACKAGE = Path(kubedrill.__file__).parent
-_PATH_WORDS = {"DIR", "DIRECTORY", "FILE", "OLD", "PATH", "TARGET"}
-# Invoke's script for bash expands each candidate, so no other name is ever offered.
+_PATH_PLACEHOLDERS = {"DIR", "DIRECTORY", "FILE", "OLD", "PATH", "TARGET"}
+# Only names of this form are offered. Invoke's bash script expands each candidate, so special
+# characters would be unsafe.
 _PLAIN_NAME = re.compile(r"\w[\w.+-]*")
-# Seconds after which the shell gets no values, as when Docker hangs.
+# Seconds to wait for a source, which may hang if Docker does.
 _TIMEOUT = 3.0
 
 
@@ -35,7 +41,7 @@ def takes_path(task: CommandTask, parameter: str) -> bool:
     """Return whether a parameter may name a file or a directory."""
     words = task.declaration.values.get(parameter, "").split("|")
     takes_archive = parameter == "image" and task.typed_name in ("load", "rehearse")
-    return takes_archive or not _PATH_WORDS.isdisjoint(words)
+    return takes_archive or not _PATH_PLACEHOLDERS.isdisjoint(words)
 
 
 def list_values(task: CommandTask, parameter: str, cluster: str) -> list[str]:
@@ -59,7 +65,10 @@ def list_values(task: CommandTask, parameter: str, cluster: str) -> list[str]:
 
 
 def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
-    """Return the functions of a file that have a decorator, each with the decorator's call."""
+    """Return the functions of a file that have a decorator, each with the decorator's call.
+
+    The file is parsed, not imported, so none of its code runs.
+    """
     try:
         statements = ast.parse(file.read_bytes()).body
     except (OSError, SyntaxError, ValueError):
@@ -75,6 +84,7 @@ def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
 
 
 def _list_drills(_: str) -> list[str]:
+    """Return the built-in drills, and the user's drills in the directory ./scenarios."""
     names: list[str] = []
     for drills in THEMES.values():
         names += drills
@@ -103,6 +113,7 @@ def _list_clusters(_: str) -> list[str]:
 
 
 def _choose_cluster(typed_cluster: str) -> str:
+    """Return the cluster that the line names, or else the one that the command would use."""
     return typed_cluster or default_cluster.choose(DefaultCluster.ONLY_ONE) or ""
 
 
@@ -168,7 +179,7 @@ def _list_severities(_: str) -> list[str]:
     return [*findings.SEVERITIES, "never"]
 
 
-# By the name of a parameter. A command's name in front limits an entry to that command.
+# The source of each parameter. A key "COMMAND PARAMETER" applies only to that command.
 _SOURCES: dict[str, _Source] = {
     "checkpoint remove": _list_checkpoints,
     "component": _list_components,

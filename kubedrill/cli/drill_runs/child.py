@@ -1,7 +1,9 @@
-"""The process that runs the drills of one request. `launch.py` starts it.
+"""The child process that runs drills for a command such as `scenario`. `launch.py` starts it.
 
-It replies with the outcome of each drill. Its exit status says only whether it came to its end: 0
-if it did, 2 if it was interrupted, and 1 if pytest broke off.
+A drill is a test that breaks a cluster and measures the downtime. The process receives a
+`DrillRequest` from its parent through a pipe, runs the drills with pytest, and sends back the
+outcome of each. Its exit status does not tell whether the drills passed: it is 0 if pytest ran to
+the end, 1 if pytest aborted, and 2 after an interruption.
 """
 
 from __future__ import annotations
@@ -18,23 +20,29 @@ from kubedrill.terminal import command_line
 if TYPE_CHECKING:
     from kubedrill.scenario.request import DrillRequest
 
-_BROKE_OFF = 1
-_INTERRUPTED = 2
+_EXIT_ABORTED = 1
+_EXIT_INTERRUPTED = 2
 
 
 def main() -> int:
     """Run the drills that the parent asks for, and return the exit status."""
+    # Inside this block, SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does.
     with endings.heeded():
         try:
-            locks.serve_parent()
+            locks.serve_parent()  # cluster locks will name the parent process, too
             parent = Parent()
             return run(parent.receive_request(), parent.reply)
         except KeyboardInterrupt:
-            return _INTERRUPTED
+            return _EXIT_INTERRUPTED
 
 
 def run(request: object, reply: Callable[[object], None]) -> int:
-    """Run drills through pytest, which also loads a user's conftest.py."""
+    """Run drills through pytest, which also loads a user's conftest.py; return the exit status.
+
+    Args:
+        request: the `DrillRequest` that the parent sent.
+        reply: sends an object, such as the outcome of a drill, to the parent.
+    """
     # Imported late, so that a signal during these imports already ends the process quietly.
     import pytest
 
@@ -42,23 +50,24 @@ def run(request: object, reply: Callable[[object], None]) -> int:
     from kubedrill.scenario.request import DrillRequest
 
     assert isinstance(request, DrillRequest)
-    command_line.remember(request.command_line)
+    command_line.remember(request.command_line)  # for messages that repeat the user's command
     session = CommandSession(request, reply)
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():
-        pytest.main(_list_arguments(request), plugins=[session])
+        pytest.main(_list_pytest_arguments(request), plugins=[session])
     if session.is_interrupted:
-        return _INTERRUPTED
-    return 0 if session.has_finished else _BROKE_OFF
+        return _EXIT_INTERRUPTED
+    return 0 if session.has_finished else _EXIT_ABORTED
 
 
-def _list_arguments(request: DrillRequest) -> list[str]:
+def _list_pytest_arguments(request: DrillRequest) -> list[str]:
     return [
         "--capture=no",
-        # A file of drills may be named like a module that is imported already.
+        # Avoid name clashes: a file of drills may have the name of a module that is already
+        # imported.
         "--import-mode=importlib",
         # The root directory may belong to another user, so pytest must not write its cache there.
         "-pno:cacheprovider",
-        # These are options for the user's own tests, from a pytest.ini or a pyproject.toml.
+        # Ignore `addopts` in a pytest.ini or pyproject.toml: it is meant for the user's own tests.
         "--override-ini=addopts=",
         f"--rootdir={paths.repository()}",
         *map(str, request.directories),

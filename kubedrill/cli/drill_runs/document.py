@@ -1,4 +1,10 @@
-"""Print the result of a command as one JSON document: `--json`. Imports nothing slow."""
+"""Print the result of `scenario`, `rehearse`, `measure` or `matrix --run` as JSON: `--json`.
+
+These commands run drills: tests that break a cluster and measure the downtime. A `Ledger` collects
+the outcome of each drill. With `--json`, standard output holds exactly one JSON document, even
+after an error, an interruption or a dry run. A dry run ends with the exception `dry_run.Stopped`,
+which carries the plan. This module imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +24,15 @@ from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import raw
 from kubedrill.terminal.program_name import hinted
 
+# The version of the JSON format.
 SCHEMA = 1
 
 
 @contextlib.contextmanager
 def reporting(command: str, *, as_json: bool) -> Iterator[Ledger]:
-    """Yield the ledger of a command. With `as_json`, print the document, however the block ends.
+    """Yield a new ledger. With `as_json`, print the document however the block ends.
 
-    All other output of the block goes to standard error then.
+    In that case, all other output of the block goes to standard error.
     """
     ledger = Ledger()
     if not as_json:
@@ -47,7 +54,13 @@ def reporting(command: str, *, as_json: bool) -> Iterator[Ledger]:
 
 
 def print_refusal(words: Sequence[str], message: str) -> None:
-    """Print the document for a command line that cannot be parsed, if its command has one."""
+    """Print the document for a command line that cannot be parsed, if its command has one.
+
+    Args:
+        words: the command line, starting with the name of the command.
+        message: the parser's error: "kubedrill: PROBLEM", then a line "  -> ADVICE" for each
+            advice.
+    """
     command = words[0]
     if command in ("scenario", "rehearse", "measure") or (command == "matrix" and "--run" in words):
         problem, *advice = message.removeprefix("kubedrill: ").split("\n  -> ")
@@ -70,12 +83,12 @@ def print_document(command: str, ledger: Ledger, ending: BaseException | None) -
     if ledger.comparison:
         document["comparison"] = _read_json(ledger.comparison)
     if isinstance(ending, dry_run.Stopped):
-        document["plan"] = _as_typed([ending.change, *ending.details])
+        document["plan"] = _adapt_commands([ending.change, *ending.details])
     raw(json.dumps(document, indent=1) + "\n")
 
 
 def _choose_result(ledger: Ledger, ending: BaseException | None, *, has_error: bool) -> str:
-    """Return the result of the command. An error never hides an interruption or a failed drill."""
+    """Return the overall result. An interruption or a failed drill outranks an error."""
     if isinstance(ending, dry_run.Stopped):
         return outcomes.PLANNED
     if isinstance(ending, KeyboardInterrupt):
@@ -86,7 +99,7 @@ def _choose_result(ledger: Ledger, ending: BaseException | None, *, has_error: b
 
 
 def _describe_error(ledger: Ledger, ending: BaseException | None) -> dict[str, Any] | None:
-    """Return the error of the command, or else that of its first drill with one."""
+    """Return the command's own error, or else the first error of a drill; None without any."""
     if isinstance(ending, KubedrillError):
         return _build_error(ending.what, ending.evidence, ending.todo)
     if isinstance(ending, Exception):
@@ -103,11 +116,15 @@ def _build_error(
     evidence: Sequence[str] = (),
     todo: Sequence[str] = (),
 ) -> dict[str, Any]:
-    return {"message": hinted(message), "evidence": _as_typed(evidence), "advice": _as_typed(todo)}
+    return {
+        "message": hinted(message),
+        "evidence": _adapt_commands(evidence),
+        "advice": _adapt_commands(todo),
+    }
 
 
-def _as_typed(lines: Sequence[str]) -> list[str]:
-    """Return lines in which each command begins with the program that the user has typed."""
+def _adapt_commands(lines: Sequence[str]) -> list[str]:
+    """Adapt the commands suggested in lines to the program the user ran: invoke or kubedrill."""
     return [hinted(line, keep_names=True) for line in lines]
 
 
@@ -130,7 +147,7 @@ def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
 
 
 def _read_json(file: Path) -> object:
-    """Return the content of a file; None if it has vanished during a long night."""
+    """Return the parsed content of a JSON file; None if it was deleted during a long run."""
     try:
         return json.loads(file.read_text())
     except FileNotFoundError:

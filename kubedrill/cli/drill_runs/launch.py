@@ -1,4 +1,9 @@
-"""Start the process that runs drills, and enter what it reports in a ledger."""
+"""Start the child process that runs drills, and record the outcomes that it reports.
+
+A drill is a test that breaks a cluster and measures the downtime. The `Ledger` lists the outcomes
+of all drills of one command; each begins as "not run". The child sends an outcome whenever a drill
+begins or ends. If the child dies, its unfinished drills are recorded as errors.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
-_CHILD = "kubedrill.cli.drill_runs.child"
+_CHILD_MODULE = "kubedrill.cli.drill_runs.child"
 
 
 def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: Console) -> None:
@@ -25,29 +30,35 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
     index_by_run = {_identify(ledger.outcomes[index]): index for index in indexes}
 
     def record_reply(reply: object) -> None:
+        # A path is the JSON file with the results of --repeat or --compare.
         if isinstance(reply, Path):
             ledger.comparison = reply
         elif isinstance(reply, DrillOutcome) and _identify(reply) in index_by_run:
             ledger.update(index_by_run[_identify(reply)], reply)
 
-    # Settings for the user's own tests, such as PYTEST_ADDOPTS, must not steer a drill.
+    # Settings for the user's own tests, such as PYTEST_ADDOPTS, must not affect a drill.
     environment = dict(os.environ)
     for name in os.environ:
         if name.startswith("PYTEST_"):
             del environment[name]
-    ending = shell.tied([sys.executable, "-m", _CHILD], request, record_reply, env=environment)
+    # `tied` sends the request, calls `record_reply` for each reply, and waits for the child's exit.
+    child_exit = shell.tied(
+        [sys.executable, "-m", _CHILD_MODULE], request, record_reply, env=environment
+    )
 
-    if ending.status < 0 and not ending.interrupted:
-        reason = f"signal {-ending.status} ended the drills"
+    # A negative status is the number of the signal that killed the child.
+    if child_exit.status < 0 and not child_exit.interrupted:
+        reason = f"signal {-child_exit.status} ended the drills"
         console.line(f"{reason}; undo the faults that they left: invoke heal")
         console.line("their cluster may remain; to see it: invoke status")
         ledger.close_open(indexes, outcomes.ERROR, reason)
-    elif ending.interrupted or ending.status == outcomes.EXIT_STATUS[outcomes.INTERRUPTED]:
+    elif child_exit.interrupted or child_exit.status == outcomes.EXIT_STATUS[outcomes.INTERRUPTED]:
         ledger.is_interrupted = True
-    elif ending.status:
-        reason = f"the process of the drills ended with status {ending.status}"
+    elif child_exit.status:
+        reason = f"the process of the drills ended with status {child_exit.status}"
         ledger.close_open(indexes, outcomes.ERROR, reason)
 
 
 def _identify(outcome: DrillOutcome) -> tuple[str, int]:
+    """Return the key of an outcome: a drill may run several times, with different numbers."""
     return outcome.drill, outcome.run_number

@@ -1,4 +1,9 @@
-"""The outcome of each drill that a command was asked for, kept up to date as JUnit."""
+"""Keep track of the outcome of each drill that a command was asked to run.
+
+A drill is a test that breaks a cluster and measures the downtime. Its `DrillOutcome` has a
+"verdict", such as passed, failed or not run. The `Ledger` is the list of these outcomes; the
+command's exit status and its `--json` output are computed from it.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +22,15 @@ if TYPE_CHECKING:
 
 
 class Ledger:
-    """All outcomes of one command.
+    """The outcomes of all drills of one command.
 
-    A run with a report has its own junit.xml. All other drills are in one more such file, which is
-    written before the first drill begins. So even `kill -9` leaves a case for each drill.
+    CI must see a JUnit test case for every drill, even after `kill -9`. A drill that has written
+    its report has its own junit.xml. For all other drills, the ledger maintains one more junit.xml,
+    which it first writes before any drill begins.
 
     Attributes:
         is_interrupted: whether a signal has ended the command, perhaps between two drills.
-        comparison: the JSON file of `--repeat` or `--compare`.
+        comparison: the JSON file with the results of `--repeat` or `--compare`.
     """
 
     def __init__(self) -> None:
@@ -34,10 +40,11 @@ class Ledger:
         self._unfinished_file: Path | None = None
 
     def expect(self, names: Sequence[str], *, runs: int = 0, job: str = "") -> range:
-        """Enter drills as not run, and return their indexes in `outcomes`.
+        """Add drills with the verdict "not run", and return their indexes in `outcomes`.
 
         Args:
-            runs: how often each drill runs in a series; 0 if it runs once.
+            runs: how often each drill runs with `--repeat` or `--compare`; 0 if it runs once.
+            job: the name of the job in the nightly matrix; '' in other commands.
         """
         first = len(self.outcomes)
         run_numbers = range(1, runs + 1) if runs else [0]
@@ -54,7 +61,7 @@ class Ledger:
         self._save()
 
     def add_run(self, run: Run, directory: Path) -> None:
-        """Enter a run that has ended in this process."""
+        """Add the outcome of a run that was executed in this process, and not in a child."""
         from kubedrill.judge.words import sentences
 
         reason = sentences.verdict(run)
@@ -63,7 +70,7 @@ class Ledger:
         self.outcomes.append(outcome)
 
     def close_open(self, indexes: Sequence[int], verdict: str, reason: str) -> None:
-        """Give a verdict to each drill at these indexes that has not ended."""
+        """Set the verdict and the reason of each drill at these indexes that has not finished."""
         for index in indexes:
             outcome = self.outcomes[index]
             if outcome.verdict in (outcomes.NOT_RUN, outcomes.INTERRUPTED):
@@ -75,7 +82,7 @@ class Ledger:
         return outcomes.INTERRUPTED if self.is_interrupted else outcomes.combine(self.outcomes)
 
     def find_junit(self, outcome: DrillOutcome) -> Path | None:
-        """Return the JUnit file that has the case of a drill."""
+        """Return the JUnit file that contains the test case of a drill."""
         if outcome.report:
             return outcome.report.with_name("junit.xml")
         return self._unfinished_file
@@ -87,7 +94,7 @@ class Ledger:
         unfinished = [outcome for outcome in self.outcomes if outcome.report is None]
         if dry_run.is_on() or not (unfinished or self._unfinished_file):
             return
-        # If the directory cannot be written, each drill says so itself.
+        # Ignore a directory that cannot be written: each drill reports that problem itself.
         with contextlib.suppress(OSError):
             if self._unfinished_file is None:
                 directory = paths.new_folder(paths.state() / "runs", after="-unfinished")

@@ -1,4 +1,9 @@
-"""Pytest plugin that makes a session obey the request of a command."""
+"""Pytest plugin that connects a pytest session to the kubedrill command that started it.
+
+Commands such as `scenario` run drills (failure tests) as pytest items in a child process. This
+plugin makes the command's flags, the `DrillRequest`, available to the items, replaces pytest's
+output by kubedrill's own, and records how the session ended.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +19,14 @@ from kubedrill.terminal.console import Console
 
 
 class CommandSession:
-    """Plugin that hands the request to the drills, and notes how the session ends.
+    """Plugin that passes the request to the drills, and records how the session ends.
+
+    Args:
+        reply: sends an object, such as the outcome of a drill, to the parent process.
 
     Attributes:
         has_finished: whether all drills were collected, and pytest did not crash.
+        is_interrupted: whether a signal ended the session.
     """
 
     def __init__(self, request: DrillRequest, reply: Callable[[object], None]) -> None:
@@ -29,7 +38,7 @@ class CommandSession:
     def pytest_configure(self, config: pytest.Config) -> None:
         """Store the request, and register the summary that takes the place of pytest's output."""
         config.stash[REQUEST] = self._request
-        if self._request.is_series:
+        if self._request.is_series:  # --repeat or --compare
             from kubedrill.cli import drill_series
 
             drill_series.register(config, self._request, self._reply)
@@ -38,18 +47,18 @@ class CommandSession:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        """Leave out ordinary tests that lie beside the user's drills."""
+        """Deselect ordinary tests that are in the same directories as the user's drills."""
         items[:] = [item for item in items if isinstance(item, DrillItem)]
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self) -> None:
-        """Begin no drill after the command has ended, even if a drill swallowed the signal."""
+        """Start no further drill after a signal, even if the previous drill swallowed it."""
         endings.raise_if_requested()
 
     def pytest_keyboard_interrupt(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
-        """Note an interruption. pytest also calls this hook if a file cannot be imported."""
+        """Record an interruption, but not a collection error, for which pytest also calls this."""
         self.is_interrupted = not isinstance(excinfo.value, pytest.Session.Interrupted)
 
     def pytest_sessionfinish(self, exitstatus: int) -> None:
-        """Note whether the session came to its end."""
+        """Record whether the session ran to its end."""
         self.has_finished = exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED)

@@ -1,11 +1,16 @@
-"""The tasks with their flags and help. The modules in `commands/` do the work."""
+"""The declarations of all commands, with their flags and help texts.
 
-# Invoke takes the commands that are attributes of this package. Each one that a module of the
-# package declares is put here, so none can be forgotten.
+The task runner Invoke calls a command a "task". The modules in `commands/` do the actual work.
+"""
 
-from kubedrill.cli import catalogue, invoke  # noqa: F401  # `invoke` fits Invoke's parser to them
+# Invoke finds tasks among the attributes of this package. The lines below collect every task that a
+# module of the package declares, so that none can be forgotten.
+
+# Importing `invoke` adapts Invoke's parser to these tasks.
+from kubedrill.cli import catalogue, invoke  # noqa: F401
 
 _COMMANDS = catalogue.collect(__name__, __path__)
+# Fail early if a command is missing from the lists that are used to print suggested commands.
 catalogue.require_known_to_hints(_COMMANDS.values())
 globals().update(_COMMANDS)
 __all__ = sorted(_COMMANDS)

@@ -1,4 +1,15 @@
-"""Commands that create, show and remove clusters."""
+"""Declare the commands that create, show, access and remove clusters.
+
+Each function is one command: its parameters are the flags, and its docstring is the help text. It
+imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
+command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
+`--dry` prints, `klass` selects the positional arguments, and `values` names the flags' values in
+the help. `ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
+
+`lab` is the name of the default cluster. A "twin" is a local cluster with the settings of another
+one. NAME and NO_GUESS are shared help texts for --name, and UNNAMED is replaced by the chosen
+cluster before the function runs.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +31,7 @@ from kubedrill.cli.task import (
 )
 from kubedrill.errors import InvalidSpec
 
+# What `down` deletes, for the text of `--dry`.
 _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig entry"
 
 
@@ -121,7 +133,8 @@ def up(
     """
     from kubedrill.cli.commands import clusters
 
-    # Fields of ClusterSpec. A flag with another default than None would override the user's file.
+    # These are fields of ClusterSpec. Their flags default to None, because any other default would
+    # override the user's configuration file.
     settings = {
         "name": name,
         "control_planes": control_planes,
@@ -137,6 +150,7 @@ def up(
     given_settings: dict[str, Any] = {
         key: value for key, value in settings.items() if value is not None
     }
+    # With --provider kubernetes, the nodes are pods in this host cluster.
     host_cluster = {"context": context, "image": image}
     if context or image:
         given_settings["host_cluster"] = {

@@ -1,4 +1,11 @@
-"""The command `course`."""
+"""Declare the command `course`: lessons, labs and mock exams for the CKA.
+
+A "lab" is an exercise: `--break` breaks a cluster on purpose, and the learner repairs it. The
+function's parameters are the flags, and its docstring is the help text. In `@task`, `group` and
+`rank` place the command in `--help`, `cluster` is the rule for choosing a cluster without --name,
+`effect` is what `--dry` prints, and `klass` makes `lesson` an optional positional argument.
+`ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +18,8 @@ from kubedrill.cli.task import NAME, UNNAMED, MayNameLesson, console, task
 @task(
     group=HelpGroup.DAILY,
     rank=7,
-    # Lessons begin with `invoke up`, and end with `invoke down`: they must not be about the user's
-    # only cluster.
+    # Labs default to the user's only cluster (ONLY_ONE), but lessons must not: their commands end
+    # with `invoke down`, which would delete that cluster.
     cluster=ByFlag(
         DefaultCluster.OPTIONAL,
         break_=DefaultCluster.ONLY_ONE,
@@ -105,6 +112,7 @@ def course(
     from kubedrill.cli.commands import exam as exams
     from kubedrill.errors import InvalidSpec
 
+    # These flags exclude each other, except that `--exam --check` hands in an exam.
     labs.require_one(break_, hint, check or exam, solution, undo, list)
     exams.require_valid(is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form)
     if wait and (exam or not check):

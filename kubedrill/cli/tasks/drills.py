@@ -1,4 +1,17 @@
-"""Commands that run drills and show their results."""
+"""Declare the commands that run drills and show their results.
+
+A "drill" is a test that breaks a cluster and measures the downtime; `scenario` runs drills. A
+"rehearsal" applies such failures to the user's own application. A "runbook" is the user's playbook
+or script, and a "twin" a new cluster with the settings of an existing one. The "ledger" collects
+the outcomes of a command, for `--json`.
+
+Each function is one command: its parameters are the flags, and its docstring is the help text. It
+imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
+command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
+`--dry` prints, `klass` selects the positional arguments or the exit status of errors, and `values`
+names the flags' values in the help. `ByFlag(A, flag=B)` means B if that flag is given, and A
+otherwise.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +33,11 @@ from kubedrill.cli.task import (
 )
 from kubedrill.terminal import command_line
 
-_Texts = Sequence[str] | None
-# The flags with which users have their own services sampled: the repeatable ones, and the help.
-_REPEATED = ["url", "service", "within", "header"]
-_WATCHING = {
+# The type of a flag that may be given several times.
+_Repeated = Sequence[str] | None
+# The "watch" flags let users measure their own URLs and Services during a drill.
+_REPEATABLE_WATCH_FLAGS = ["url", "service", "within", "header"]
+_WATCH_HELP = {
     "url": "sample this URL of yours, too, from your machine; repeatable",
     "service": "sample this Service of yours, too, from pods: shop/cart:8080/ready; repeatable",
     "within": (
@@ -34,12 +48,12 @@ _WATCHING = {
     "header": "header to send to them: 'NAME: VALUE'; repeatable",
     "host": "host name for TLS and for the Host header",
 }
-_WATCHING_VALUES = {"within": "LIMIT", "good": "CODES", "host": "NAME"}
-_JSON = "print the result as JSON, and progress on standard error"
+_WATCH_PLACEHOLDERS = {"within": "LIMIT", "good": "CODES", "host": "NAME"}
+_JSON_HELP = "print the result as JSON, and progress on standard error"
 
 
 def _explain_event() -> str:
-    """Return the help of `rehearse --event`. The events are slow to import."""
+    """Return the help of `rehearse --event`. It is computed late, since the import is slow."""
     from kubedrill.rehearsal.play.events import EVENTS
 
     return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
@@ -58,7 +72,7 @@ def _explain_event() -> str:
     ),
     effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
-    iterable=["drill", "setting", "variable", "group", *_REPEATED],
+    iterable=["drill", "setting", "variable", "group", *_REPEATABLE_WATCH_FLAGS],
     help={
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
@@ -111,7 +125,7 @@ def _explain_event() -> str:
             "endpoint=kubeadm,keepalived, or a key of --setting"
         ),
         "verbose": VERBOSE,
-        **_WATCHING,
+        **_WATCH_HELP,
         "runbook": "with maintenance or etcd-disaster, run this playbook or script of yours",
         "upgrade_to": (
             "the runbook upgrades to this Kubernetes version; "
@@ -128,11 +142,11 @@ def _explain_event() -> str:
         "report_output": "keep the runbook's output in the report",
         "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
         "provider": "nodes of a new cluster: docker (containers, the default) or vagrant (VMs)",
-        "json": _JSON,
+        "json": _JSON_HELP,
     },
     values={
         **ANY_CLUSTER_VALUES,
-        **_WATCHING_VALUES,
+        **_WATCH_PLACEHOLDERS,
         "drill": "NAME",
         "setting": "KEY=VALUE",
         "config": "FILE",
@@ -207,11 +221,11 @@ def scenario(
     pull_secret: str = "",
     stop_when: str = "",
     allow: str = "",
-    url: _Texts = None,
-    service: _Texts = None,
-    within: _Texts = None,
+    url: _Repeated = None,
+    service: _Repeated = None,
+    within: _Repeated = None,
     good: str = "",
-    header: _Texts = None,
+    header: _Repeated = None,
     host: str = "",
     target: str = "",
     verbose: bool = False,
@@ -222,8 +236,8 @@ def scenario(
     fault: str | None = None,
     runbook: str | None = None,
     arguments: str = "",
-    variable: _Texts = None,
-    group: _Texts = None,
+    variable: _Repeated = None,
+    group: _Repeated = None,
     on_control_planes: bool = False,
     report_output: bool = False,
     provider: str = "",
@@ -257,6 +271,7 @@ def scenario(
         return drills.list_drills(console(), as_json=json)
     with document.reporting("scenario", as_json=json) as ledger:
         command.require_values({"--endpoint": endpoint, "--fault": fault})
+        # The flags for a cluster that kubedrill did not create.
         other_cluster = Elsewhere(context, kubeconfig, image, pull_secret, stop_when, allow)
         request = DrillRequest(
             names=tuple(drill),
@@ -306,15 +321,15 @@ def scenario(
         DefaultCluster.ONLY_ONE, context=DefaultCluster.NONE, kubeconfig=DefaultCluster.NONE
     ),
     effect="start probe pods in {cluster}, measure, and write a report",
-    iterable=_REPEATED,
+    iterable=_REPEATABLE_WATCH_FLAGS,
     help={
         **ANY_CLUSTER,
         "for_": "how long: 90s, 10m, 1h30m; Ctrl-C ends it earlier",
         "verbose": VERBOSE,
-        **_WATCHING,
-        "json": _JSON,
+        **_WATCH_HELP,
+        "json": _JSON_HELP,
     },
-    values={**ANY_CLUSTER_VALUES, **_WATCHING_VALUES, "for_": "DURATION"},
+    values={**ANY_CLUSTER_VALUES, **_WATCH_PLACEHOLDERS, "for_": "DURATION"},
 )
 def measure(
     _: Context,
@@ -324,11 +339,11 @@ def measure(
     for_: str = "10m",
     image: str = "",
     pull_secret: str = "",
-    url: _Texts = None,
-    service: _Texts = None,
-    within: _Texts = None,
+    url: _Repeated = None,
+    service: _Repeated = None,
+    within: _Repeated = None,
     good: str = "",
-    header: _Texts = None,
+    header: _Repeated = None,
     host: str = "",
     verbose: bool = False,
     json: bool = False,
@@ -424,7 +439,7 @@ def measure(
         "timeout": "how long pods may take to get ready, and a drain to end (default: 3m)",
         "good": "status codes that count as good (default: 200-399, and 200-299 for --service)",
         "header": "header to send to all Services: 'NAME: VALUE'; repeatable",
-        "host": _WATCHING["host"],
+        "host": _WATCH_HELP["host"],
         "interval": (
             "time between two requests of a probe; raise it to reduce the load (default: 100ms)"
         ),
@@ -453,10 +468,10 @@ def measure(
             "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable"
         ),
         "verbose": "also print phases, and every cause, limit and note of the result",
-        "json": _JSON,
+        "json": _JSON_HELP,
     },
     values={
-        **_WATCHING_VALUES,
+        **_WATCH_PLACEHOLDERS,
         "filename": "PATH",
         "verify": "COMMAND",
         "allow": "RULE:WORKLOAD",
@@ -477,11 +492,11 @@ def measure(
 )
 def rehearse(
     _: Context,
-    filename: _Texts = None,
-    image: _Texts = None,
-    event: _Texts = None,
-    service: _Texts = None,
-    within: _Texts = None,
+    filename: _Repeated = None,
+    image: _Repeated = None,
+    event: _Repeated = None,
+    service: _Repeated = None,
+    within: _Repeated = None,
     verify: str = "",
     baseline: str = "",
     out: str = "",
@@ -493,18 +508,18 @@ def rehearse(
     workers: str = "",
     timeout: str = "",
     good: str = "",
-    header: _Texts = None,
+    header: _Repeated = None,
     host: str = "",
     interval: str = "",
-    allow: _Texts = None,
+    allow: _Repeated = None,
     chart: str = "",
-    values: _Texts = None,
-    needs: _Texts = None,
-    slow: _Texts = None,
-    from_: _Texts = None,
+    values: _Repeated = None,
+    needs: _Repeated = None,
+    slow: _Repeated = None,
+    from_: _Repeated = None,
     verbose: bool = False,
-    accept: _Texts = None,
-    set: _Texts = None,
+    accept: _Repeated = None,
+    set: _Repeated = None,
     release_name: str = "",
     real_requests: bool = False,
     json: bool = False,
@@ -525,6 +540,7 @@ def rehearse(
     from kubedrill.cli.drill_runs import document
     from kubedrill.rehearsal.plan import settings
 
+    # These flags may also be keys in the file of --config; `settings.load` merges both.
     flags = {
         "filename": filename,
         "image": image,

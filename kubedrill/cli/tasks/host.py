@@ -1,4 +1,14 @@
-"""Commands that prepare the host, build, test and measure."""
+"""Declare the commands that work on this machine: setup, doctor, build, prune, test and bench.
+
+Each function is one command: its parameters are the flags, and its docstring is the help text. It
+imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
+command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
+`--dry` prints, and `values` names the flags' values in the help. `ByFlag(A, flag=B)` means B if
+that flag is given, and A otherwise.
+
+A "drill" is a test that breaks a cluster and measures the downtime. The "image store" is a Docker
+volume with the images and binaries of one Kubernetes version. A "figure" is a measured quantity.
+"""
 
 from __future__ import annotations
 
@@ -94,6 +104,7 @@ def doctor(
     """
     from kubedrill.config.node_kinds import KINDS
 
+    # A provider's nodes are `elsewhere` if they run as pods of another cluster.
     has_nodes_in_pods = provider in KINDS and KINDS[provider].elsewhere
     if context or kubeconfig or allow or rbac or user or has_nodes_in_pods:
         from kubedrill.cli.commands import remote_doctor
@@ -209,7 +220,7 @@ def build(
     group=HelpGroup.MACHINE,
     rank=4,
     cluster=DefaultCluster.NONE,
-    # `--dry` sets this command's own flag --dry-run.
+    # Invoke's `--dry` sets this command's own flag --dry-run, with which the command only reads.
     effect=ByFlag("remove unused builds", dry_run=READS_ONLY),
     help={
         "all": "also remove what this version uses: the next `invoke up` builds everything again",

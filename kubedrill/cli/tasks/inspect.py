@@ -1,4 +1,15 @@
-"""Commands that explain a running cluster."""
+"""Declare the commands that examine a cluster or manifests: dashboard, components and checkup.
+
+Each function is one command: its parameters are the flags, and its docstring is the help text. It
+imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
+command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
+`--dry` prints, `klass` selects the positional arguments or the exit status of errors, and `values`
+names the flags' values in the help. `ByFlag(A, flag=B)` means B if that flag is given, and A
+otherwise.
+
+NAME and ANY_CLUSTER are shared help texts, and UNNAMED is replaced by the chosen cluster before the
+function runs. A "finding" of `checkup` is a setting that would cause downtime.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +43,7 @@ from kubedrill.cli.task import (
     help={
         "name": NAME,
         "port": "port on 127.0.0.1 (default: any free one)",
-        "open": "do not open a browser",
+        "open": "do not open a browser",  # shown as --no-open
     },
 )
 def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = True) -> None:
@@ -209,6 +220,7 @@ def checkup(
     from kubedrill.checkup.gate import CheckupGate
     from kubedrill.errors import InvalidSpec
 
+    # The gate decides which findings are accepted, and which fail the command.
     gate = CheckupGate(accept or (), fail_on, allow or (), only_new)
     if only_new and not from_:
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
