@@ -1,1 +1,1 @@
-"""Measure bring-up, memory and disk, and compare kubedrill with kind: `invoke bench`."""
+"""The benchmarks of `invoke bench`: kubedrill's speed, memory and disk use, also against kind."""

@@ -1,8 +1,11 @@
-"""Measure when an application with a volume responds: users wait for that, not for Ready nodes.
+"""Benchmark how long it takes until an application with a volume responds in a new cluster.
 
-The application is a Deployment with a PersistentVolumeClaim of the default class, and a Service.
-Its pod cannot start before its volume is mounted. kubectl applies it as soon as the command that
-creates the cluster returns, and requests go to a node's address.
+This is the group `app` of `invoke bench`. Users wait for their application, not for Ready nodes. A
+`Reading` is one measured value, and a `Figure` is the readings of one quantity from all runs.
+
+The application is a Deployment of the sample server `hello`, with a PersistentVolumeClaim of the
+default StorageClass, and a NodePort Service. Its pod cannot start before its volume is mounted.
+kubectl applies it as soon as the command that creates the cluster returns.
 """
 
 from __future__ import annotations
@@ -18,15 +21,15 @@ from kubedrill.scenario import workload
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 
-# The group of these figures.
+# The name of this group of figures, for `bench --only`.
 GROUP = "app"
-# The names of the figures. Saved files have them, so they do not change.
+# The names of two figures. They must not change, because saved results are compared by name.
 WHAT = "until an application with a volume answers"
 EARLY = "the same with up --apply"
 # Time limits in seconds, not expected durations.
 _STARTUP_TIMEOUT = 300
-# While a Service has no endpoints, the kernel refuses only some connections, and leaves the others
-# without any reply.
+# Keep this short. While a Service has no endpoints, the kernel refuses only some connections, and
+# leaves the others without any reply.
 _REQUEST_TIMEOUT = 0.25
 _FIRST_NODE_ADDRESS = 'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}'
 
@@ -47,7 +50,11 @@ def manifest() -> str:
 
 
 def start(kubeconfig: Path, *, applied: bool = False) -> None:
-    """Apply the application unless `up` has applied it, and wait for its first response."""
+    """Apply the application, and wait for its first response.
+
+    Args:
+        applied: whether `up --apply` has already applied it.
+    """
     command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
     if not applied:
         shell.run([*command, "apply", "--filename=-"], stdin=manifest())
@@ -66,8 +73,8 @@ def start(kubeconfig: Path, *, applied: bool = False) -> None:
 def _read_proxy_url(kubeconfig: Path) -> str:
     """Return the proxy that reaches the nodes if Docker runs on another host; else ''.
 
-    `Credentials` knows the proxy, too, but imports the kubernetes library. That would take half a
-    second of a core while time is measured.
+    The kubeconfig is parsed here because kubedrill's usual reader, `Credentials`, imports the
+    kubernetes library. That would add half a second of CPU time to the measurement.
     """
     document = kubeconfig_yaml.parse(kubeconfig.read_text())
     for entry in kubeconfig_yaml.items(document, "clusters"):
@@ -79,13 +86,14 @@ def _read_proxy_url(kubeconfig: Path) -> str:
 
 
 def figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> list[Figure]:
-    """Return the figures of applications that were started on new clusters.
+    """Return two figures: the total time, and the part after the cluster was created.
 
     Args:
-        label: control planes and workers: '1+2'.
-        ups: times of the commands that created the clusters.
-        starts: times from then on until the first responses.
+        label: the cluster's size as control planes + workers: '1+2'.
+        ups: for each run, the duration of the command that created the cluster.
+        starts: for each run, the time from then until the first response.
     """
+    # Each reading also records the CPU load; a sum gets the higher load of its two parts.
     totals = [
         Reading(up.value + startup.value, worst([up, startup]))
         for up, startup in zip(ups, starts, strict=True)

@@ -1,10 +1,12 @@
-"""Save figures as JSON, and compare two sets of figures.
+"""Save the results of `invoke bench` as JSON, and compare two sets of results.
 
-A difference is beyond the spread if the ranges of both sides do not overlap, and each side has at
-least three values. Even if nothing differs, chance separates three values from three others once
-in ten times (2 * 3! * 3! / 6!), and five from five once in 126. Each further figure gives chance
-another try. If chance would separate some figure in more than one of twenty comparisons, a
-difference is only called 'perhaps less' or 'perhaps more'.
+A `Figure` is one quantity, such as the time to create a cluster, with a value from each run. Its
+"spread" is the range from its lowest to its highest value. Two figures differ if their spreads do
+not overlap, and each has at least three values.
+
+Spreads can also fail to overlap by chance: with three values on each side, once in ten times (2 *
+3! * 3! / 6!), and with five, once in 126 times. That risk adds up over all compared figures. If the
+total exceeds 5 %, a difference is only called 'perhaps less' or 'perhaps more'.
 """
 
 from __future__ import annotations
@@ -21,18 +23,19 @@ from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import DISTURBED
 from kubedrill.system import paths
 
-# Schema 1 had times of functions, without the start of their process. They cannot be compared with
-# times of commands.
+# The version of the JSON format. Version 1 timed functions without the start of their process, so
+# its values cannot be compared with the times of whole commands.
 SCHEMA = 2
 # The number of values that each side needs for a comparison.
 FEWEST = 3
-# Properties of the machine that must be equal for seconds to be comparable.
+# Properties of the machine that must be equal for times to be comparable.
 ALIKE = ("processor", "cores", "memory", "linux", "cgroup", "engine")
 
-# The accepted rate of false findings: the share of comparisons that may say 'less' or 'more' of
-# some figure although nothing differs.
+# The accepted rate of false positives: the share of comparisons that may call some figure 'less' or
+# 'more' although nothing differs.
 FALSE = 0.05
 
+# The conclusion of a comparison.
 Word = Literal["less", "more", "perhaps less", "perhaps more", "within the spread", "too few runs"]
 
 
@@ -51,16 +54,15 @@ class Bench:
 
 @dataclass(frozen=True)
 class Compared:
-    """Comparison of a figure that two sets of figures have in common.
+    """The comparison of one figure that both sets of results contain.
 
     Args:
         what: the name of the figure.
-        old: the median before.
-        new: the median now.
+        old: the old median.
+        new: the new median.
         ratio: new divided by old; None if old is 0.
         word: the conclusion.
-        taken: the share of this host's cores that its hypervisor took meanwhile, if that was much;
-            else ''.
+        taken: a remark on the CPU steal time during the measurements if that was high; else ''.
     """
 
     what: str
@@ -170,7 +172,7 @@ def chance(old: int, new: int) -> float:
 
 
 def runs_that_decide(figures: int) -> int:
-    """Return the runs that each side needs to avoid 'perhaps', for this number of figures."""
+    """Return how many runs each side needs to rule out chance when comparing so many figures."""
     runs = FEWEST
     while figures * chance(runs, runs) > FALSE:
         runs += 1
@@ -178,9 +180,9 @@ def runs_that_decide(figures: int) -> int:
 
 
 def explained(found: Sequence[Compared]) -> list[str]:
-    """Explain the word 'perhaps', and say how many runs would decide.
+    """Return a line that explains 'perhaps', and says how many runs would settle it.
 
-    Return nothing if no figure has that word.
+    Return [] if no comparison concluded with 'perhaps'.
     """
     if not any(comparison.word.startswith("perhaps") for comparison in found):
         return []
@@ -208,7 +210,7 @@ def list_machine_differences(old: Mapping[str, str], new: Mapping[str, str]) -> 
 
 
 def _compare_figure(old: Figure, new: Figure, figure_count: int) -> Compared:
-    """Compare one figure. The more figures are compared, the more often chance separates one."""
+    """Compare one figure. `figure_count` figures are compared in all, which adds to the chance."""
     may_be_chance = figure_count * chance(len(old.values), len(new.values)) > FALSE
     word: Word = "within the spread"
     if not _has_enough_runs(old, new):
@@ -222,7 +224,11 @@ def _compare_figure(old: Figure, new: Figure, figure_count: int) -> Compared:
 
 
 def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now")) -> str:
-    """Return the hypervisor's share of the cores on each side where it may explain a difference."""
+    """Return a remark such as 'before 12%' for each side with high CPU steal time; else ''.
+
+    Args:
+        names: the labels of the two sides.
+    """
     remarks = []
     for name, figure in zip(names, (old, new), strict=True):
         if (figure.taken or 0) > DISTURBED:
@@ -230,5 +236,5 @@ def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now
     return ", ".join(remarks)
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this function.
 unlike = list_machine_differences

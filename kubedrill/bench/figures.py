@@ -1,4 +1,9 @@
-"""Figures: values that were measured several times, and how busy the cores were meanwhile."""
+"""The data types of `invoke bench`, and helpers that take and combine measurements.
+
+A `Reading` is one measured value. A `Figure` is one quantity, such as the time to create a cluster,
+with a value from each run of the benchmark. Every value comes with the CPU load during its
+measurement (`Cores`), which shows whether a busy machine has distorted it.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ class Cores:
 
 @dataclass(frozen=True)
 class Reading:
-    """One measured value, and the load of the cores meanwhile; None if that is unknown."""
+    """One measured value, and the CPU load during its measurement (None if unknown)."""
 
     value: float
     cores: Cores | None = None
@@ -115,7 +120,7 @@ def timed(work: Callable[[], object]) -> Reading:
 
 
 def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | None:
-    """Return the load of the cores between two moments; None if it is unknown."""
+    """Return the CPU load between two readings of the CPU counters; None if it is unknown."""
     shares = cpu.shares(before, after)
     if not shares:
         return None
@@ -124,7 +129,7 @@ def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | No
 
 
 def worst(several: Sequence[Reading]) -> Cores | None:
-    """Return the highest load of several readings, for a value that is computed from them."""
+    """Return the highest CPU load of several readings, for a value that is computed from them."""
     loads = [reading.cores for reading in several if reading.cores]
     if not loads:
         return None
@@ -139,15 +144,15 @@ def of_cluster(
     goal: str,
     idle: Sequence[Reading] = (),
 ) -> list[Figure]:
-    """Return the figures of a cluster size: bring-up, memory, disk, removal, and idle CPU.
+    """Return the figures of one cluster size: creation, memory, disk, removal, and idle CPU.
 
     Args:
-        label: control planes and workers: '1+2'.
-        ups: the time of each bring-up.
-        downs: the time of each removal.
-        held: what the nodes used after each bring-up.
-        idle: how much of a core each cluster took at rest, in percent; empty if that was not
-            measured.
+        label: the size as control planes + workers: '1+2'.
+        ups: the duration of each creation.
+        downs: the duration of each removal.
+        held: the memory and disk that the nodes used after each creation.
+        goal: the target for the duration of the creation, in words.
+        idle: the CPU use of each idle cluster, in percent of one core; empty if not measured.
     """
     memory = []
     disk = []

@@ -1,4 +1,10 @@
-"""Measure how long a drill takes that breaks nothing."""
+"""Benchmark the overhead of a drill, by running a drill that breaks nothing.
+
+A drill is a test that breaks a cluster and measures the downtime. Even without a fault, it takes
+time to start its probes, to clean up, and to write its report. This module, the group `drill` of
+`invoke bench`, measures that time. A `Reading` is one measured value with the CPU load meanwhile,
+and a `Figure` is the readings of one quantity from all runs.
+"""
 
 from __future__ import annotations
 
@@ -21,19 +27,20 @@ _WATCH_SECONDS = 5
 
 @old_parameters(fresh="commands")
 def take(commands: UserCommands, runs: int, left_out: Callable[[str], None]) -> list[Figure]:
-    """Run the idle drill several times, and return how long kubedrill itself took.
+    """Run the idle drill `runs` times, and return its total overhead, preparation and clean-up.
 
     Args:
-        left_out: gets the reason for each run that does not count.
+        commands: runs kubedrill's commands; it creates and removes the benchmark's cluster.
+        left_out: is called with the reason for each run that does not count.
     """
     totals = []
     preparations = []
     cleanups = []
-    with commands.cluster(1, 1):
+    with commands.cluster(control_planes=1, workers=1):
         bench_cluster = cluster.attach(commands.platform.provider, NAME)
         for _ in range(runs):
-            watch_ends: list[float] = []
-            body = _build_drill_body(watch_ends)
+            watch_end_times: list[float] = []
+            body = _build_drill_body(watch_end_times)
             drill = Scenario("looking-on", "Observe a cluster, and break nothing.", "", body, {})
             cpu_before = cpu.read()
             began = time.monotonic()
@@ -41,14 +48,14 @@ def take(commands: UserCommands, runs: int, left_out: Callable[[str], None]) -> 
             ended = time.monotonic()
             cores = between(cpu_before, cpu.read())
             if run.verdict != "passed":
-                # The run failed, or has no verdict, as on a busy machine. It may have waited for
-                # things that other runs need not wait for.
+                # Skip a run that failed or was inconclusive, as on a busy machine: it may have
+                # spent time on waits that a normal run does not have.
                 left_out(
                     f"a drill that breaks nothing has the verdict {run.verdict}: "
                     f"{run.reason} (its report: {directory / 'index.html'})"
                 )
                 continue
-            watch_ended = watch_ends[0]
+            watch_ended = watch_end_times[0]
             preparations.append(Reading(watch_ended - _WATCH_SECONDS - began, cores))
             cleanups.append(Reading(ended - watch_ended, cores))
             totals.append(Reading(ended - began - _WATCH_SECONDS, cores))
@@ -64,7 +71,11 @@ def take(commands: UserCommands, runs: int, left_out: Callable[[str], None]) -> 
 
 
 def _build_drill_body(watch_ends: list[float]) -> Callable[[Lab], None]:
-    """Return the idle drill. When it has watched the cluster, it appends the time to the list."""
+    """Return the function of the idle drill.
+
+    The function deploys the sample application `hello`, and watches it. It appends the time at
+    which the watching ended to `watch_ends`. Its `Lab` is the object through which drills act.
+    """
 
     def body(lab: Lab) -> None:
         lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
@@ -74,8 +85,9 @@ def _build_drill_body(watch_ends: list[float]) -> Callable[[Lab], None]:
             lambda pods: checks.pods_running(pods, 1),
             within=60,
         )
-        lab.baseline(_WATCH_SECONDS)
+        lab.baseline(_WATCH_SECONDS)  # samples the undisturbed cluster for this long
         watch_ends.append(time.monotonic())
+        # End with the usual checks of a drill, since they are a part of the overhead.
         lab.verify()
         lab.require_writes()
 

@@ -1,7 +1,10 @@
-"""Measure how long it takes to load four images into a cluster, and to start their pods.
+"""Benchmark how long it takes to load four images into a cluster, and to start their pods.
 
-The images have the sizes and the numbers of files of a small shop: an ingress controller, a
-database, a Python application and a cache. Each is `hello` with random files beside it.
+This is the group `images` of `invoke bench`. The images have the sizes and file counts of a small
+web shop: an ingress controller, a database, a Python application and a cache. Each contains the
+sample web server `hello`, and random files as ballast.
+
+A `Reading` is one measured value with the CPU load meanwhile, and a `Figure` is a named quantity.
 """
 
 from __future__ import annotations
@@ -21,9 +24,10 @@ from kubedrill.scenario import workload
 from kubedrill.system import paths, shell
 
 GROUP = "images"
+# The names of the two figures.
 LOADING = "load four images of 0.45 GB"
 TOTAL = "until an application of these images is ready"
-# Megabytes, and the number of files.
+# For each image: its size in megabytes, and its number of files.
 _CONTENTS = {"proxy": (270, 10), "database": (80, 500), "web": (60, 3000), "cache": (10, 50)}
 NAMES = {part: f"kubedrill.local/bench-{part}:1" for part in _CONTENTS}
 _READY_TIMEOUT = "300s"
@@ -31,7 +35,7 @@ _READY_TIMEOUT = "300s"
 
 @contextlib.contextmanager
 def provide(docker: Docker, say: Callable[[str], None]) -> Iterator[None]:
-    """Add the images to Docker, and remove them at the end of the block."""
+    """Create the four images in Docker, and remove them at the end of the `with` block."""
     hello = components.build("kubedrill", components.go_version(), say) / "hello"
     with contextlib.ExitStack() as removals:
         for part, (megabytes, count) in _CONTENTS.items():
@@ -45,6 +49,7 @@ def provide(docker: Docker, say: Callable[[str], None]) -> Iterator[None]:
 
 
 def _write_files(target: Path, hello: Path, size: int, count: int) -> None:
+    """Write an image's file system as a tar: `hello`, and `count` random files of `size` bytes."""
     with tarfile.open(target, "w") as tar:
         oci.add(tar, "hello", hello.read_bytes(), 0o755)
         for number in range(count):
@@ -71,7 +76,12 @@ def start(kubeconfig: Path) -> None:
 
 
 def measure(up: Reading, load: Callable[[Sequence[str]], None], kubeconfig: Path) -> list[Figure]:
-    """Return the figures of one cluster, whose creation took `up`."""
+    """Load and start the images in a new cluster, and return the two figures of this run.
+
+    Args:
+        up: how long the cluster's creation took, which counts toward the total.
+        load: loads the named images into the cluster.
+    """
     image_names = list(NAMES.values())
     loading = timed(lambda: load(image_names))
     starting = timed(lambda: start(kubeconfig))

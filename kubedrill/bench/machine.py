@@ -1,4 +1,7 @@
-"""Describe the machine, Docker daemon and revision that figures are measured on."""
+"""Describe the machine, Docker daemon and kubedrill revision on which `invoke bench` runs.
+
+The description is saved with the results, so that a later comparison can warn of differences.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,13 @@ from kubedrill.system import version
 def describe(
     docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC
 ) -> dict[str, str]:
-    """Return the properties of the machine as text, by name. `docker` is the daemon's info."""
+    """Return the properties of the machine as text, by name.
+
+    Args:
+        docker: the output of `docker info`.
+        kubernetes: the Kubernetes version that is measured.
+        proc: the directory /proc, which tests replace.
+    """
     distribution = facts.distribution()
     return {
         "processor": processor((proc / "cpuinfo").read_text(errors="replace")),

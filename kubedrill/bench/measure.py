@@ -1,4 +1,13 @@
-"""Measure the groups of figures of `invoke bench`."""
+"""Take the measurements of `invoke bench`, one group at a time.
+
+A `Reading` is one measured value with the CPU load meanwhile. A `Figure` is one quantity, such as
+the time to create a cluster, with a reading from each run. A "group" is a named set of figures that
+are measured together; `bench --only` selects one.
+
+`UserCommands` runs kubedrill's commands as a user would. Its `cluster(control_planes, workers)`
+creates a cluster, yields how long that took, and removes the cluster afterwards. "1+2" means one
+control plane and two workers. "Hollow" nodes are simulated by kwok.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +45,8 @@ from kubedrill.results import porcupine
 from kubedrill.system import paths, shell, wait
 from kubedrill.terminal.console import Console
 
-# Cluster sizes: control planes, workers, and the goal for the time of bring-up.
+# The groups that create a cluster of a fixed size. Each maps to its control planes, its workers,
+# and the target for the time of creation.
 SIZES = {
     "single": (1, 0, ""),
     "small": (1, 2, "at most 15 s"),
@@ -47,8 +57,9 @@ SIZES = {
     application.GROUP: (1, 2, ""),
     images.GROUP: (1, 3, ""),
 }
-# These groups take long, and are measured only if they are named.
+# These groups take long, and are measured only if --only names them.
 LONG = ("many", "hollow", "idle", images.GROUP)
+# The groups that are measured by default.
 USUAL = (
     "tasks",
     *(size for size in SIZES if size not in LONG),
@@ -69,7 +80,7 @@ _FURTHER_WORKERS = 4
 
 
 def groups(only: str) -> tuple[str, ...]:
-    """Return the groups of figures to measure."""
+    """Return the groups to measure: the one that `only` names, or the default ones if it is ''."""
     if only and only not in GROUPS:
         raise InvalidSpec(f"there is no group of figures '{only}'{spec.nearest(only, GROUPS)}")
     return (only,) if only else USUAL
@@ -77,11 +88,13 @@ def groups(only: str) -> tuple[str, ...]:
 
 @old_parameters(place="platform")
 def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
-    """Build everything that the groups need before the measurements.
+    """Build what the groups in `wanted` need, so that no measurement includes a build.
 
     Return the exact Kubernetes version.
     """
     built = build.ensure(platform.docker, DEFAULT, platform.missing, console.say)
+    # The group `tasks` times a `build` with nothing to do, so the checker Porcupine must exist,
+    # too.
     if "tasks" in wanted and build.compiler_or_none() is not None:
         porcupine.ensure(console.say)
     if "hollow" in wanted:
@@ -96,7 +109,7 @@ def take(
     """Measure the figures of one group.
 
     Args:
-        left_out: gets the reason for each run that does not count.
+        left_out: is called with the reason for each run that does not count.
     """
     if group == application.GROUP:
         return _measure_application(commands, runs)
@@ -124,9 +137,9 @@ def used(nodes: Sequence[Node]) -> Used:
 
 
 def at_rest(group: str) -> list[Reading]:
-    """Measure how much of a core an idle cluster takes, in percent, if that belongs to the group.
+    """Measure an idle cluster's CPU use in percent of one core; [] unless the group is `idle`.
 
-    Everything else that runs on this host counts, too.
+    The value includes everything else that runs on this host.
     """
     if group != "idle":
         return []
@@ -141,6 +154,7 @@ def at_rest(group: str) -> list[Reading]:
 
 
 def _wait_seconds(seconds: float) -> None:
+    """Sleep. This uses `wait.until`, because the project allows `time.sleep` nowhere else."""
     began = time.monotonic()
     wait.until(
         lambda: time.monotonic() - began,
@@ -162,6 +176,7 @@ def _measure_quick_commands(commands: UserCommands, runs: int) -> list[Figure]:
 
 
 def _measure_bring_up(commands: UserCommands, runs: int, group: str) -> list[Figure]:
+    """Create and remove a cluster of the group's size in each run, and measure its resources."""
     control_planes, workers, goal = SIZES[group]
     ups = []
     downs = []
@@ -197,13 +212,13 @@ def _measure_images(commands: UserCommands, runs: int) -> list[Figure]:
 
 
 def _measure_further_workers(commands: UserCommands, runs: int) -> list[Figure]:
-    """Measure what one more worker costs, from a small cluster and a larger one."""
+    """Measure the cost of one more worker, as the difference between two cluster sizes."""
     seconds_per_worker = []
     memory = []
     disk = []
     for _ in range(runs):
         with commands.cluster(1, 2) as small_up:
-            pass
+            pass  # only the time of the creation is needed
         with commands.cluster(1, 2 + _FURTHER_WORKERS) as large_up:
             cores = worst([small_up, large_up])
             extra_seconds = large_up.value - small_up.value
@@ -258,7 +273,9 @@ def _time_steps(
 ) -> dict[str, list[Reading]]:
     """Run and time several commands in order, and repeat all of them for each run.
 
-    The word RUN in a command becomes a name that is different in each run.
+    Args:
+        steps: maps each figure's name to the arguments of its command. The argument RUN is replaced
+            by a name that is different in each run.
     """
     readings_by_name: dict[str, list[Reading]] = {name: [] for name in steps}
     for number in range(runs):

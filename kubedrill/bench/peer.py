@@ -1,4 +1,10 @@
-"""Measure kubedrill and another tool in turn, so that the same disturbances affect both."""
+"""Benchmark kubedrill against another tool, the "peer": `invoke bench --peer kind`.
+
+The two tools are measured alternately, so that disturbances of the machine affect both alike. A
+`Figure` is one quantity, such as the time to create a cluster, with a value from each run; `what`
+is its name. A "group" is a named set of figures with a cluster size, such as `small`. "1+2" means
+one control plane and two workers.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +24,11 @@ from kubedrill.images import build
 from kubedrill.terminal.console import Console
 
 PEERS = ("kind",)
-# Sizes that are measured if none is named.
+# The groups that are measured by default.
 USUAL = ("small", "large")
-# Share of kind's time that a bring-up may take, for 1+2 and for 3+2.
+# The target for kubedrill's time to create a 1+2 or 3+2 cluster, as a share of kind's time.
 GOAL = "at most 0.45"
-# Goals for the ratio, by the beginning of the figure's name.
+# Targets for the ratio of kubedrill's value to the peer's, by the prefix of the figure's name.
 GOALS = {
     "up 1+2": GOAL,
     "up 3+2": GOAL,
@@ -51,7 +57,7 @@ class Side(Protocol):
         ...
 
     def load(self, names: Sequence[str]) -> None:
-        """Load images of Docker's into all nodes."""
+        """Load images from Docker into all nodes."""
         ...
 
     def used(self) -> Used:
@@ -66,7 +72,7 @@ class Side(Protocol):
 @old_parameters(fresh="commands")
 @dataclass(frozen=True)
 class Ours:
-    """kubedrill, run by its commands like the peer. Nodes have the same binaries as the peer's."""
+    """kubedrill as a `Side`. Its nodes get the same binaries, from conda-forge, as the peer's."""
 
     commands: UserCommands
 
@@ -113,10 +119,10 @@ class Ours:
 
 
 def sizes(only: str) -> dict[str, tuple[int, int]]:
-    """Return the control planes and workers of each size to measure, by group.
+    """Return the groups to measure, each with its numbers of control planes and workers.
 
     Args:
-        only: one group; '' for 1+2 and 3+2.
+        only: the name of one group; '' for the default groups.
     """
     if only and only not in measure.SIZES:
         raise InvalidSpec(
@@ -125,7 +131,7 @@ def sizes(only: str) -> dict[str, tuple[int, int]]:
             evidence=[f"sizes: {', '.join(measure.SIZES)}"],
         )
     groups = [only] if only else USUAL
-    return {group: measure.SIZES[group][:2] for group in groups}
+    return {group: measure.SIZES[group][:2] for group in groups}  # without the third item, the goal
 
 
 def in_turn(
@@ -142,8 +148,8 @@ def in_turn(
 
 
 def _measure_once(side: Side, group: str, console: Console, title: str) -> list[Figure]:
-    # The cluster before this one may have left data to write to the disk (kind's images are
-    # gigabytes). Write them now, so that they do not slow this one.
+    # Flush the disk first. The previous cluster may have left gigabytes of unwritten data (kind's
+    # images), which would slow down this measurement.
     os.sync()
     if group == application.GROUP:
         figures = _measure_application(side)
@@ -182,9 +188,9 @@ def _find_goal(figure_name: str) -> str:
 
 
 def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
-    """Return the peer's figures under names of their own, to save them beside ours.
+    """Prefix the peer's figures with its name, so that they can be saved beside kubedrill's.
 
-    Our goals do not apply to them.
+    Their goals are cleared, since those apply only to kubedrill.
     """
     return [replace(figure, what=f"{peer}: {figure.what}", goal="") for figure in figures]
 
@@ -210,7 +216,8 @@ def _measure_application(side: Side) -> list[Figure]:
     finally:
         side.down()
     total, after_creation = application.figures(f"{control_planes}+{workers}", [up], [started])
-    # The peer has nothing like `up --apply`, so its total is compared with both of ours.
+    # The figure EARLY measures `up --apply`, which applies the application during the creation. The
+    # peer has no such option, so its ordinary total is used for that figure, too.
     if not isinstance(side, Ours):
         return [total, after_creation, replace(total, what=application.EARLY)]
     try:

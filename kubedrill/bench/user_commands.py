@@ -1,7 +1,10 @@
-"""Run kubedrill as a user does: each command in its own process, with its own kubeconfig.
+"""Run kubedrill's commands for `invoke bench` as a user does: each in a new process.
 
-Users also wait for the start of the interpreter and for its imports. The commands of a peer include
-their start, too.
+The measured times then include the start of the interpreter and its imports, which users also wait
+for, and which the times of other tools include, too. The commands get a temporary kubeconfig, so
+the user's own is not changed.
+
+`old_parameters`, `OldName` and the aliases at the end keep names of earlier releases working.
 """
 
 from __future__ import annotations
@@ -32,7 +35,13 @@ _TIMEOUT = 3600
 @old_parameters(place="platform")
 @dataclass(frozen=True)
 class UserCommands:
-    """Runner of kubedrill commands, which also removes the cluster that they create."""
+    """Runs kubedrill commands on the benchmark's cluster.
+
+    Args:
+        platform: Docker and the provider of nodes, for inspecting and removing the cluster
+            directly.
+        kubeconfig: the temporary kubeconfig to which `up` writes.
+    """
 
     platform: Platform
     console: Console
@@ -77,7 +86,7 @@ class UserCommands:
         self.run("down", "--name", NAME)
 
     def remove(self) -> None:
-        """Remove whatever exists of the cluster."""
+        """Remove whatever exists of the cluster. This clean-up runs in this process."""
         down.down(self.platform.provider, NAME, self.console)
 
     def nodes(self) -> list[Node]:
@@ -103,7 +112,7 @@ class UserCommands:
 @old_parameters(place="platform")
 @contextlib.contextmanager
 def reserve(platform: Platform, console: Console) -> Iterator[UserCommands]:
-    """Provide a runner of kubedrill commands to one benchmark at a time.
+    """Yield a runner of kubedrill commands, holding a lock so that only one benchmark runs.
 
     Raises:
         Busy: another benchmark is running.
@@ -123,7 +132,7 @@ def argv(*words: str) -> list[str]:
 def require_no_other_cluster(provider: Provider) -> None:
     """Raise if a cluster with the benchmark's name already exists.
 
-    `up` would complete that cluster, and the benchmark would measure and remove it.
+    Otherwise `up` would reuse that cluster, and the benchmark would measure it and then delete it.
     """
     if NAME in provider.clusters():
         raise KubedrillError(

@@ -1,4 +1,11 @@
-"""Create, measure and remove clusters of kind."""
+"""Create, measure and remove kind clusters, to benchmark kubedrill against kind.
+
+`invoke bench --peer kind` uses this module. For a fair comparison, kind gets a node image with the
+same Kubernetes binaries as kubedrill's nodes, and flannel as its network plugin. `provide_kind`
+builds kind and that image, applies the workarounds that this machine needs, and yields a `Kind`.
+
+The decorators `old_parameters` and `old_signature` keep calls from earlier releases working.
+"""
 
 from __future__ import annotations
 
@@ -36,11 +43,11 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
-# Name of kind's cluster and of the network that only this cluster uses. kind's default network
-# ('kind') may be in use.
+# The name of kind's cluster, and of a Docker network for it alone. kind's default network ('kind')
+# may be in use by the user.
 NAME = "kubedrill-peer"
-# Where the nodes of both sides come from. kind's image needs a copy of each binary, which official
-# packages lack.
+# The source of the Kubernetes binaries for both tools. kind's node image needs a separate copy of
+# each binary, which the official packages do not provide.
 SOURCE = build.CONDA_FORGE
 # Time limits in seconds, not expected durations.
 _CREATE_TIMEOUT = 900
@@ -54,13 +61,16 @@ _FLANNEL_MANIFEST = "/kind/flannel.yaml"
 @old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Kind:
-    """kind on this machine, ready to run.
+    """Runs kind on this machine.
 
     Args:
-        folder: holds kind's kubeconfig and configuration and, if kind needs one, its `docker`
-            script.
-        missing: the capabilities that the Docker daemon lacks.
-        envoy: false if Envoy is needed but not available, so that HAProxy replaces it.
+        program: the path of the `kind` binary.
+        folder: a temporary directory with kind's kubeconfig, its configuration and, if needed, a
+            wrapper script named `docker`.
+        missing: the Linux capabilities that the Docker daemon lacks.
+        envoy: false if kind's load balancer Envoy is needed but not available, so that HAProxy
+            replaces it.
+        kubernetes: the Kubernetes version in the node image.
     """
 
     docker: Docker
@@ -73,7 +83,7 @@ class Kind:
 
     def list_workarounds(self, control_planes: int) -> list[str]:
         """Return a line for each workaround that kind needs on this machine."""
-        spec = _build_spec(control_planes, 0)
+        spec = _build_spec(control_planes, workers=0)
         return config.list_workarounds(spec, self.missing, facts.cgroup_version(), envoy=self.envoy)
 
     @property
@@ -86,19 +96,20 @@ class Kind:
         self.create(control_planes, workers, ready=True)
 
     def create(self, control_planes: int, workers: int, *, ready: bool = False) -> None:
-        """Create a cluster, and return when kind does.
+        """Create a cluster, and return when `kind create cluster` exits.
 
         Args:
-            ready: wait until the cluster is ready, too. kind does not wait for that.
+            ready: also wait until the cluster is ready, which kind itself does not do.
 
         Raises:
-            KubedrillError: kind failed, or the cluster did not become ready. Nothing but the
-                cluster's logs is left.
+            KubedrillError: kind failed, or the cluster did not become ready. The cluster is
+                removed, and only its logs are kept.
         """
         spec = _build_spec(control_planes, workers)
         file = self.folder / "cluster.yaml"
         file.write_text(config.cluster_config(spec, self.image, facts.cgroup_version()))
         create = ("create", "cluster", "--config", str(file), "--retain", "--wait", "0s")
+        # Run kind in a thread, so that flannel can be applied while kind is still working.
         with ThreadPoolExecutor(1, thread_name_prefix="kind") as pool:
             creating = pool.submit(self._run, *create, within=_CREATE_TIMEOUT)
             try:
@@ -120,16 +131,17 @@ class Kind:
                 raise
 
     def load(self, names: Sequence[str]) -> None:
-        """Load images of Docker's into all nodes, with one command."""
+        """Load images from Docker into all nodes, with one command."""
         self._run("load", "docker-image", *names, within=_CREATE_TIMEOUT)
 
     def used(self) -> Used:
-        """Return the memory of all containers, and the disk (/var) of all nodes.
+        """Return the memory use of all containers, and the disk use (/var) of all nodes, in MiB.
 
-        The load balancer has no own /var.
+        The load balancer counts only toward memory: it has no /var volume.
         """
         names = [container["Names"][0].lstrip("/") for container in self._containers()]
         nodes = [name for name in names if not name.endswith(config.BALANCER)]
+        # MEMORY and DISK are the commands that also measure kubedrill's own nodes.
         memory = sum(float(self._execute(name, MEMORY)) for name in names)
         disk = sum(float(self._execute(name, DISK)) for name in nodes)
         return Used(memory, disk)
@@ -147,6 +159,7 @@ class Kind:
         return self.docker.containers(f"{config.LABEL}={NAME}")
 
     def _run(self, *words: str, within: float) -> Result:
+        """Run kind with these arguments on the benchmark's cluster; `within` is the timeout."""
         environment = {
             "PATH": f"{self.folder}:{os.environ.get('PATH', os.defpath)}",
             "KIND_EXPERIMENTAL_PROVIDER": "docker",
@@ -161,7 +174,11 @@ class Kind:
         return shell.run(argv, env=environment, timeout=within)
 
     def _install_flannel(self, spec: ClusterSpec, creating: Future[Result]) -> Kube:
-        """Apply flannel as soon as the API responds, as kubedrill does. Return an API client."""
+        """Apply flannel as soon as the API responds, as kubedrill does. Return an API client.
+
+        Args:
+            creating: the running `kind create cluster`. If it fails, the waiting ends.
+        """
         first_node = config.node_names(spec)[0]
         endpoint = config.endpoint_container(spec)
         admin_conf = self._await_admin_conf(first_node, creating)
@@ -233,10 +250,10 @@ class Kind:
 def provide_kind(
     platform: Platform, kubernetes: str, console: Console, *, several: bool
 ) -> Iterator[Kind]:
-    """Provide kind on this machine. At the end, nothing but its images is left.
+    """Build kind and its node image, and yield a `Kind`. Afterwards, only the images remain.
 
     Args:
-        kubernetes: as for `build.ensure`.
+        kubernetes: the wanted Kubernetes version, as for `build.ensure`.
         several: whether there will be clusters with several control planes.
     """
     docker_cli = shutil.which("docker")
@@ -247,8 +264,9 @@ def provide_kind(
             todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
         )
     docker = platform.docker
-    suite = rootfs.choose()
+    suite = rootfs.choose()  # the Linux distribution of the nodes
     compiler = components.go_version()
+    # The bundle holds the binaries and images of this version, and the store describes them.
     built, bundle = build.upgrade_bundle(docker, kubernetes, platform.missing, console.say, SOURCE)
     store = built.store
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"
@@ -256,12 +274,12 @@ def provide_kind(
     node_image = config.KindImage(image_name, store.etcd_tag, store.dns_tag, store.flannel_image)
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
-        if platform.missing:
+        if platform.missing:  # Docker lacks capabilities, and so refuses --privileged
             run_flags = config.flags(isolation.node_privileges(platform.missing))
             wrapper = directory / "docker"
             wrapper.write_text(config.wrapper(docker_cli, run_flags))
             wrapper.chmod(0o755)
-        # A single control plane has no load balancer, so Envoy is not missed.
+        # A single control plane has no load balancer, so it needs no Envoy.
         envoy = not several or has_envoy(docker, docker_cli)
         kind = Kind(
             docker, program, directory, node_image, platform.missing, envoy, store.kubernetes
@@ -300,7 +318,7 @@ def has_envoy(docker: Docker, program: str) -> bool:
 
 @old_parameters(engine="docker")
 def is_stand_in(docker: Docker) -> bool:
-    """Return whether the image that has Envoy's name is our HAProxy."""
+    """Return whether the local image with Envoy's name is really kubedrill's HAProxy substitute."""
     return docker.has_image(config.ENVOY) and image.STAND_IN in docker.image_labels(config.ENVOY)
 
 
@@ -325,5 +343,5 @@ def _build_spec(control_planes: int, workers: int) -> ClusterSpec:
     return spec_loader.load(None, settings)
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this function.
 here = provide_kind

@@ -1,6 +1,8 @@
-"""kind's configuration: cluster file, node names, and a `docker` script without --privileged.
+"""Generate the configuration with which `invoke bench` runs kind, to compare it with kubedrill.
 
-Pure functions.
+That is kind's cluster configuration, the names of its nodes, and a wrapper for `docker` on machines
+that refuse --privileged. A `ClusterSpec` holds kubedrill's settings of a cluster, from which kind's
+are derived. `cgroup` is the host's cgroup version, 1 or 2. All functions are pure.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from kubedrill.kube.network import to_yaml
 
 # The label of kind's containers: https://pkg.go.dev/sigs.k8s.io/kind/pkg/cluster/constants
 LABEL = "io.x-k8s.kind.cluster"
+# kind's default Docker network, and the suffix of its load balancer's container name.
 NETWORK = "kind"
 BALANCER = "external-load-balancer"
 # The load balancer that kind runs in front of several control planes:
@@ -24,11 +27,12 @@ ENVOY = "docker.io/envoyproxy/envoy:v1.36.2"
 
 @dataclass(frozen=True)
 class KindImage:
-    """kind's node image, and what kind must know of its content.
+    """kind's node image, and the names of the images that it contains.
 
     Args:
         etcd_tag: the tag of etcd's image; None for kubeadm's default.
         dns_tag: the tag of CoreDNS's image; None for kubeadm's default.
+        flannel: the name of flannel's image.
     """
 
     name: str
@@ -90,12 +94,11 @@ def endpoint_container(spec: ClusterSpec) -> str:
 def flags(isolation: Mapping[str, Any]) -> list[str]:
     """Return the flags of `docker run` that replace --privileged.
 
-    They do not turn off the system-call filter or ask for a cgroup namespace, since kind itself
-    does both.
+    The flags neither turn off seccomp nor ask for a cgroup namespace, since kind does both itself.
 
     Args:
-        isolation: the result of `kubedrill.providers.docker.isolation.node_privileges` for this
-            Docker daemon.
+        isolation: the Docker API options that kubedrill gives its own nodes on this daemon, from
+            `kubedrill.providers.docker.isolation.node_privileges`.
     """
     run_flags = []
     for capability in isolation.get("cap_add", []):
@@ -112,9 +115,12 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
 def wrapper(docker: str, instead: Sequence[str]) -> str:
     """Return a shell script that kind runs instead of `docker` if Docker refuses --privileged.
 
-    The script gives containers other flags instead. For commands in a container (`docker exec`) it
-    drops --privileged: such a command never has more privileges than the container, and has all of
-    these without the flag.
+    In `docker run`, the script replaces --privileged by other flags. In `docker exec`, it drops the
+    flag, which is safe: the command gets all privileges of its container anyway, and never more.
+
+    Args:
+        docker: the path of the real `docker` binary.
+        instead: the flags that replace --privileged in `docker run`.
     """
     return f"""\
 #!/bin/sh
@@ -137,10 +143,11 @@ def list_workarounds(
 ) -> list[str]:
     """Return a line for each workaround that kind needs on this machine.
 
-    images/kind/kubedrill-help changes kind's nodes only if they are not privileged.
+    The script images/kind/kubedrill-help applies those inside kind's nodes, and only if the nodes
+    are not privileged.
 
     Args:
-        missing: the capabilities that the Docker daemon lacks.
+        missing: the Linux capabilities that the Docker daemon lacks.
         envoy: whether Envoy's image is available.
     """
     workarounds = []
@@ -165,7 +172,7 @@ def list_workarounds(
     return workarounds
 
 
-# Names of earlier releases.
+# Aliases under which earlier releases exported these names.
 entrance = endpoint_container
 helps = list_workarounds
 Image = KindImage

@@ -1,4 +1,17 @@
-"""Build kind's node image, and the image that stands in for Envoy."""
+"""Build the Docker images with which `invoke bench` runs kind, to compare it with kubedrill.
+
+kind's node image gets the same binaries and container images as kubedrill's own nodes. A second
+image, with HAProxy, replaces kind's load balancer Envoy if that cannot be pulled. Each image's tag
+is a "content address": a hash of all its inputs.
+
+Terms:
+- The "image store" is the Docker volume with the images and binaries of one Kubernetes version.
+- A `Bundle` provides the same images and binaries as files.
+- A `Suite` is the Linux distribution of the nodes' root file system.
+- `compiler` is the version of Go, and a "component" is a program that kubedrill compiles with it.
+
+The decorators `old_parameters` and `old_signature` keep calls from earlier releases working.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +39,16 @@ from kubedrill.system import paths, shell
 
 COMPONENT = "kind"
 MODULE = "sigs.k8s.io/kind"
-# The label of the image that stands in for Envoy.
+# The label that marks the HAProxy image that replaces Envoy.
 STAND_IN = "kubedrill.stand-in"
-# Label of the image that the build of the node image leaves behind.
+# The label of the intermediate image that the build of the node image leaves behind.
 _STAGE_LABEL = "kubedrill.stage=kind-images"
-# Of kubedrill's own images, only the application that is measured is in kind's node image: kind's
-# users would have to load it. Each of kind's nodes copies everything that its image has.
+# kind's node image gets only one of kubedrill's own images: the sample application `hello`, which
+# the benchmark runs. More would be unfair, since each of kind's nodes copies all images.
 _OWN_IMAGE_PREFIX = "kubedrill.local/"
 _APPLICATIONS = (store.HELLO,)
-# Files of our own nodes: the program and units that write the CNI configuration once flannel is
-# running, and the plugin that this configuration names.
+# Files that are copied from kubedrill's nodes: the program and units that write the CNI
+# configuration once flannel is running, and the plugin that this configuration names.
 _NODE_FILES = (
     "opt/cni/bin/kubedrill-bridge",
     "usr/local/sbin/kubedrill-cni",
@@ -55,7 +68,7 @@ def version() -> str:
 
 
 def _starts_with_version(arguments: Sequence[str]) -> bool:
-    """Return whether a call has a Kubernetes version, as released, in place of a volume's name."""
+    """Return whether a call has the old form: a Kubernetes version instead of a volume's name."""
     return bool(arguments) and arguments[0][:1].isdigit()
 
 
@@ -91,13 +104,12 @@ def ensure(
     compiler: str,
     say: Callable[[str], None],
 ) -> str:
-    """Return the name of kind's node image, which has the same programs and images as ours.
-
-    Build it if it is missing.
+    """Return the name of kind's node image, and build the image first if it is missing.
 
     Args:
-        planned: the image store of our nodes.
+        planned: the image store of kubedrill's nodes.
         bundle: the binaries and images of that store.
+        say: prints progress.
     """
     tag = name(planned.volume, suite, compiler)
     if docker.has_image(tag):
@@ -107,16 +119,17 @@ def ensure(
     runtime = [components.build(part, compiler, say) for part in node_image.RUNTIME]
     plugins = components.build(node_image.CNI, compiler, say)
     base_image = node_image.ensure_rootfs(docker, suite, say)
-    driver = storage.read((_ensure_module() / storage.SOURCE).read_text())
+    storage_driver = storage.read((_ensure_module() / storage.SOURCE).read_text())
     provisioner = components.build(essentials.VOLUMES, compiler, say)
     images = [image for image in bundle.images.values() if wanted(image.name)]
+    # The storage driver's helper image needs a few binaries, taken from the base image.
     script_binaries = store.collect(docker, base_image, storage.SCRIPTED)
-    images += storage.images(driver, provisioner, script_binaries)
+    images += storage.images(storage_driver, provisioner, script_binaries)
     with cache.workplace(paths.cache()) as directory:
         context = directory / "context.tar"
         with tarfile.open(context, "w") as tar:
             _add_node_files(tar, runtime, plugins, bundle.programs, planned.kubernetes)
-            _add_text(tar, f"own/{storage.MANIFEST}", driver.manifest)
+            _add_text(tar, f"own/{storage.MANIFEST}", storage_driver.manifest)
             _add_images(tar, images, planned.sandbox_image, directory)
         with context.open("rb") as opened:
             docker.build_image(opened, tag, {"ROOTFS": base_image})
@@ -128,10 +141,10 @@ def ensure(
 
 @old_signature("kubedrill._compat.old_forms:list_kind_images")
 def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
-    """Return the names of all images for kind that this checkout builds.
+    """Return the names of the images for kind that this checkout uses, which `prune` must keep.
 
     Args:
-        builds: names of all other builds. There is an image for each image store.
+        builds: the names of all other builds. Each image store among them has one node image.
     """
     volumes = [build for build in builds if build.startswith("kubedrill-store-")]
     return [balancer_name(suite), *(name(volume, suite, compiler) for volume in volumes)]
@@ -165,14 +178,14 @@ def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], No
 
 
 def wanted(image: str) -> bool:
-    """Return whether an image of our store belongs in kind's node image."""
+    """Return whether an image of kubedrill's image store belongs in kind's node image."""
     return image in _APPLICATIONS or not image.startswith(_OWN_IMAGE_PREFIX)
 
 
 def mode(path: str) -> int:
-    """Return the mode that kind's Dockerfile gives one of kind's own files.
+    """Return the file mode that kind's Dockerfile gives one of kind's own files.
 
-    Go modules do not keep modes.
+    The mode must be derived from the path, because Go modules do not preserve modes.
     """
     return 0o755 if path.startswith(_EXECUTABLE_DIRECTORIES) else 0o644
 
@@ -208,7 +221,7 @@ def _add_node_files(
     binaries: Mapping[str, Path],
     kubernetes: str,
 ) -> None:
-    """Add the Dockerfile, the binaries, kind's own files and ours to a build context."""
+    """Add the Dockerfile, the binaries, kind's files and kubedrill's files to a build context."""
     for part in ("Dockerfile", "import.sh"):
         _add_file(tar, part, _recipe_directory() / part, 0o644)
     _add_binaries(tar, "bin", runtime)
@@ -237,6 +250,7 @@ def _add_binaries(tar: tarfile.TarFile, target: str, directories: Sequence[Path]
 def _add_images(
     tar: tarfile.TarFile, images: Sequence[oci.Image], sandbox: str, directory: Path
 ) -> None:
+    """Add the images as archives, and the name of the sandbox (pause) image, to a build context."""
     _add_text(tar, "archives/sandbox-image", sandbox)
     for number, image in enumerate(images):
         archive = directory / "image.tar"

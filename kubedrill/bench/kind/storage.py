@@ -1,4 +1,9 @@
-"""kind's storage driver: the manifest from kind's source, and the images that it names."""
+"""Extract kind's storage driver from kind's source code, and describe the images that it needs.
+
+`invoke bench` builds its own node image for kind, to compare kind with kubedrill. That image must
+contain kind's default storage driver, local-path-provisioner. Its manifest is a constant in kind's
+Go code. Its two images are assembled from local binaries, so that nothing is pulled.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ from kubedrill.images.nodes import essentials
 SOURCE = "pkg/build/nodeimage/const_storage.go"
 # The path of the manifest in kind's node image.
 MANIFEST = "kind/manifests/default-storage.yaml"
-# The binaries that the manifest's scripts call.
+# The binaries that the scripts in the manifest call, and that the helper image must contain.
 SCRIPTED = ("sh", "mkdir", "rm")
 
 
@@ -23,7 +28,7 @@ class Driver:
     """kind's storage driver.
 
     Args:
-        provisioner: the name of the image that serves claims.
+        provisioner: the name of the image that provisions volumes for PersistentVolumeClaims.
         helper: the name of the image whose pods create and remove directories on nodes.
     """
 
@@ -41,7 +46,7 @@ def read(source: str) -> Driver:
     constants = dict(re.findall(r'^const (\w+) = "(.+)"$', source, flags=re.MULTILINE))
     _, _, text = source.partition("const defaultStorageManifest = `")
     try:
-        # In Go's raw strings, each name is spliced in like this: ` + storageHelperImage + `
+        # The Go code inserts constants into the raw string like this: ` + storageHelperImage + `
         spliced_text = re.sub(r"` \+ (\w+) \+ `", lambda match: constants[match[1]], text)
         manifest = spliced_text.partition("`")[0]
         driver = Driver(
@@ -61,7 +66,8 @@ def images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.Image]:
         volumes: the directory with the binaries of local-path-provisioner.
         scripted: a tar with the binaries that SCRIPTED lists.
     """
-    binary = essentials.VOLUMES
+    binary = essentials.VOLUMES  # "local-path-provisioner"
+    # The arguments of an image are its name, its files, its entry point, and a tar of more files.
     return [
         oci.Image(driver.provisioner, {f"/usr/local/bin/{binary}": volumes / binary}, [binary]),
         oci.Image(driver.helper, {}, ["sh"], scripted),
