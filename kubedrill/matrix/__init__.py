@@ -1,1 +1,4 @@
-"""The nightly matrix: which drills run on which clusters. Behind `invoke matrix`."""
+"""Plan the nightly CI run: which drills (failure tests) run on which kinds of clusters.
+
+The command `invoke matrix` shows and runs this plan.
+"""

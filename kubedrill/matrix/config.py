@@ -1,4 +1,12 @@
-"""Read matrix.toml, and report all mistakes at once."""
+"""Read and validate matrix.toml, which configures kubedrill's nightly CI run.
+
+That run executes drills (failure tests) on many kinds of clusters. The file's "axes" are cluster
+settings with several values, such as the Kubernetes version. A "cell" is one combination of these
+values, and so describes one cluster. A rule's `where` selects cells by some of their settings.
+
+The file also estimates durations, by which the drills are divided into CI "jobs", and the jobs
+among several nights. A "slice" is a part of the slow pytest tests, which rotate in the same way.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +30,14 @@ class _StrictTable(BaseModel):
 
 
 class Exception_(_StrictTable):
-    """Rule for drills that do not run on some clusters, with the reason.
+    """A rule of the section `except`: drills that do not run on some clusters.
 
     Args:
         where: the settings of those clusters.
-        drills: the drills that do not run; all if empty.
-        spare: drills that run all the same.
-        spare_needed: whether drills that need one of the settings in `where` run all the same.
+        drills: the drills that do not run; all drills if empty.
+        spare: drills that are exempt from this rule.
+        spare_needed: also exempt drills that themselves require one of the settings in `where`.
+        why: the reason, which `invoke matrix` prints.
     """
 
     where: dict[str, Any] = Field(default_factory=dict)
@@ -38,7 +47,7 @@ class Exception_(_StrictTable):
     why: Annotated[str, Field(min_length=10)]
 
     def holds(self, drill: str, needs: Mapping[str, Any], cell: Cell) -> bool:
-        """Return whether the rule keeps a drill from running on a cluster."""
+        """Return whether the rule excludes a drill from a cell. `needs` is the drill's settings."""
         if drill in self.spare or (self.drills and drill not in self.drills):
             return False
         needs_setting = any(needs.get(key) == value for key, value in self.where.items())
@@ -59,11 +68,12 @@ class Minutes(_StrictTable):
 
     Args:
         job: the time limit of one job.
-        margin: the factor by which estimates are multiplied.
-        setup: preparing a job's host.
-        drill: a drill that `drills` does not list.
-        up: creating a cluster, by the number of its control planes.
-        hollow: the extra time for a cluster with hollow nodes.
+        margin: the safety factor by which estimates are multiplied.
+        setup: the time to prepare a job's host.
+        drill: the time of a drill that `drills` does not list.
+        up: the time to create a cluster, by its number of control planes.
+        hollow: the extra time for a cluster with hollow (simulated) nodes.
+        drills: the time of each drill, by name.
     """
 
     job: float = Field(gt=0, strict=False)
@@ -83,7 +93,15 @@ class Always(_StrictTable):
 
 
 class WorkflowMinutes(_StrictTable):
-    """Estimated minutes of what the nightly workflow runs besides drills."""
+    """Estimated minutes of what the nightly workflow runs besides drills.
+
+    Args:
+        build: compiling one Kubernetes version.
+        box: preparing the job that runs in VMs, including its Vagrant box.
+        slice: the longest slice of the slow tests.
+        cilium: the job that tests with the network plugin Cilium.
+        page: the jobs that make the plan, and publish the results.
+    """
 
     build: float = Field(default=0, ge=0, strict=False)
     box: float = Field(default=0, ge=0, strict=False)
@@ -93,7 +111,13 @@ class WorkflowMinutes(_StrictTable):
 
 
 class NightRules(_StrictTable):
-    """The runner hours of a night, what runs each night, and the number of slices of slow tests."""
+    """The limits and contents of one night.
+
+    Args:
+        hours: the budget of CI runner hours, for all jobs together.
+        slices: the number of slices into which the slow tests are divided.
+        always: the drills that run every night, rather than in rotation.
+    """
 
     hours: float = Field(default=8, gt=0, strict=False)
     slices: int = Field(default=0, ge=0)
@@ -106,7 +130,11 @@ class NightRules(_StrictTable):
 
 
 class Table(_StrictTable):
-    """Content of matrix.toml."""
+    """The content of matrix.toml.
+
+    Args:
+        builds: for each drill that needs a second Kubernetes version, that version.
+    """
 
     axes: dict[str, Annotated[tuple[Any, ...], Field(min_length=1, strict=False)]]
     exceptions: tuple[Exception_, ...] = Field(default=(), alias="except", strict=False)
@@ -137,7 +165,11 @@ def matches(where: Mapping[str, Any], cell: Cell) -> bool:
 
 
 def load(text: str | None = None, *, drills: Collection[str]) -> Table:
-    """Read the matrix from a text, by default from matrix.toml. `drills` are the valid names."""
+    """Parse the TOML `text`, by default matrix.toml. `drills` are the names of all drills.
+
+    Raises:
+        InvalidSpec: the text has mistakes. The error lists them together.
+    """
     if text is None:
         text = (resources.files(__package__) / "matrix.toml").read_text()
     try:

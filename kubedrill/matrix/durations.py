@@ -1,4 +1,9 @@
-"""Find out from the history how long drills took on this kind of host."""
+"""Estimate how long a drill will take from earlier runs, to plan the nightly CI jobs.
+
+A drill is a test that breaks a cluster and measures the downtime. The "history" has a `Record` for
+each earlier run. A record describes its cluster as a string of words: the size first, such as '3+2'
+for three control planes and two workers, and then its other settings.
+"""
 
 from __future__ import annotations
 
@@ -11,23 +16,27 @@ from kubedrill.config.spec_loader import load
 from kubedrill.config.versions import minor_of
 from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
 
-# With fewer runs than this, the estimate of matrix.toml is better.
+# The minimum number of earlier runs. With fewer, the estimate in matrix.toml is used.
 FEWEST = 3
 # Only this many of the newest runs count.
 NEWEST = 10
-# The history describes a cluster in words, the first of which is its size, such as '3+2'. This
-# matches the number of workers. A drill takes no longer if there are more workers than it needs.
+# Matches the number of workers in a cluster's description. That number is ignored, since a drill
+# takes no longer if there are more workers than it needs.
 _WORKERS = re.compile(r"\+\d+ ")
 
 
 def measured(
     records: Sequence[Record], machine: str
 ) -> Callable[[str, Mapping[str, Any]], float | None]:
-    """Return a function that tells how many minutes a drill takes; None if too few runs passed.
+    """Return a function that estimates a drill's minutes, or gives None if too few runs passed.
 
-    Its arguments are the drill's name, and the settings of the cluster that the drill needs.
+    The function takes the drill's name, and the settings of the cluster that the drill needs.
+
+    Args:
+        records: the history, oldest first.
+        machine: the kind of this machine. Runs on other kinds are ignored.
     """
-    # Some records have other figures, but not how long the drill took.
+    # The figure "took" is the duration in seconds. Not every record has it.
     timed_records = [
         record
         for record in records
@@ -35,7 +44,8 @@ def measured(
     ]
 
     def find_minutes(drill: str, settings: Mapping[str, Any]) -> float | None:
-        wanted_cluster = _without_workers(kind_of_cluster(load(None, settings)))
+        spec = load(None, settings)  # no configuration file, only these settings
+        wanted_cluster = _without_workers(kind_of_cluster(spec))
         version = settings.get("kubernetes", "0.0")
         runs = []
         for record in timed_records:
@@ -47,8 +57,8 @@ def measured(
         if not runs:
             return None
 
-        # Nodes can be VMs with or without KVM, and built from modules or packages. The next run is
-        # expected to have the same nodes as the newest one.
+        # The settings do not say whether VMs are emulated, or whether nodes are built from
+        # packages. Assume that the next run has the same traits as the newest one.
         newest_traits, _ = runs[-1]
         durations = [seconds for traits, seconds in runs if traits == newest_traits]
         if len(durations) < FEWEST:
@@ -63,14 +73,15 @@ def _without_workers(cluster: str) -> str:
 
 
 def _find_node_traits(recorded_cluster: str, wanted_cluster: str) -> frozenset[str] | None:
-    """Return which of EMULATED and PACKAGES describe the nodes of a recorded cluster.
+    """Return the traits of a recorded cluster's nodes: a subset of EMULATED and PACKAGES.
 
-    Return None if the cluster differs from the wanted one in anything else.
+    EMULATED marks VMs without KVM, and PACKAGES nodes built from the official packages. Return None
+    if the cluster differs from the wanted one in anything else.
     """
     description = _without_workers(recorded_cluster)
     if not description.startswith(wanted_cluster):
         return None
     extra_words = description.removeprefix(wanted_cluster).split()
-    # Other versions of the nodes' parts start a new trend, but hardly change how long a job takes.
+    # Ignore "parts=...", a fingerprint of the nodes' software versions: it hardly affects the time.
     traits = frozenset(word for word in extra_words if not word.startswith("parts="))
     return traits if traits <= {EMULATED, PACKAGES} else None

@@ -1,4 +1,10 @@
-"""Find in the history when each drill last ran on each cluster of the matrix."""
+"""Find when each drill last ran on each kind of cluster in the nightly CI matrix.
+
+A drill is a test that breaks a cluster and measures the downtime. A `Job` is a list of drills for
+one "cell" of the matrix: one combination of cluster settings. The "history" has a `Record` for each
+earlier run, which describes its cluster in words. Records are matched to cells by "traits": the set
+of words that distinguish clusters. `report --publish` shows the result as a page.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +19,13 @@ from kubedrill.results.history import Record, kind_of_cluster
 
 
 def find(jobs: Sequence[Job], records: Sequence[Record]) -> list[Combination]:
-    """Return each drill of these jobs on its cluster, with its newest record.
+    """Return each pair of a drill and a cell in these jobs, with its newest record, if any.
 
     Args:
-        records: oldest first.
+        records: the history, oldest first.
     """
     traits_by_job = {job.name: _list_traits_of_cell(job.cell) for job in jobs}
-    # Drills add settings of their own. Only traits that a cluster of the matrix has are compared.
+    # A drill may add settings of its own to a cluster, so compare only traits that some cell has.
     matrix_traits = frozenset().union(*traits_by_job.values())
     newest_records = {}
     for record in records:
@@ -34,15 +40,19 @@ def find(jobs: Sequence[Job], records: Sequence[Record]) -> list[Combination]:
 
 
 def _list_traits_of_cell(cell: Cell) -> frozenset[str]:
-    description = kind_of_cluster(load(None, cell))
+    spec = load(None, cell)  # no configuration file, only the cell's settings
+    description = kind_of_cluster(spec)
     return _list_traits(cell["kubernetes"], description)
 
 
 def _list_traits(kubernetes: str, description: str) -> frozenset[str]:
-    """Return the words that tell clusters apart: not the patch version or the number of workers.
+    """Return a cluster's traits: its minor version, its control plane count, and its settings.
+
+    The patch version and the number of workers are left out.
 
     Args:
-        description: a cluster as the history describes it: its size, such as '3+2', and settings.
+        description: a cluster as the history describes it: its size, such as '3+2' for three
+            control planes and two workers, followed by its settings.
     """
     size, _, settings = description.partition(" ")
     control_planes = size.partition("+")[0]

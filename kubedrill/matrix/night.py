@@ -1,9 +1,15 @@
-"""Choose what one night runs, within its runner hours. Pure functions.
+"""Choose what the nightly CI workflow runs in one night, within its budget of runner hours.
 
-Some drills run each night. All other jobs, and the slices of slow tests, run in rotation; each of
-them is called a turn. A cycle is the number of nights that all turns need. Only the estimates of
-matrix.toml divide the turns among these nights, and a night's number picks its share. So neither a
-failure nor a lost history can make a turn drop out.
+The workflow runs drills (failure tests) on many kinds of clusters; a "cell" is the settings of one
+such cluster, and a `Job` is a list of drills for one CI runner. Some drills run every night. All
+other jobs, and the "slices" (parts) of the slow pytest tests, run in rotation; each of them is
+called a "turn". A "cycle" is the number of nights that all turns need, and a night's "share" is its
+list of turns.
+
+Turns are assigned to nights only by the fixed estimates in matrix.toml (the `Table`), and a night's
+number selects its share. So neither a failed night nor a lost history of durations can make a turn
+drop out. `measured` looks up durations of earlier runs, and `unmeasured` is its stand-in that knows
+none. The module does no I/O.
 """
 
 from __future__ import annotations
@@ -27,7 +33,7 @@ class Night:
     Args:
         slices: the numbers of the slices of slow tests.
         minutes: runner minutes, by what they are spent on.
-        postponed: turns of this night for which measured times leave no room.
+        postponed: descriptions of this night's turns that do not fit, given the measured durations.
     """
 
     jobs: tuple[Job, ...]
@@ -42,29 +48,29 @@ class Night:
 
 
 @dataclass(frozen=True)
-class _Drills:
+class _CellDrills:
     """Drills on one cluster of the matrix."""
 
     cell: Cell
     drills: tuple[Scenario, ...]
 
 
-# Drills, or the number of a slice of the slow tests.
-_Turn = _Drills | int
+# A turn is either drills, or the number of a slice of the slow tests.
+_Turn = _CellDrills | int
 
 
 class Rota:
-    """The nights of a cycle, in which everything runs at least once.
+    """The rotation: a cycle of nights in which every drill and every slice runs at least once.
 
     Raises:
-        InvalidSpec: by the estimates, a turn does not fit beside what runs each night.
+        InvalidSpec: by the estimates, some turn does not fit beside the work of every night.
     """
 
     def __init__(self, table: Table, drills: Sequence[Scenario]) -> None:
         self._table = table
         self._drills = {drill.name: drill for drill in drills}
-        self._all_drills: list[_Drills] = []
-        self._nightly_drills: list[_Drills] = []
+        self._all_drills: list[_CellDrills] = []
+        self._nightly_drills: list[_CellDrills] = []
         turns: list[_Turn] = []
         jobs = planning.plan(table, drills).jobs
         for cell in table.cells():
@@ -87,13 +93,13 @@ class Rota:
         return len(self._shares)
 
     def night(self, number: int, measured: Measured = unmeasured) -> Night:
-        """Return a night. Numbers that follow one another give the whole cycle.
+        """Return the night with this number. Consecutive numbers go through the whole cycle.
 
-        If measured times leave no room for the whole share, its last turns are postponed. In each
-        cycle another turn is the first, so none is postponed for ever.
+        If the measured durations leave no room for the whole share, its last turns are postponed.
+        Each cycle starts the share at another turn, so no turn is postponed for ever.
 
         Raises:
-            InvalidSpec: not even the first turn fits beside what runs each night.
+            InvalidSpec: not even the first turn fits beside the work of every night.
         """
         cycle, position = divmod(number, self.nights)
         share = self._shares[position]
@@ -110,34 +116,34 @@ class Rota:
                 postponed.append(_describe(turn))
             else:
                 raise self._build_no_room_error(turn, minutes, free_minutes)
-        drills = [turn for turn in chosen_turns if isinstance(turn, _Drills)]
+        drills = [turn for turn in chosen_turns if isinstance(turn, _CellDrills)]
         slices = sorted(turn for turn in chosen_turns if isinstance(turn, int))
         jobs = _renumber(self._plan_jobs([*self._nightly_drills, *drills], measured))
         return replace(self._build_night(jobs, slices), postponed=tuple(postponed))
 
     def everything(self, measured: Measured = unmeasured) -> Night:
-        """Return a run of all jobs and slices at once, which has no limit."""
+        """Return one run with all jobs and slices of the cycle, regardless of the budget."""
         jobs = self._plan_jobs(self._all_drills, measured)
         return self._build_night(jobs, range(self._table.night.slices))
 
-    def _select_drills(self, cell: Cell, names: Iterable[str]) -> _Drills:
-        return _Drills(cell, tuple(self._drills[name] for name in sorted(names)))
+    def _select_drills(self, cell: Cell, names: Iterable[str]) -> _CellDrills:
+        return _CellDrills(cell, tuple(self._drills[name] for name in sorted(names)))
 
-    def _plan_jobs(self, turns: Iterable[_Drills], measured: Measured) -> list[Job]:
+    def _plan_jobs(self, turns: Iterable[_CellDrills], measured: Measured) -> list[Job]:
         jobs = []
         for turn in turns:
             jobs += planning.divide(self._table, turn.cell, turn.drills, measured)
         return jobs
 
     def _build_night(self, jobs: Sequence[Job], slices: Sequence[int]) -> Night:
-        """Count the minutes of these jobs and slices, and of all that the workflow adds."""
+        """Return a night with these jobs and slices, counting the workflow's fixed work, too."""
         table = self._table
         minutes = table.night.minutes
         versions = {*table.axes["kubernetes"], *table.builds.values()}
         minutes_by_purpose = {
             "drills": sum(math.ceil(job.minutes) for job in jobs),
             "slow tests": len(slices) * self._with_margin(table.minutes.setup + minutes.slice),
-            # A plan cannot know which caches are evicted by the time the builds start.
+            # Count every build: the plan cannot know which caches will be evicted by then.
             "builds": len(versions) * self._with_margin(table.minutes.setup + minutes.build),
             "the box": self._with_margin(minutes.box),
             "Cilium": self._with_margin(minutes.cilium),
@@ -156,7 +162,7 @@ class Rota:
         return self._build_night(jobs, slices=[]).minutes["drills"]
 
     def _count_free_minutes(self, measured: Measured) -> int:
-        """Return the minutes that a night has for turns."""
+        """Return the minutes that are left for turns after the work of every night."""
         nightly_jobs = self._plan_jobs(self._nightly_drills, measured)
         always = self._build_night(nightly_jobs, slices=[])
         budget = math.floor(60 * self._table.night.hours)
@@ -166,14 +172,18 @@ class Rota:
         return free_minutes
 
     def _divide(self, turns: Sequence[_Turn]) -> list[list[_Turn]]:
-        """Give each turn, the longest first, to the emptiest night. Add nights until all fit."""
+        """Return the share of each night, using as few nights as this heuristic allows.
+
+        Each turn, the longest first, goes to the night with the least work so far.
+        """
         free_minutes = self._count_free_minutes(unmeasured)
         timed_turns = [(self._estimate_minutes(turn, unmeasured), turn) for turn in turns]
         timed_turns.sort(key=lambda pair: -pair[0])
         for minutes, turn in timed_turns:
             if minutes > free_minutes:
                 raise self._build_no_room_error(turn, minutes, free_minutes)
-        # The last try gives each turn a night of its own, which fits.
+        # Try more and more nights. The last attempt gives each turn its own night, which always
+        # fits.
         for nights in range(1, max(len(turns), 1) + 1):
             shares: list[list[_Turn]] = [[] for _ in range(nights)]
             used_minutes = [0] * nights
@@ -207,7 +217,7 @@ def _describe(turn: _Turn) -> str:
 
 
 def _renumber(jobs: Iterable[Job]) -> list[Job]:
-    """Give jobs names that are unique: several turns may have the same kind of cluster."""
+    """Number the jobs again, since jobs of different turns on one cell have the same name."""
     job_counts: Counter[str] = Counter()
     renamed = []
     for job in jobs:

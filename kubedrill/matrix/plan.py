@@ -1,4 +1,13 @@
-"""Divide the matrix into jobs of about an hour. Pure functions."""
+"""Divide the drills of the nightly CI run into jobs of about an hour.
+
+A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime; its `needs`
+are the cluster settings that it requires. The `Table`, read from matrix.toml, defines the kinds of
+clusters to test, and estimates durations. A "cell" is the settings of one kind of cluster, and
+`drill.within(cell)` adds them to a drill's needs.
+
+A `Job` is the work of one CI runner: some drills of one cell, in `Group`s that each share a
+cluster. "Hollow" nodes are simulated nodes. The module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +23,11 @@ from kubedrill.scenario import Scenario
 
 # Version of the JSON that `invoke matrix --json` prints.
 SCHEMA = 1
-# Returns how many minutes a drill takes on the smallest cluster that it can run on; None if that is
-# unknown.
+# Looks up how many minutes a drill took in earlier runs, given its name and its cluster's settings;
+# None if that is unknown.
 Measured = Callable[[str, Cell], float | None]
-# Drills that need different numbers of these nodes share the larger cluster. Hollow nodes are not
-# included: a thousand of them would run beside drills that are about something else.
+# Drills that differ only in these node counts can share the larger cluster. Hollow nodes are not in
+# this list, because a thousand of them would disturb unrelated drills.
 _NODE_COUNTS = ("controlPlanes", "workers")
 
 
@@ -80,7 +89,7 @@ class _JobDraft:
 
 
 def unmeasured(_drill: str, _cell: Cell) -> None:
-    """Return no time for any drill, so that the table's estimates count."""
+    """A `Measured` function that knows no durations, so that the table's estimates apply."""
 
 
 def plan(
@@ -89,17 +98,17 @@ def plan(
     measured: Measured = unmeasured,
     cannot: Mapping[str, str] = MappingProxyType({}),
 ) -> MatrixPlan:
-    """Divide the matrix into jobs.
+    """Divide all drills on all cells into jobs, and list the drills that are skipped.
 
     Args:
-        measured: returns how long a drill took before; if that is unknown, the table's estimate
-            counts.
-        cannot: the providers that this host lacks, each with the reason.
+        measured: returns how long a drill took before. If that is unknown, the table's estimate
+            applies.
+        cannot: the node providers that this host lacks, such as VMs, each with the reason.
     """
     jobs: list[Job] = []
     skipped: list[Skipped] = []
     for cell in table.cells():
-        runs: list[tuple[Scenario, float]] = []
+        timed_drills: list[tuple[Scenario, float]] = []
         for drill in drills:
             provider = str(cell.get("provider"))
             reason = cannot.get(provider) or _find_reason_to_skip(table, drill, cell)
@@ -115,8 +124,8 @@ def plan(
                 )
                 skipped.append(Skipped(drill.name, cell, reason))
             else:
-                runs.append((drill, minutes))
-        jobs += _divide_into_jobs(table, cell, runs)
+                timed_drills.append((drill, minutes))
+        jobs += _divide_into_jobs(table, cell, timed_drills)
     return MatrixPlan(tuple(jobs), tuple(skipped))
 
 
@@ -127,15 +136,15 @@ def divide(table: Table, cell: Cell, drills: Sequence[Scenario], measured: Measu
 
 
 def name_of(cell: Cell) -> str:
-    """Return how the names of a cluster's jobs begin: '1.37-docker-3-iptables-stacked'."""
+    """Return the prefix of the names of a cell's jobs: '1.37-docker-3-iptables-stacked'."""
     return "-".join(str(value) for value in cell.values())
 
 
 def from_data(data: Any) -> tuple[Job, ...]:
     """Return the jobs of a plan that was printed as JSON.
 
-    A host that runs one of these jobs must not make its own plan: its history may be longer, and
-    lead to other jobs.
+    A CI runner reads the plan instead of computing it again, because its own history of durations
+    may differ, and lead to other jobs.
     """
     try:
         schema = data["schema"]
@@ -153,6 +162,7 @@ def from_data(data: Any) -> tuple[Job, ...]:
 def _parse_job(data: Any) -> Job:
     return Job(
         name=str(data["name"]),
+        # Running a job needs only the provider. The groups hold all other settings.
         cell={"provider": str(data["provider"])},
         groups=tuple(_parse_group(group) for group in data["groups"]),
         minutes=float(data["minutes"]),
@@ -166,10 +176,9 @@ def _parse_group(data: Any) -> Group:
 
 
 def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
-    """Return the jobs of one of `of` parts; the first part is 1.
+    """Divide the jobs into `of` parts of similar duration, and return part `part`, from 1.
 
-    Jobs are assigned to parts from the longest to the shortest, each to the part that has the least
-    to do so far.
+    Jobs are assigned from the longest to the shortest, each to the part with the least work so far.
     """
     parts: list[list[Job]] = [[] for _ in range(of)]
     for job in sorted(jobs, key=lambda job: (-job.minutes, job.name)):
@@ -184,6 +193,7 @@ def _sum_minutes(jobs: Sequence[Job]) -> float:
 
 
 def _drill_minutes(table: Table, cell: Cell, drill: Scenario, measured: Measured) -> float:
+    """Return the minutes to plan for a drill: measured if possible, else estimated."""
     measured_minutes = measured(drill.name, drill.within(cell).needs)
     if measured_minutes is None:
         return table.minutes.drills.get(drill.name, table.minutes.drill) * table.times(cell)
@@ -214,7 +224,7 @@ def _find_reason_to_skip(table: Table, drill: Scenario, cell: Cell) -> str:
         if exception.holds(drill.name, drill.needs, cell):
             return exception.why
     try:
-        drill.within(cell).spec("matrix")
+        drill.within(cell).spec("matrix")  # validates the settings; the name does not matter
     except InvalidSpec as error:
         return "no such cluster can be created: " + "; ".join(error.evidence)
     return ""
@@ -233,8 +243,8 @@ def _divide_into_jobs(
         for cluster, names in draft.clusters.items():
             settings = _choose_settings(cell, drills_by_cluster[cluster])
             groups.append(Group(settings, tuple(sorted(names))))
-        # The cluster with the most hollow nodes comes last, so that what is left of it disturbs
-        # no other.
+        # Run the cluster with the most hollow nodes last, so that its leftovers disturb no other
+        # cluster.
         groups.sort(key=lambda group: int(group.settings.get("hollow", 0)))
         name = f"{name_of(cell)}-{number}"
         jobs.append(Job(name, cell, tuple(groups), round(draft.minutes, 1)))
@@ -297,5 +307,5 @@ def _choose_settings(cell: Cell, drills: Sequence[Scenario]) -> dict[str, Any]:
     return settings
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this class.
 Plan = MatrixPlan
