@@ -1,4 +1,9 @@
-"""A live, read-only page of a cluster and its running drill: `invoke dashboard`."""
+"""The command `dashboard`: a live, read-only web page of a cluster and its running drill.
+
+A drill is a test that breaks the cluster and measures the downtime. The `Feed` watches the cluster
+in background threads, and publishes changes to the `Hub`. The `Server` serves the page, and streams
+the hub's changes to browsers.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +23,14 @@ from kubedrill.system import dry_run, paths
 def show(
     provider: Provider, name: str, port: int, tell: Callable[[str], None], *, browser: bool
 ) -> None:
-    """Serve the page of a cluster until Ctrl-C.
+    """Serve the page of the cluster `name` until Ctrl-C.
 
     Args:
         port: a port of 127.0.0.1; 0 for any free one.
-        browser: open the page in a browser, if there is a screen.
+        tell: prints a line for the user.
+        browser: open the page in a browser, if there is a graphical display.
     """
-    cluster.attach(provider, name)
+    cluster.attach(provider, name)  # raises if the cluster does not exist
     hub = Hub()
     with Server(hub, port) as server:
         dry_run.stop_before_change()
@@ -35,7 +41,7 @@ def show(
             # Without a screen, a text browser might open and take over the terminal.
             if browser and _has_screen():
                 webbrowser.open(server.url)
-            server.serve_forever(0.1)
+            server.serve_forever(poll_interval=0.1)
         except KeyboardInterrupt:
             tell("the dashboard has stopped")
         finally:

@@ -1,4 +1,4 @@
-"""Read the role and state of each etcd member."""
+"""Read the role and state of each etcd member for the dashboard, by running etcdctl in a node."""
 
 from __future__ import annotations
 
@@ -19,14 +19,13 @@ _TIMEOUT = 10
 
 
 def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
-    """Ask all members of etcd for their state, with one command on the first node that can run it.
+    """Query all etcd members with one command, run on the first node that can run it.
 
     Returns:
-        (the members in the order of their nodes, the reason if no node could be asked).
+        The members in the order of their nodes, and why the query failed ('' if it worked).
     """
     etcd_nodes = etcd.etcd_nodes(nodes)
-    # The addresses are listed instead of using --cluster, because etcd does not name its members
-    # without a quorum.
+    # List the endpoints instead of using --cluster, which does not work without a quorum.
     endpoints = ",".join(etcd_client(node.address) for node in etcd_nodes)
     timeouts = "--dial-timeout=1s --command-timeout=2s"
     name_by_address = {node.address: node.name for node in etcd_nodes}
@@ -47,9 +46,9 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
         etcd_members = members(result.stdout, name_by_address)
         if etcd_members:
             return etcd_members, ""
-        # The output of etcdctl is a log in JSON, which is of no use on the page.
+        # Do not show etcdctl's error output: it is a JSON log, which is of no use on the page.
         problem = "no status from any member"
-    # If no node could be asked, the state of members on running nodes is not known.
+    # No query has worked. Members on stopped nodes are certainly down; the others are unknown.
     silent_members = tuple(
         Member(node.name, "no response" if node.name in stopped_nodes else UNKNOWN)
         for node in etcd_nodes

@@ -1,4 +1,12 @@
-"""Watch and poll a cluster and its running drill, and pass each change to the hub."""
+"""Keep the dashboard up to date: watch and poll a cluster, and publish each change.
+
+The dashboard is a live web page that is divided into "sections", such as `nodes`, `pods` and
+`control` (the API servers and etcd). The `Feed` collects events in an immutable `State`, computes
+the affected sections from it, and publishes them to the `Hub`, from which browsers get them. A
+`Follower` reads the progress of the running drill, a test that breaks the cluster.
+
+The "API endpoint" is the address that clients use: the load balancer, or the only API server.
+"""
 
 from __future__ import annotations
 
@@ -24,19 +32,23 @@ from kubedrill.probes.http import Unanswered, ask_once
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import connection_errors
 
-# Seconds between two polls of nodes, API servers and the drill, and between two polls of etcd. No
-# provider can watch nodes, /readyz or the roles of etcd's members. A poll costs under 2 % of a
-# core; that of etcd runs a command in a node.
+# Kubernetes objects are watched, but the power state of nodes, /readyz and the roles of etcd's
+# members can only be polled. Polling costs under 2 % of a core.
+# Seconds between two polls of the nodes, the API servers and the drill.
 LOOK = 1.0
+# Seconds between two polls of etcd, each of which runs a command in a node.
 ETCD = 4.0
 # Seconds for one request to /readyz.
 _REQUEST_TIMEOUT = 2.0
 
 
 class Feed:
-    """Background threads that pass the state of a cluster to a hub until stopped.
+    """Background threads that read the state of a cluster, and publish it until stopped.
 
-    They only read.
+    Args:
+        provider: the backend that runs the nodes, such as Docker.
+        name: the name of the cluster.
+        runs: the directory in which drills write their progress.
     """
 
     def __init__(self, provider: Provider, name: str, runs: Path, hub: Hub) -> None:
@@ -48,9 +60,10 @@ class Feed:
         self._state = State()
         self._stop = threading.Event()
         self._cluster: Cluster | None = None
+        # The address and credentials of the API; None until the cluster has an admin.conf.
         self._access: Access | None = None
         self._watches: Watches | None = None
-        # When the cluster was first missed, in seconds since 1970; 0 while it exists.
+        # The timestamp at which the cluster was first found missing; 0 while it exists.
         self._removed_at = 0.0
         # The states of the nodes and API servers at the last poll.
         self._last_health: object = None
@@ -64,7 +77,7 @@ class Feed:
 
     def start(self) -> None:
         """Start the threads."""
-        cluster.attach(self._provider, self._name)
+        cluster.attach(self._provider, self._name)  # raises if the cluster does not exist
         for thread in self._threads:
             thread.start()
 
@@ -76,8 +89,8 @@ class Feed:
             self._watches.stop()
         for thread in self._threads:
             thread.join(_REQUEST_TIMEOUT + 1)
-        # A thread may hang because Docker does not respond, and still need the pool later. It is a
-        # daemon thread, so it ends with this process.
+        # Keep the pool if the cluster thread hangs, as when Docker does not respond: it may still
+        # use the pool later. It is a daemon thread, so it ends with this process.
         if not self._cluster_thread.is_alive():
             self._request_pool.shutdown()
 
@@ -88,11 +101,11 @@ class Feed:
         self._update(lambda state: state.listed(kind, items), kind)
 
     def changed(self, kind: str, what: str, item: Object) -> None:
-        """Receive an object that has changed."""
+        """Receive a watch event. `what` is ADDED, MODIFIED or DELETED."""
         self._update(lambda state: state.changed(kind, what, item), kind)
 
     def lost(self, kind: str, why: str) -> None:
-        """Receive the reason why the API does not respond to a watch."""
+        """Receive the reason why the watch of a kind cannot reach the API."""
         self._update(lambda state: state.silent(kind, why), "control")
 
     # --- polling
@@ -108,13 +121,14 @@ class Feed:
         )
 
     def _poll_until_stopped(self, interval: float, poll: Callable[[], None]) -> None:
-        # This is a clock that runs until the end, like a sampler's. wait.until does not fit,
-        # because no condition is awaited.
+        # The project's usual helper, wait.until, does not fit here, because no condition is
+        # awaited.
         while not self._stop.is_set():
             poll()
             self._stop.wait(interval)
 
     def _poll_cluster(self) -> None:
+        """Poll the nodes' power states and the API servers, and connect the watches if needed."""
         began = time.time()
         try:
             current_cluster = cluster.attach(self._provider, self._name)
@@ -187,8 +201,8 @@ class Feed:
         names = [node.name for node in control_planes]
         servers = dict(zip(names, server_results, strict=True))
         self._update(lambda state: state.asked(endpoint_result, servers, time.time()), "nodes")
-        # A connection to a dead node stays silent, and looks like one without changes. So the
-        # watches reconnect whenever the state of a node or API server has changed.
+        # Reconnect the watches whenever the state of a node or an API server has changed. A watch
+        # on a dead node gets no error, and would look like a cluster in which nothing changes.
         health = (nodes, [is_ready for is_ready, _ in results])
         if self._last_health not in (None, health) and self._watches is not None:
             self._watches.reconnect()
@@ -199,13 +213,13 @@ class Feed:
         if current_cluster is not None:
             began = time.time()
             members, problem = etcd.ask(current_cluster.nodes)
-            if self._cluster is not None:  # else it was removed meanwhile
+            if self._cluster is not None:  # the cluster may have been removed meanwhile
                 self._update(lambda state: state.with_etcd(members, problem, began), "control")
 
     def _poll_drill(self) -> None:
         drill = self._follower.look(time.time())
         fault_times = {}
-        for fault in drill["broken"]:
+        for fault in drill["broken"]:  # the faults that are in effect
             for node in fault["nodes"]:
                 fault_times[node] = fault["since"]
         self._update(lambda state: state.with_fault_times(fault_times), "nodes")
@@ -217,7 +231,8 @@ class Feed:
             if self._stop.is_set():
                 return
             self._state = change(self._state)
-            # `control` lists the broken watches, and any message may show that one works again.
+            # Always publish `control`: it lists the broken watches, and any event may show that a
+            # watch works again.
             for section in {*sections, "control"}:
                 self._hub.publish(section, SECTIONS[section](self._state))
 

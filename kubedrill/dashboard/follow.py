@@ -1,4 +1,12 @@
-"""Follow the running drill of a cluster through the files that the drill writes."""
+"""Follow a cluster's running drill for the dashboard, through the files that the drill writes.
+
+A drill is a test that injects faults into a cluster and measures the downtime. It writes its
+progress (`Live`) to the directory of its run. Each of its "probes" (stored as `lanes`) repeats one
+request, and appends a "sample" for each to a file there. The dashboard draws a probe's last minute
+as a "strip" of colored cells.
+
+The cluster's `Journal` lists the faults that are not undone yet, each with its owning process.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +23,17 @@ from kubedrill.results import live, stored_words
 from kubedrill.results import run as history
 from kubedrill.results.live import Live
 
+# If no sample has arrived for this many seconds, the probes of a running drill have stalled.
+_STALL_SECONDS = 3
+
 
 class Follower:
-    """Reader of one cluster's drill: the running one, or the last one that this reader saw."""
+    """Reads the state of a cluster's drill: the running one, or else the last one seen.
+
+    Args:
+        cluster: the name of the cluster.
+        runs: the directory that holds the directory of each run.
+    """
 
     def __init__(self, cluster: str, runs: Path, journal: Journal) -> None:
         self._cluster = cluster
@@ -29,7 +45,7 @@ class Follower:
         self._tails: dict[str, tuple[ProbeTail, int]] = {}
 
     def look(self, now: float) -> dict[str, Any]:
-        """Return the state of the drill and the active faults, as data for the page."""
+        """Return the drill's state and the faults as data for the page. `now` is a timestamp."""
         running = self._find_running_drill()
         if running is not None:
             directory, self._live = running
@@ -46,16 +62,18 @@ class Follower:
     def _find_running_drill(self) -> tuple[Path, Live] | None:
         """Return the directory and the progress of the newest drill that runs on the cluster."""
         newest: tuple[Path, Live] | None = None
+        newest_start = 0.0
         for file in self._runs.glob(f"*/{live.FILE}"):
             drill = live.read(file.parent)
             if drill is None or drill.cluster != self._cluster or not drill.owner.is_alive():
                 continue
-            if newest is None or drill.started > newest[1].started:
+            if newest is None or drill.started > newest_start:
                 newest = (file.parent, drill)
+                newest_start = drill.started
         return newest
 
     def _read_faults(self) -> tuple[list[dict[str, Any]], list[str]]:
-        """Return the faults that a running process will undo, and those whose process has ended."""
+        """Return the faults of running processes, and those that ended processes left behind."""
         entries, _ = self._journal.read()
         active_faults = []
         abandoned_faults = []
@@ -72,12 +90,12 @@ class Follower:
     ) -> dict[str, Any]:
         for probe in drill.lanes:
             self._read_new_samples(directory, probe.name)
-        newest = max((tail.newest for tail, _ in self._tails.values()), default=0.0)
-        # Samples are written once a second. The strips on the page end at the newest one, so that
-        # they have no empty end. If samples stop coming, the strips follow the clock.
+        newest_sample_time = max((tail.newest for tail, _ in self._tails.values()), default=0.0)
+        # End the strips at the newest sample: samples are written only once a second, so ending
+        # them at the present would leave their ends empty. If samples stop, follow the clock.
         elapsed = now - drill.started
-        has_stalled = status == "running" and elapsed - newest >= 3
-        strip_end = elapsed if has_stalled else newest
+        has_stalled = status == "running" and elapsed - newest_sample_time >= _STALL_SECONDS
+        strip_end = elapsed if has_stalled else newest_sample_time
         probes = []
         for probe in drill.lanes:
             tail, _ = self._tails[probe.name]
@@ -89,10 +107,10 @@ class Follower:
             "status": status,
             "reason": reason,
             "pid": drill.owner.pid,
-            "phase": stored_words.current(drill.phase),
+            "phase": stored_words.current(drill.phase),  # translates terms of older releases
             "phases": [stored_words.current(phase) for phase in history.PHASES],
             "waiting": drill.waiting,
-            "step": STEP,
+            "step": STEP,  # seconds per cell of a strip
             "lanes": probes,
             "steps": [asdict(step) for step in reversed(drill.steps)],
         }
@@ -109,12 +127,13 @@ class Follower:
 
 
 def _list_stopped_nodes(entry: Entry) -> list[str]:
-    """Return the nodes that a fault kills, stops or pauses."""
+    """Return the nodes that a fault kills, stops or pauses: its undo powers them on again."""
     return [action.node for action in entry.undo if isinstance(action, Power)]
 
 
 def _read_ending(directory: Path) -> tuple[str, str]:
     """Return how a run has ended (passed, failed, inconclusive, killed or broken off), and why."""
+    # A drill removes its progress file when it ends, unless it is killed.
     if (directory / live.FILE).exists():
         return "killed", "its process ended before the drill did"
     try:

@@ -1,4 +1,8 @@
-"""Keep the current sections of the page, and pass changes to waiting browsers."""
+"""Pass the content of the dashboard from the threads that compute it to waiting browsers.
+
+The dashboard is a live web page that is divided into named "sections", such as `nodes` and `pods`.
+The `Hub` holds the current JSON of each section.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,10 @@ import threading
 
 
 class Hub:
-    """The current sections of the page. Versions let each browser get only what has changed."""
+    """The current sections of the page. This class is thread-safe.
+
+    Every change increments a version number, so each browser can fetch only what is new to it.
+    """
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -28,7 +35,7 @@ class Hub:
             self._changed.notify_all()
 
     def since(self, version: int, timeout: float) -> tuple[int, dict[str, str]] | None:
-        """Wait for changes since a version.
+        """Wait until a section has changed after `version`, and return the changes.
 
         Args:
             version: the version that the last call returned; 0 in the first call, to get all
@@ -36,8 +43,8 @@ class Hub:
             timeout: seconds to wait at most.
 
         Returns:
-            (version, {name: JSON} of the changed sections). Without a change in time, there are no
-            sections. None if the hub is closed.
+            The current version, and the JSON of each changed section by name (none after a
+                timeout). None if the hub is closed.
         """
         with self._changed:
             self._changed.wait_for(lambda: self._version > version or self._closed, timeout)

@@ -1,6 +1,9 @@
-"""Compute the last minute and the current outage of each probe.
+"""Compute what the dashboard shows for each probe of a running drill.
 
-The page draws the last minute of a probe as a strip, with one cell for each half second.
+A drill is a test that breaks a cluster and measures the downtime. A "probe" repeats one request
+throughout the drill, and logs each as a `Sample` whose outcome is ok, failed, or unknown (no
+response). The page draws the last minute of a probe as a "strip", with one cell for each half
+second, and shows its current outage. All times are in seconds since the start of the drill.
 """
 
 from __future__ import annotations
@@ -12,16 +15,17 @@ from dataclasses import dataclass
 from kubedrill.judge import outages
 from kubedrill.results.run import Sample
 
-# Seconds that a strip shows, and seconds for each of its letters.
+# The seconds that a strip covers.
 SHOWN = 60.0
+# The seconds that one cell of a strip covers.
 STEP = 0.5
 # Samples older than this many seconds are forgotten, except those of an ongoing outage.
 _KEPT_SECONDS = 2 * SHOWN
-# Samplers write every second. After this many seconds without a sample, a probe is no longer
-# sampled.
+# Samples are written every second. After this many seconds without one, the probe counts as
+# stopped.
 _QUIET_SECONDS = 4.0
 _LETTER = {"ok": "o", "unknown": "u", "failed": "f"}
-# A cell shows the last of these letters that any of its samples has; a blank if it has none.
+# From best to worst. A cell shows the worst letter among its samples, or a blank if it has none.
 _PRECEDENCE = " ouf"
 
 
@@ -30,16 +34,14 @@ class ProbeState:
     """The state of a probe at one moment.
 
     Args:
-        strip: a letter for each half second of the last minute, the newest last: o (ok), f
-            (failed), u (unknown) or a blank (no sample). For several samples, the letter is that of
-            the worst.
+        strip: a letter for each cell, the newest last: o (ok), f (failed), u (unknown) or a blank
+            (no sample).
         sampled: whether samples are still coming.
-        gap: the current outage in seconds; 0 if the last request succeeded.
-        longest: the longest outage so far, in seconds.
+        gap: the duration of the current outage; 0 if the last request succeeded.
+        longest: the duration of the longest outage so far.
         counts: the numbers of samples that were ok, failed and unknown.
         detail: the message of the newest sample that was not ok.
-        succeeded: when the newest successful request was sent, in seconds of the run; -1 if none
-            was.
+        succeeded: the time at which the newest successful request was sent; -1 if there is none.
     """
 
     strip: str
@@ -63,7 +65,7 @@ class ProbeTail:
 
     @property
     def newest(self) -> float:
-        """When the newest response came, in seconds of the run; 0 if there is none."""
+        """The time at which the newest sample ended; 0 if there is none."""
         return max((sample.end for sample in self._samples), default=0.0)
 
     def take(self, data: bytes) -> None:
@@ -77,26 +79,25 @@ class ProbeTail:
                 self._detail = sample.detail
 
     def now(self, edge: float) -> ProbeState:
-        """Return the state of the probe, and forget samples that are too old.
-
-        Args:
-            edge: the moment at which the strip ends, in seconds since the start of the run.
-        """
+        """Return the state of the probe at the time `edge`, and forget samples that are too old."""
         samples = self._samples
         is_sampled = bool(samples) and self.newest > edge - _QUIET_SECONDS
-        windows = outages.downtime(samples, edge) if samples else ()
+        outage_periods = outages.downtime(samples, edge) if samples else ()
         successes = [sample.start for sample in samples if sample.outcome == "ok"]
         last_success = max(successes, default=-1.0)
         is_failing = any(
             sample.outcome != "ok" and sample.start > last_success for sample in samples
         )
-        outage_start = windows[-1][0] if is_failing else edge
-        for start, end in windows:
+        outage_start = edge
+        if is_failing:
+            outage_start, _ = outage_periods[-1]
+        for start, end in outage_periods:
             # Once sampling has stopped, an outage that never ended must not go on growing.
             if is_sampled or end < edge:
                 self._longest = max(self._longest, end - start)
         current_outage = edge - outage_start if is_sampled else 0.0
 
+        # Keep the samples of an ongoing outage, and one second before it, so its start stays known.
         oldest_kept = min(edge - _KEPT_SECONDS, outage_start - 1)
         self._samples = [sample for sample in samples if sample.end > oldest_kept]
         return ProbeState(
@@ -111,9 +112,9 @@ class ProbeTail:
 
 
 def letters(samples: Sequence[Sample], edge: float) -> str:
-    """Return the strip that ends at a moment of the run.
+    """Return the strip that ends at the time `edge`.
 
-    Each sample appears at the time of its request.
+    Each sample falls into the cell in which its request was sent.
     """
     cell_count = round(SHOWN / STEP)
     first_step = int(edge / STEP) - cell_count + 1
@@ -125,6 +126,6 @@ def letters(samples: Sequence[Sample], edge: float) -> str:
     return "".join(cells)
 
 
-# Names of earlier releases.
+# Aliases under which earlier releases exported these classes.
 LaneNow = ProbeState
 LaneTail = ProbeTail

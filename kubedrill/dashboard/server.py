@@ -1,8 +1,11 @@
-"""Serve the page on 127.0.0.1, and push changes to browsers as server-sent events.
+"""Serve the dashboard, a live web page of a cluster, on 127.0.0.1. Only GET is allowed.
 
-Only GET is allowed.
-
+The page is divided into "sections", whose current JSON the `Hub` holds. The path /changes streams
+changed sections to the browser as server-sent events:
 https://html.spec.whatwg.org/multipage/server-sent-events.html
+
+All text passes through `hinted`, which rewrites the kubedrill commands that it suggests the way the
+user must type them.
 """
 
 from __future__ import annotations
@@ -20,10 +23,11 @@ from kubedrill.errors import KubedrillError
 from kubedrill.terminal.program_name import hinted
 
 ADDRESS = "127.0.0.1"
-# Seconds after which something is written to a silent page. The write detects browsers that are
-# gone, such as one on a suspended laptop.
-_HEARTBEAT = 10.0
-_TIMEOUT = 30
+# After this many seconds without a change, a keep-alive comment is sent. The write detects browsers
+# that are gone, such as one on a suspended laptop.
+_HEARTBEAT_SECONDS = 10.0
+_SOCKET_TIMEOUT = 30
+# For each URL path: the file in the directory `assets`, and its content type.
 _FILES = {
     "/": ("page.html", "text/html; charset=utf-8"),
     "/style.css": ("style.css", "text/css; charset=utf-8"),
@@ -31,8 +35,8 @@ _FILES = {
     "/draw.js": ("draw.js", "text/javascript; charset=utf-8"),
 }
 _HEADERS = {
-    # The page inserts all text as text. If that ever failed, this policy would still keep a script
-    # in a pod's name from running.
+    # The page never inserts data as HTML. Should that ever fail, this policy would still keep a
+    # script in, say, a pod's name from running.
     "Content-Security-Policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
         "img-src data:; "
@@ -87,12 +91,12 @@ class Server(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     server: Server
-    timeout = _TIMEOUT
+    timeout = _SOCKET_TIMEOUT
     server_version = "kubedrill"
     sys_version = ""
 
     def __getattr__(self, name: str) -> Any:
-        # BaseHTTPRequestHandler calls do_METHOD for each request.
+        # BaseHTTPRequestHandler looks up do_METHOD for each request. Reject every method but GET.
         if name.startswith("do_"):
             return self._not_allowed
         raise AttributeError(name)
@@ -116,9 +120,9 @@ class _Handler(BaseHTTPRequestHandler):
         """Log no requests, to keep the terminal free for messages that matter."""
 
     def _host_is_ours(self) -> bool:
-        """Return whether the request names this server.
+        """Return whether the request's Host header names this server.
 
-        Other names that resolve to 127.0.0.1 are DNS rebinding.
+        This blocks DNS rebinding, in which a foreign site's name resolves to 127.0.0.1.
         """
         port = self.server.server_port
         return self.headers.get("Host", "").lower() in (f"{ADDRESS}:{port}", f"localhost:{port}")
@@ -152,7 +156,7 @@ class _Handler(BaseHTTPRequestHandler):
         # The browser reconnects after 1000 ms, for example when the dashboard was restarted.
         self.wfile.write(b"retry: 1000\n\n")
         version = 0
-        while (update := self.server.hub.since(version, _HEARTBEAT)) is not None:
+        while (update := self.server.hub.since(version, _HEARTBEAT_SECONDS)) is not None:
             version, sections = update
             self.wfile.write(framed(sections))
 

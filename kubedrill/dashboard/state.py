@@ -1,4 +1,16 @@
-"""The state of the dashboard, and how each event changes it, without any I/O."""
+"""The state behind the dashboard, a live web page of a cluster. This module does no I/O.
+
+`State` is immutable, and has a method for each kind of event from a watch or a poll. The functions
+below it compute the "sections" of the page, such as `nodes` and `pods`, from a state.
+
+Terms:
+- The "provider" runs the nodes, as Docker does. A "machine" is a node as the provider sees it.
+- A "view" is an API object, reduced to the fields that the page shows.
+- The "API endpoint" is the address that clients use: the load balancer, or the only API server.
+- A "fault" is a failure that a running test has injected, such as killing a node.
+
+All times are Unix timestamps.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +26,8 @@ from kubedrill.kube.objects import Object
 
 # The page shows only this many of the newest events.
 _MAX_EVENTS = 200
-# Seconds that a provider needs to kill or pause a node. The journal names a fault before that.
-_TAKES_EFFECT = 2.0
+# A fault is recorded before it is injected. Killing or pausing the node takes up to this long.
+_FAULT_DELAY_SECONDS = 2.0
 UNKNOWN = "unknown"
 _VIEWS: Mapping[str, Callable[[Object], Any]] = {
     "nodes": views.node,
@@ -38,10 +50,10 @@ class NodeState:
 
 @dataclass(frozen=True)
 class Answering:
-    """Whether a server responds.
+    """Whether a server responds, and since when.
 
     Args:
-        since: when `answers` last changed, in seconds since 1970.
+        since: the time at which `answers` last changed.
         why: the reason, if the server does not respond.
     """
 
@@ -59,7 +71,10 @@ class Answering:
 class Member:
     """An etcd member.
 
-    `role` is leads, follows, learner, no leader, no response or unknown; `size` is in bytes.
+    Args:
+        role: 'leads', 'follows', 'learner', 'no leader', 'no response' or 'unknown'.
+        term: its Raft term.
+        size: the size of its database in bytes.
     """
 
     node: str
@@ -74,18 +89,19 @@ class Member:
 class State:
     """Everything that the dashboard knows about a cluster. Each method returns a new state.
 
-    Its sources are polled at different times. The sections of the page show a value as unknown if
-    a newer source has put the value in doubt.
+    The sources are polled at different times. If a newer source suggests that a node has failed,
+    the page shows older values about that node as unknown.
 
     Args:
         objects: {kind: {uid: view}} of the API's objects.
-        lost: {kind: reason} of the watches that do not reach the API.
+        lost: {kind: reason} of the watches that cannot reach the API.
         machines: the nodes as their provider sees them.
         api: the state of the API endpoint; None before the first poll.
         servers: {node name: state} of each control plane's own API server.
-        etcd: why etcd could not be asked; empty if it was.
-        polled_at: when the poll of `machines` began, in seconds since 1970.
-        members_read: when the poll of `members` began.
+        members: the members of etcd.
+        etcd: why etcd could not be queried; '' if it could.
+        polled_at: when the poll of `machines` began. Infinity means that it is never outdated.
+        members_read: the same for `members`.
         fault_times: {node name: when a fault began to kill, stop or pause it}.
     """
 
@@ -121,9 +137,9 @@ class State:
 
     @old_parameters(computers="machines")
     def with_machines(self, machines: tuple[NodeState, ...], read: float = math.inf) -> State:
-        """Replace the nodes that the provider sees.
+        """Replace the machines with the result of a poll that began at the time `read`.
 
-        No API server responds on a node that is off.
+        The API server of a node that is not running is marked as not responding.
         """
         servers = dict(self.servers)
         for node in machines:
@@ -133,7 +149,7 @@ class State:
         return replace(self, machines=machines, polled_at=read, servers=servers)
 
     def with_etcd(self, members: tuple[Member, ...], why: str, read: float = math.inf) -> State:
-        """Replace the members of etcd, or the reason why etcd could not be asked."""
+        """Replace etcd's members after a poll that began at `read`. `why` is its error, or ''."""
         return replace(self, members=members, etcd=why, members_read=read)
 
     def with_fault_times(self, fault_times: Mapping[str, float]) -> State:
@@ -189,10 +205,13 @@ def nodes(state: State) -> list[dict[str, Any]]:
 
 
 def _last_failure(state: State, node: str) -> float:
-    """Return the last time at which a node may have gone down. Earlier polls say nothing of it."""
+    """Return the latest time at which a node may have gone down; 0 if nothing suggests that.
+
+    Any poll that began before this time is outdated for the node.
+    """
     times = [0.0]
     if node in state.fault_times:
-        times.append(state.fault_times[node] + _TAKES_EFFECT)
+        times.append(state.fault_times[node] + _FAULT_DELAY_SECONDS)
     server = state.servers.get(node)
     if server and not server.answers:
         times.append(server.since)
@@ -200,7 +219,11 @@ def _last_failure(state: State, node: str) -> float:
 
 
 def _list_members(state: State) -> list[Member]:
-    """Return the members of etcd. The loss of one member can change the role of every other."""
+    """Return the etcd members to show.
+
+    If any member may have failed since the last poll of etcd, the roles of all running members are
+    shown as unknown, because a failure can trigger an election.
+    """
     stopped_nodes = {node.name for node in state.machines if node.state != "running"}
     is_outdated = False
     for member in state.members:
@@ -250,8 +273,8 @@ def events(state: State) -> list[dict[str, Any]]:
 def control(state: State) -> dict[str, Any]:
     """Return the state of the API endpoint, each API server, etcd and the broken watches.
 
-    `last_failure` is the last time at which something went down: an older success of a probe says
-    nothing about the present.
+    `last_failure` is the latest time at which something went down. The page needs it because a
+    request that succeeded before that time says nothing about the present.
     """
     failures = [_last_failure(state, node) for node in (*state.servers, *state.fault_times)]
     if state.api and not state.api.answers:
@@ -276,5 +299,5 @@ SECTIONS: Mapping[str, Callable[[State], Any]] = {
 }
 
 
-# Name of earlier releases.
+# An alias under which earlier releases exported this class.
 Computer = NodeState

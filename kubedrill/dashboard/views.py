@@ -1,4 +1,7 @@
-"""Convert API objects to the form that the page shows. All times are in seconds since 1970."""
+"""Reduce Kubernetes objects to "views": the few fields that the dashboard's web page shows.
+
+All times are Unix timestamps; `moment` converts the API's time strings to them.
+"""
 
 from __future__ import annotations
 
@@ -7,13 +10,19 @@ from dataclasses import dataclass
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object, moment
 
+# The namespace of the kubelets' Leases, and the names of the Leases for leader election.
 NODE_LEASES = "kube-node-lease"
 LEADERS = ("kube-controller-manager", "kube-scheduler")
 
 
 @dataclass(frozen=True)
 class NodeView:
-    """A Node. `ready` is the status of its Ready condition; None if that is unknown."""
+    """A Node.
+
+    Args:
+        ready: the status of its Ready condition; None if that is unknown.
+        why: the reason if it is not Ready.
+    """
 
     name: str
     ready: bool | None
@@ -28,8 +37,11 @@ class NodeView:
 class PodView:
     """A Pod.
 
-    `status` is worded as in kubectl, `ready` is like '1/2', `well` tells whether the pod is
-    healthy.
+    Args:
+        status: one word, as in the column STATUS of kubectl.
+        ready: the ready and the total number of containers, such as '1/2'.
+        well: whether the pod is healthy: running and ready, or finished.
+        why: the message that explains the status, if any.
     """
 
     namespace: str
