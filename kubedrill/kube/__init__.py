@@ -1,13 +1,15 @@
-"""Talk to a running cluster: API server, etcd, load balancer, kubeconfig.
+"""Clients and helpers for a running cluster: API server, etcd, load balancer, kubeconfig.
 
-Imports `providers`. Start with `client.py` and `checks.py`.
+Start with `client.py`, which reads the Kubernetes API, and `checks.py`, which decides whether a
+cluster is ready. Commands on nodes run through the package `kubedrill.providers`.
 """
 
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 
-# Released names that have moved to other modules.
+# Public names that earlier releases defined here, each with its current module. The `__getattr__`
+# below keeps the old imports working.
 _MOVED = {
     "ApiUnavailable": "kubedrill.kube.client",
     "ClusterSnapshot": "kubedrill.kube.client",

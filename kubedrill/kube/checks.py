@@ -1,4 +1,11 @@
-"""Checks of snapshots. Each returns whether the check holds, and why."""
+"""Health checks for nodes, pods and workloads, which commands poll while they wait for a cluster.
+
+The checks send no requests. They examine snapshots: immutable copies of API objects, as the client
+`Kube` returns them. A check returns a `CheckResult`, which is a pair of (passed, explanation).
+
+`wanted` always holds the names of the nodes that the cluster should have. A cluster's network
+plugin is either the flannel that kubedrill installs, or a plugin of the user's choice.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +28,9 @@ _TEMPORARY_TAINTS = (
     "node.kubernetes.io/network-unavailable",
     "node.cilium.io/agent-not-ready",  # Cilium's operator removes this one
 )
-# The kubelet's message if its node lacks a network plugin. If more is missing, the message is a
-# list in brackets. A kubelet that has just started also reports its CSINode as missing, and
-# corrects that only 10 s later.
+# Matches the message of a kubelet whose only problem is a missing network plugin. With several
+# problems, the message is a list in brackets. The second alternative tolerates an uninitialized
+# CSINode in that list, because a new kubelet keeps reporting it for 10 s.
 _NO_PLUGIN = re.compile(
     r"container runtime network not ready|\[container runtime network not ready.*, "
     r"CSINode is not yet initialized\]$"
@@ -34,9 +41,9 @@ def nodes_ready(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> Check
     """Check that all wanted nodes are registered, Ready, and free of the not-ready taints.
 
     The controller manager removes these taints up to 5 s after the node is Ready (its
-    --node-monitor-period). If a control plane has its usual NoSchedule taint, its not-ready taint
-    is ignored, because pods stay away in any case. Other taints, such as that of a cordoned node,
-    are ignored too: they stay as long as an administrator wants them.
+    --node-monitor-period). The not-ready taint is ignored on a control plane that has its usual
+    NoSchedule taint, because ordinary pods cannot run there anyway. Taints that an administrator
+    sets, as by cordoning, are ignored too, because waiting would not remove them.
     """
     registered = {node.name for node in nodes}
     missing = sorted(set(wanted) - registered)
@@ -54,8 +61,8 @@ def nodes_ready(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> Check
 def nodes_routed(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> CheckResult:
     """Check that flannel has set up the pod network of all wanted nodes.
 
-    A node is Ready as soon as flannel's pod has reached it, but other pods on the node wait until
-    flannel has a lease.
+    Ready is not enough: a node is Ready as soon as flannel's pod arrives on it, but other pods
+    cannot start until flannel has leased the node's subnet.
     """
     unrouted = sorted(node.name for node in nodes if node.name in wanted and not node.routed)
     if unrouted:
@@ -83,6 +90,7 @@ def available(workload: WorkloadSnapshot | None, name: str, at_least: int) -> Ch
     """Check that all desired pods of a workload are available.
 
     Args:
+        name: what the explanation calls the workload.
         at_least: number of available pods that is required even if the workload desires fewer.
     """
     if workload is None:
@@ -95,7 +103,8 @@ def workloads_ready(workloads: Sequence[PluginWorkload]) -> CheckResult:
     """Check that all pods of some workloads of a network plugin are ready."""
     results = []
     for workload in workloads:
-        # A new DaemonSet desires no pod until its controller has looked at it.
+        # An agent is the plugin's DaemonSet. Expect at least one pod of it, because a new DaemonSet
+        # reports 0 desired pods until its controller has processed it.
         desired = max(workload.desired, 1) if workload.is_agent else workload.desired
         summary = f"{workload.name}: {workload.ready} of {desired} pods ready"
         results.append((workload.ready >= desired, summary))
@@ -112,12 +121,12 @@ def plugin_ready(plugin: Plugin | None) -> CheckResult:
 
 
 def nodes_able(wanted: Collection[str]) -> Callable[[Sequence[NodeSnapshot]], CheckResult]:
-    """Return a check that all wanted nodes are Ready and have a lease of flannel."""
+    """Return a check that all wanted nodes can run pods: they are Ready and have a pod network."""
     return lambda nodes: combine([nodes_ready(nodes, wanted), nodes_routed(nodes, wanted)])
 
 
 def goal(*, flannel: bool) -> str:
-    """Return what `cluster_ready` checks, for a step's title."""
+    """Return the title that the user sees while kubedrill waits for `cluster_ready`."""
     if flannel:
         return "all nodes Ready, flannel running, CoreDNS available"
     return "all nodes joined; with a network plugin, all Ready and CoreDNS available"
@@ -132,8 +141,9 @@ def cluster_ready(
     anywhere.
 
     Args:
-        flannel: False if the network plugin is the user's, whose pods must be ready then. Until the
-            user has installed it, no node is Ready, and CoreDNS cannot run.
+        flannel: False if the user brings their own network plugin. The pods of that plugin must
+            then be ready. If it is not installed yet, no node can be Ready and CoreDNS cannot run,
+            so the nodes only have to be registered.
     """
 
     def check(cluster: ClusterSnapshot) -> CheckResult:
@@ -154,14 +164,14 @@ def cluster_ready(
         if cluster.kube_proxy:  # a cluster may run without it
             results.append(available(cluster.kube_proxy, "kube-proxy", len(wanted)))
         if not are_all_cordoned and not awaits_plugin:
-            results.append(available(cluster.coredns, "CoreDNS", 1))
+            results.append(available(cluster.coredns, "CoreDNS", at_least=1))
         return combine(results)
 
     return check
 
 
 def combine(verdicts: Sequence[CheckResult]) -> CheckResult:
-    """Check that all verdicts hold. If some fail, give only their reasons."""
+    """Merge check results into one, which passes if all pass. A failure lists only the failures."""
     failures = [why for ok, why in verdicts if not ok]
     if failures:
         return False, "; ".join(failures)
@@ -202,7 +212,7 @@ def led_since(leaders: Mapping[str, float], since: float) -> CheckResult:
     """Check that the leader of each component has renewed its lease since a moment.
 
     Args:
-        leaders: {component: last renewal, in seconds since 1970}; 0 if nobody leads.
+        leaders: {component, such as kube-scheduler: Unix time of the last renewal, or 0}.
         since: the moment, in seconds since 1970.
     """
     leaderless = sorted(name for name, renewed_at in leaders.items() if renewed_at < since)
@@ -214,8 +224,9 @@ def led_since(leaders: Mapping[str, float], since: float) -> CheckResult:
 def started_since(pods: Sequence[PodSnapshot], since: float) -> CheckResult:
     """Check that every pod is ready and that its containers were started since a moment.
 
-    Readiness that the API still remembers from older containers does not count. Static pods need
-    not be ready, because their probes begin after 10 s; the API shows whether they serve.
+    After a node restarts, the API may still show the old containers as ready; the start time
+    exposes that. Static pods need not be ready, because their probes only begin after 10 s, and a
+    responding API already shows that they work.
 
     Args:
         pods: the pods to check. Those that have ended or are being deleted are ignored.

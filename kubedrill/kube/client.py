@@ -1,4 +1,10 @@
-"""`Kube`, a client that returns the API's responses as frozen snapshots."""
+"""`Kube`, the lightweight Kubernetes API client that all of kubedrill uses.
+
+It sends plain HTTP requests. Most methods return either the API's JSON as dicts, or "snapshots":
+immutable dataclasses with the few fields of a node, pod or workload that kubedrill needs.
+
+A `patience` argument multiplies the timeout of one request.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +25,12 @@ from kubedrill.kube.snapshots import PodSnapshot as PodSnapshot
 from kubedrill.kube.snapshots import WorkloadSnapshot as WorkloadSnapshot
 from kubedrill.system import connection_errors
 
-# Checks of /readyz for the hooks that create the API server's built-in roles and priority classes.
-# Both first call their own server a second after its start (pkg/registry/rbac and scheduling); the
-# roles take another half a second.
+# Names of two checks of /readyz, for `Kube.readyz`. They pass once the API server has created its
+# built-in RBAC roles and PriorityClasses. The hooks begin a second after the server starts
+# (pkg/registry/rbac and scheduling); the roles take another half a second.
 ROLES = "poststarthook/rbac/bootstrap-roles"
 PRIORITIES = "poststarthook/scheduling/bootstrap-system-priority-classes"
-# The label of hollow nodes, which have no machine.
+# The label of hollow nodes: simulated nodes without a machine, for tests of scale.
 HOLLOW = "kubedrill.io/hollow"
 # Messages of kubectl and the API server that mean "no answer": the connection failed or broke, or
 # etcd has no leader or is too busy.
@@ -40,8 +46,8 @@ _NO_RESPONSE = (
     "context deadline exceeded",
     "unable to return a response in the time allotted",
     "Timeout: request did not complete",
-    # kubeadm's administrator may do everything, but an API server that is starting has not yet read
-    # the binding for it.
+    # kubeadm's administrator is never really forbidden anything. This message comes from an API
+    # server that is starting and has not loaded the ClusterRoleBinding yet.
     'User "kubernetes-admin" cannot ',
 )
 _DAEMON_SETS = "/apis/apps/v1/daemonsets"
@@ -84,6 +90,8 @@ class Kube:
                 flannel = snapshots.daemon_set(item)
             if (namespace, name) == ("kube-system", "kube-proxy"):
                 kube_proxy = snapshots.daemon_set(item)
+        # `is_agent` recognizes the DaemonSets of network plugins other than kubedrill's flannel. If
+        # there is none, save the request for all Deployments.
         has_only_our_flannel = flannel is not None and not any(map(plugins.is_agent, daemon_sets))
         plugin = None
         if not has_only_our_flannel:
@@ -109,8 +117,8 @@ class Kube:
         """Return the answer of a ready API server: 'ok'.
 
         Args:
-            without: checks that the API server leaves out. Clients in system:masters do not need
-                ROLES, and only pods need PRIORITIES.
+            without: names of checks to skip. A client in system:masters can skip ROLES, and a
+                client that creates no pods can skip PRIORITIES.
 
         Raises:
             ApiUnavailable: the API server does not answer, or is not ready.
@@ -119,7 +127,7 @@ class Kube:
         return self._get(f"/readyz?{query}" if query else "/readyz").decode()
 
     def kubelet_health(self, node: str) -> str:
-        """Return a kubelet's 'ok', fetched by the API server in the way that it fetches logs."""
+        """Return a kubelet's 'ok', fetched through the API server. This proves that logs work."""
         return self._get(f"/api/v1/nodes/{node}/proxy/healthz").decode()
 
     def has_config_map(self, namespace: str, name: str) -> bool:
@@ -182,7 +190,7 @@ class Kube:
         return tuple(sorted(nodes, key=lambda node: node.name))
 
     def hollow(self) -> Mapping[str, bool]:
-        """Return whether each hollow node is Ready, by name. See hollow_nodes.py in clusters/."""
+        """Return whether each hollow (simulated) node is Ready, by name."""
         # Listing thousands of nodes takes longer than the usual timeout.
         items = self.items("/api/v1/nodes", patience=10, labelSelector=HOLLOW)
         return {item["metadata"]["name"]: snapshots.node(item).ready for item in items}
@@ -209,7 +217,7 @@ class Kube:
             if component not in specs:
                 continue
             spec = specs[component]
-            # A leader that shuts down in order renews its lease with an empty holder.
+            # A leader that shuts down cleanly renews its Lease once more, with an empty holder.
             has_holder = bool(spec.get("holderIdentity"))
             renewals[component] = objects.moment(spec.get("renewTime")) if has_holder else 0.0
         return renewals
@@ -233,10 +241,11 @@ class Kube:
         return tuple(sorted(pods, key=lambda pod: (pod.namespace, pod.name)))
 
     def items(self, path: str, *, patience: float = 1, **query: str) -> list[dict[str, Any]]:
-        """Return all objects of a kind as the API writes them.
+        """Return the objects at a list path, such as '/api/v1/nodes', as JSON dicts.
 
         Args:
             patience: multiplies the usual timeout.
+            query: URL parameters, such as labelSelector. Empty values are dropped.
         """
         query = {key: value for key, value in query.items() if value}
         body = self._get(path, patience, query)
@@ -261,13 +270,14 @@ class Kube:
             raise ApiUnavailable(f"{path} is not a JSON object") from error
 
     def list_resources(self) -> dict[str, str]:
-        """Return the path and the kind of each resource whose objects the API stores."""
+        """Return {list path: kind} for each resource whose objects can be listed and deleted."""
         groups = json.loads(self._get("/apis"))["groups"]
         versions = [f"/apis/{group['preferredVersion']['groupVersion']}" for group in groups]
         kinds = {}
         for version in ("/api/v1", *versions):
             response = self._request("GET", version)
-            if response.status == 503:  # an extension's own server is down; etcd has nothing of it
+            # 503: the server of an aggregated API is down. Its objects are not in our etcd anyway.
+            if response.status == 503:
                 continue
             if response.status != 200:
                 raise _refusal_error(version, response)
@@ -279,12 +289,13 @@ class Kube:
     def changes(
         self, path: str, selector: str, version: str, seconds: int, labels: str = ""
     ) -> Iterator[dict[str, Any]]:
-        """Yield the events of a watch for some seconds, each as it comes.
+        """Watch the objects at a list path, and yield each watch event as it arrives.
 
         Args:
             selector: a field selector.
-            version: the resourceVersion to continue from. With '', all objects come first, and then
-                a BOOKMARK.
+            version: the resourceVersion to continue from. With '', an ADDED event for each existing
+                object comes first, followed by a BOOKMARK.
+            seconds: how long to watch.
             labels: a label selector.
         """
         query = {"fieldSelector": selector}
@@ -361,7 +372,7 @@ def _refusal_error(path: str, response: Any) -> ApiUnavailable:
 
 
 def unready(servers: Mapping[str, Kube]) -> list[str]:
-    """Return why API servers are not ready, one line each."""
+    """Return 'NAME: reason' for each API server that is not ready, given clients by name."""
     reasons = []
     for name, api in servers.items():
         try:
@@ -377,9 +388,9 @@ def unanswered(said: str) -> bool:
 
 
 def connection(kubeconfig: str) -> Any:
-    """Return a connection of the kubernetes library to an API.
+    """Return an `ApiClient` of the kubernetes library.
 
-    The connection never retries, because `until` does.
+    The client never retries a request, because kubedrill's callers poll in their own loops.
 
     Args:
         kubeconfig: the text, not a path; its current context is used.
@@ -389,7 +400,7 @@ def connection(kubeconfig: str) -> Any:
 
 @contextlib.contextmanager
 def translated() -> Iterator[None]:
-    """Raise errors of the connection as ApiUnavailable."""
+    """Turn urllib3 and socket errors inside the `with` block into ApiUnavailable."""
     import urllib3.exceptions
 
     try:
@@ -400,7 +411,7 @@ def translated() -> Iterator[None]:
         ) from error
 
 
-# A released name that has moved to another module.
+# Keep `preload` importable from this module, where earlier releases defined it.
 _MOVED = {"preload": "kubedrill.kube.access.credentials"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)

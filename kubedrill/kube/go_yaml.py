@@ -1,12 +1,12 @@
-"""Plain YAML text that Kubernetes' programs take for a number or a boolean, but PyYAML for text.
+"""A pattern for the strings that must be quoted in YAML for Kubernetes' Go programs.
 
-PyYAML writes such text without quotes, unless it is told otherwise. kubectl and kubeadm then refuse
-the whole file.
+Go's YAML parser reads some unquoted words as numbers or booleans, whereas PyYAML regards them as
+strings and writes them without quotes. kubectl and kubeadm would then refuse the whole file.
 """
 
 from __future__ import annotations
 
 import re
 
-# 1e-3, .5e3, 0o17, n. See resolve() in sigs.k8s.io/yaml/goyaml.v2
+# Examples: n, 1e-3, .5e3, 0o17. See resolve() in sigs.k8s.io/yaml/goyaml.v2
 NEEDS_QUOTES = re.compile(r"[yYnN]|[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)[eE][-+]?[0-9]+|[-+]?0o[0-7]+")

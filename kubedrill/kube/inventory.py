@@ -1,6 +1,11 @@
-"""Record the user's objects in a cluster, and compare two such records.
+"""Take an inventory of a cluster's objects, to tell which changes an etcd restore has undone.
 
-A record holds only digests of the objects, so no Secret's content can reach a report.
+A drill (a failure test) may restore etcd from a snapshot, which also undoes whatever the user
+changed in the meantime. `take` makes an inventory, and `list_lost` compares inventories to report
+those changes. Changes that Kubernetes made itself are not reported; `metadata.managedFields` tells
+who wrote an object.
+
+An inventory holds only digests of the objects, so no Secret's content can reach a report.
 """
 
 from __future__ import annotations
@@ -34,7 +39,7 @@ _CLUSTERS_MANAGERS = (
     "flanneld",
     "local-path-provisioner",
 )
-# A list may be long, and the usual timeout is for a single object.
+# Factor for the request timeout, because listing all objects of a kind can take long.
 _PATIENCE = 10
 
 
@@ -83,7 +88,7 @@ class ClusterObjects:
 
 
 def take(api: Kube) -> ClusterObjects:
-    """Return what a cluster has now, outside the namespaces of drills.
+    """Return the current inventory, without the namespaces that kubedrill uses for drills.
 
     Raises:
         ApiUnavailable: the API does not respond.
@@ -97,21 +102,23 @@ def take(api: Kube) -> ClusterObjects:
         try:
             items = api.items(path, patience=_PATIENCE)
         except ApiUnavailable:
-            api.readyz()  # if the API works, only this kind is broken, as by its webhook
+            # This raises if the whole API is down. Otherwise only this kind is broken, for example
+            # by its conversion webhook.
+            api.readyz()
             unread.add(kind)
             continue
-        group = path.split("/")[2] if path.startswith("/apis/") else ""
+        group = path.split("/")[2] if path.startswith("/apis/") else ""  # /apis/GROUP/VERSION/...
         for item in items:
             metadata = item["metadata"]
             identity = Identity(kind, metadata.get("namespace", ""), metadata["name"], group)
             if kind == "PersistentVolume" and "claimRef" in item["spec"]:
                 volumes[item["spec"]["claimRef"].get("uid", "")] = Volume(item)
-            if not _is_kubedrills(identity) and not metadata.get("deletionTimestamp"):
+            if not _is_in_kubedrill_namespace(identity) and not metadata.get("deletionTimestamp"):
                 objects[identity] = _take_fingerprint(identity, item)
     return ClusterObjects(objects, volumes, frozenset(unread))
 
 
-def _is_kubedrills(identity: Identity) -> bool:
+def _is_in_kubedrill_namespace(identity: Identity) -> bool:
     namespace = identity.name if identity.kind == "Namespace" else identity.namespace
     return namespace in _KUBEDRILLS_NAMESPACES
 
@@ -128,9 +135,10 @@ def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
                 by_users.append(entry)
     content = {key: value for key, value in item.items() if key not in ("metadata", "status")}
     content["metadata"] = [metadata.get("labels"), metadata.get("annotations")]
-    # An object without any field has no manager.
-    is_users = bool(by_users) or not (by_cluster or _is_clusters_account(identity))
-    if identity.kind == "Node":  # drills cordon and taint nodes
+    # An empty object has no managedFields at all. Attribute it to the user, unless it is a
+    # ServiceAccount that Kubernetes creates automatically.
+    is_users = bool(by_users) or not (by_cluster or _is_automatic_service_account(identity))
+    if identity.kind == "Node":  # ignore the spec: drills cordon and taint nodes themselves
         content = {"labels": metadata.get("labels")}
     if identity.kind == CLAIM:  # even a claim that a StatefulSet created holds the user's data
         is_users = True
@@ -143,7 +151,7 @@ def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
     )
 
 
-def _is_clusters_account(identity: Identity) -> bool:
+def _is_automatic_service_account(identity: Identity) -> bool:
     is_automatic = identity.name == "default" or identity.namespace == namespaces.SYSTEM
     return identity.kind == "ServiceAccount" and is_automatic
 
@@ -166,31 +174,37 @@ def _without_nulls(value: object) -> object:
 def list_lost(
     saved: ClusterObjects, last: ClusterObjects, now: ClusterObjects | None
 ) -> dict[Identity, Change]:
-    """Return the user's changes that a restore has undone. Pure.
+    """Return the objects whose change by the user an etcd restore has undone.
 
     Args:
-        saved: taken just before the snapshot.
-        last: taken just before the restore.
-        now: taken after the restore, if that was possible. A change that it has is not lost.
+        saved: the inventory from just before the etcd snapshot.
+        last: the inventory from just before the restore.
+        now: the inventory from after the restore; None if it could not be taken. A change that is
+            still present in it is not lost.
     """
     unread = saved.unread | last.unread
     lost = {}
     for identity in sorted({*saved.objects, *last.objects}):
-        wanted = last.objects.get(identity)
-        change = _compare(saved.objects.get(identity), wanted)
+        before_restore = last.objects.get(identity)
+        change = _compare(saved.objects.get(identity), before_restore)
         if change is None or identity.kind in unread:
             continue
-        if not now or identity.kind in now.unread or _differ(now.objects.get(identity), wanted):
+        if (
+            not now
+            or identity.kind in now.unread
+            or _differ(now.objects.get(identity), before_restore)
+        ):
             lost[identity] = change
     return lost
 
 
 def _compare(old: Fingerprint | None, new: Fingerprint | None) -> Change | None:
+    """Return how the user changed an object; None if it is unchanged or Kubernetes changed it."""
     if old is None:
         return "created" if new and new.is_users else None
     if new is None:
         return "deleted" if old.is_users else None
-    if old.uid != new.uid:
+    if old.uid != new.uid:  # deleted and created again
         return "changed" if old.is_users or new.is_users else None
     is_by_cluster = old.by_users == new.by_users and old.by_cluster != new.by_cluster
     return None if old.content == new.content or is_by_cluster else "changed"

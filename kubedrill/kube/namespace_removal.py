@@ -1,8 +1,9 @@
-"""Delete kubedrill's namespaces, and find out why one stays Terminating.
+"""Delete kubedrill's namespaces after a drill, and explain why one stays Terminating.
 
-The namespace controller keeps a namespace while any API fails discovery, since that API might store
-objects in it (kubernetes/kubernetes#60807). The APIs of metrics store nothing. If only they fail,
-and the namespace is empty, this module ends the deletion in the controller's place.
+A common cause is a "dead API": an aggregated APIService whose server is down. The namespace
+controller keeps every namespace while any API fails discovery, since that API might store objects
+in it (kubernetes/kubernetes#60807). The metrics APIs store nothing. So if only they are dead and
+the namespace is empty, this module removes the controller's finalizer itself.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ _MOST_OBJECTS_IN_ERROR = 5
 _DISCOVERY_FAILURE = "NamespaceDeletionDiscoveryFailure"
 _CONTROLLERS_FINALIZER = "kubernetes"
 _METRICS_GROUPS = ("metrics.k8s.io", "custom.metrics.k8s.io", "external.metrics.k8s.io")
-# How that condition names an API: "metrics.k8s.io/v1beta1: stale GroupVersion discovery".
+# Extracts group and version from the message of the _DISCOVERY_FAILURE condition, such as "...
+# metrics.k8s.io/v1beta1: stale GroupVersion discovery".
 _FAILED_API = re.compile(r" ([a-z0-9.-]+)/(v\w+): ")
 
 
@@ -49,7 +51,7 @@ class _Contents:
     is_listed: bool
 
     def list_dead_stores(self) -> list[str]:
-        """Return the dead APIServices that may store objects."""
+        """Return the dead APIServices (named VERSION.GROUP) that may store objects."""
         return [name for name in self.dead_apis if name.partition(".")[2] not in _METRICS_GROUPS]
 
     def is_surely_empty(self) -> bool:
@@ -61,6 +63,8 @@ class NamespaceRemover:
     """Removes namespaces through kubectl.
 
     Args:
+        kubectl: runs kubectl with the given arguments. It raises on failure, unless `check=False`.
+        say: shows a message to the user.
         patience: factor for all waiting times, for slow nodes.
     """
 
@@ -85,21 +89,24 @@ class NamespaceRemover:
         try:
             self._kubectl("delete", "namespace", *names, "--ignore-not-found", timeout)
         except CommandFailed:
+            # If every remaining namespace is Terminating, kubectl merely timed out.
             if not all(map(is_terminating, self._read(names))):
                 raise
             self.await_deletions(*names)
 
     def await_deletions(self, *names: str) -> None:
-        """Wait until none of these namespaces is Terminating. Only kubedrill's own are changed.
+        """Wait until none of these namespaces is Terminating. Only kubedrill's own are finalized.
 
         Raises:
-            NamespaceStuck: a namespace stays. If it has been blocked for long, nothing is awaited.
+            NamespaceStuck: a namespace stays. This is raised immediately if it has already been
+                blocked for longer than a deletion may take.
         """
+        # One error for each namespace that was still there at the last poll.
         errors: list[NamespaceStuck] = []
 
         def are_gone() -> bool:
             terminating = filter(is_terminating, self._read(names))
-            errors[:] = [self._advance(namespace) for namespace in terminating]
+            errors[:] = [self._finalize_or_explain(namespace) for namespace in terminating]
             return not errors
 
         within = _LONGEST_SECONDS * self._patience
@@ -112,20 +119,23 @@ class NamespaceRemover:
         result = self._kubectl("get", "namespace", *names, "--ignore-not-found", "--output=json")
         return _parse_items(result.stdout)
 
-    def _advance(self, namespace: Object) -> NamespaceStuck:
-        """End a deletion if that is safe. Return the error for the case that the namespace stays.
+    def _finalize_or_explain(self, namespace: Object) -> NamespaceStuck:
+        """Finalize a namespace if that is safe, and return the error to raise should it stay.
 
         Raises:
             NamespaceStuck: the namespace has been blocked for longer than a deletion may take.
         """
-        # The conditions are no proof: they may be older than the objects' state.
+        # List the objects rather than trust the namespace's conditions, which may be out of date.
         contents = self._list_contents(namespace)
         labels = namespace["metadata"].get("labels") or {}
-        is_ours = OWNER.items() <= labels.items()
+        is_ours = OWNER.items() <= labels.items()  # it has kubedrill's managed-by label
+        # With dead APIs, one condition is the discovery failure. Any other means a second cause.
         is_held_only_by_apis = contents.dead_apis and len(_read_conditions(namespace)) == 1
         if is_ours and is_held_only_by_apis and contents.is_surely_empty():
             self._finalize(namespace, contents)
         error = _explain(namespace, contents)
+        # Give up early on anything that has been terminating for too long. That includes the
+        # namespace itself if a dead API blocks it and we may not finalize it.
         blockers = list(contents.items)
         if contents.list_dead_stores() or (contents.dead_apis and not is_ours):
             blockers.append(namespace)
@@ -149,7 +159,7 @@ class NamespaceRemover:
         kinds = ",".join(discovery.stdout.split())
         if not kinds:
             return _Contents((), dead_apis, is_listed=False)
-        # An error of a checked call would show the output, which may have Secrets.
+        # check=False, because the exception would quote the output, which may contain Secrets.
         listing = self._kubectl("get", kinds, f"--namespace={name}", "--output=json", check=False)
         return _Contents(_parse_items(listing.stdout), dead_apis, is_listed=not listing.status)
 
@@ -200,12 +210,15 @@ def _describe_object(item: Object) -> str:
 
 
 def _explain(namespace: Object, contents: _Contents) -> NamespaceStuck:
-    """Name what keeps a namespace. No advice removes a finalizer, since that skips a clean-up."""
+    """Return an error that lists what blocks a namespace's deletion.
+
+    The advice never suggests removing a finalizer, since that would skip its clean-up.
+    """
     name = namespace["metadata"]["name"]
     items = list(contents.items)
     if namespace["metadata"].get("finalizers"):
         items.append(namespace)
-    # Objects whose deletion has not begun only wait for the others.
+    # List terminating objects first: they are the blockers, and the rest only wait for them.
     items.sort(key=is_terminating, reverse=True)
     causes = [_describe_object(item) for item in items[:_MOST_OBJECTS_IN_ERROR]]
     todo = []

@@ -1,4 +1,9 @@
-"""The namespaces that are not the user's. Each purpose has its own set, and the reason is here."""
+"""Names of the namespaces that belong to Kubernetes, its add-ons or kubedrill, not to the user.
+
+Terms: a "drill" is a failure test that kubedrill runs on a cluster. A "probe" is a pod that sends
+requests to measure downtime. A "check-up" is the command that examines workloads for risks. A "lab"
+is an exercise of kubedrill's course.
+"""
 
 from __future__ import annotations
 
@@ -6,22 +11,24 @@ SYSTEM = "kube-system"
 FLANNEL = "kube-flannel"
 STORAGE = "local-path-storage"
 METALLB = "metallb-system"
-# kubedrill's own: for probes, for the workloads of drills, and for the pods that break the nodes
-# of a cluster which kubedrill did not create.
+# For the probe pods.
 PROBES = "kubedrill"
+# For the sample workloads that drills deploy.
 DRILLS = "drill"
+# For the pods that inject node faults in clusters that kubedrill did not create.
 NODE_AGENTS = "kubedrill-nodes"
 # The label of the namespaces that kubedrill creates, and of all its objects in other clusters.
 OWNER = {"app.kubernetes.io/managed-by": "kubedrill"}
-# The label `app` of the probe pods in PROBES.
+# The value of the label `app` on probe pods.
 PROBE_LABEL = "kubedrill-probe"
 
 # Kubernetes, and the add-ons that `up` installs.
 OF_THE_CLUSTER = (SYSTEM, FLANNEL, STORAGE, METALLB)
-# A check-up leaves these out unless the user names one. It runs in any cluster, where `drill` may
-# be a namespace of the user's.
+# A check-up skips these namespaces unless the user names one. DRILLS is not among them: a check-up
+# runs in any cluster, where the user may have a namespace called `drill`.
 NOT_EXAMINED = (*OF_THE_CLUSTER, PROBES, NODE_AGENTS)
-# A drill may evict pods here without asking, since it has created those in `drill` itself.
+# A drill may evict pods in these namespaces without asking, since none of them is the user's.
 EXPENDABLE_IN_DRILLS = (*OF_THE_CLUSTER, PROBES, DRILLS)
-# A lab begins only if all pods are here. Pods in `drill` show that a drill is using the cluster.
+# A lab starts only if all pods are in these namespaces. DRILLS is not among them, because pods
+# there mean that a drill is using the cluster.
 EXPECTED_IN_LABS = (*OF_THE_CLUSTER, PROBES)

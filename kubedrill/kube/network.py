@@ -1,4 +1,9 @@
-"""Addresses and ports of a cluster, flannel's manifest, and the YAML writer for manifests."""
+"""The network of a cluster: fixed node addresses, ports, and the manifest of flannel.
+
+Each cluster that `invoke up` creates gets a /24 for its nodes, in which `Addresses` assigns the
+IPs. flannel is the default network plugin. The module also has `to_yaml`, which writes all of
+kubedrill's manifests.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ else:
 
 API_PORT = 6443
 FLANNEL_NAMESPACE = "kube-flannel"
-# The labels of a namespace whose pods run whatever the cluster's default of Pod Security is.
+# Namespace labels that allow privileged pods, whatever the cluster's Pod Security default is.
 PRIVILEGED = {"pod-security.kubernetes.io/enforce": "privileged"}
 # The port of each node at which flanneld reports its health, as in the flannel project's manifest.
 FLANNEL_HEALTH = 8081
@@ -42,9 +47,9 @@ def etcd_peer(address: str) -> str:
 
 @dataclass(frozen=True)
 class Addresses:
-    """The addresses in a cluster's subnet.
+    """The IP addresses in the subnet of a cluster's nodes.
 
-    Role and number determine them, so that a restart changes none.
+    A node's address follows from its role and number, so it survives restarts.
     """
 
     subnet: ipaddress.IPv4Network
@@ -61,9 +66,9 @@ class Addresses:
 
     @property
     def floating(self) -> str:
-        """The floating address of `--endpoint`.
+        """The virtual IP that moves between nodes, if the option `--endpoint` asks for one.
 
-        Scripts grep for it, so no other address begins with it.
+        Scripts grep for it, so it must not be a prefix of another address (as .4 is of .40).
         """
         return str(self.subnet[40])
 
@@ -92,10 +97,10 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "command": ["/opt/bin/flanneld"],
-        # The node's address selects the interface. Choosing the interface that can reach the API
-        # endpoint would give lo on the endpoint's own node.
-        # flannel restores deleted iptables rules within 30 s, as kube-proxy does. With flannel's
-        # default of 5 s, iptables takes a tenth of the processor time of an idle cluster.
+        # --iface: select the interface by the node's IP. Selecting it by the route to the API
+        # endpoint would give `lo` on the node that has the endpoint.
+        # --iptables-resync: restore deleted rules within 30 s, as kube-proxy does. With the default
+        # of 5 s, iptables uses a tenth of the CPU time of an idle cluster.
         "args": [
             "--ip-masq",
             "--kube-subnet-mgr",
@@ -104,10 +109,10 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
             "--iptables-resync=30",
         ],
         "ports": [{"name": "healthz", "containerPort": FLANNEL_HEALTH, "protocol": "TCP"}],
-        # As in the project's manifest, except for the timeout: the project's 1 s is too short for
-        # slow nodes. The project's readiness probe is left out: it first runs 5 s after the start,
-        # and then every 10 s, so that `up` (1+2 nodes) took 25 s instead of 16 s. The lease that
-        # flannel writes into its Node shows whether it is ready.
+        # The liveness probe is upstream's, but its timeout of 1 s is too short for slow nodes.
+        # Upstream's readiness probe is left out: it first runs after 5 s and then every 10 s, so
+        # `up` with three nodes took 25 s instead of 16 s. kubedrill reads flannel's readiness from
+        # the Node objects instead.
         "livenessProbe": {
             "httpGet": {"path": "/healthz", "port": "healthz"},
             "initialDelaySeconds": 10,
@@ -156,11 +161,11 @@ def _flannel_net_conf(spec: ClusterSpec) -> dict[str, Any]:
 
 
 def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
-    """Return flannel's manifest.
+    """Return flannel's manifest. `endpoint` is the IP address of the API.
 
-    It is the flannel project's own (Documentation/kube-flannel.yml), but without the installer of
-    CNI files: kubedrill-cni writes these on the node. KUBERNETES_SERVICE_HOST names the API
-    endpoint, so that flannel need not wait for kube-proxy.
+    It follows upstream's Documentation/kube-flannel.yml, but without the init containers that
+    install CNI files: the script kubedrill-cni writes those on each node. KUBERNETES_SERVICE_HOST
+    points directly at the API endpoint, so that flannel need not wait for kube-proxy.
     """
     labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
     net_conf = _flannel_net_conf(spec)
@@ -216,12 +221,14 @@ class _DumperWithoutAnchors(SafeDumper):
         return True
 
 
-# The dumper quotes any text that it would read as another type. See go_yaml.py.
+# Make the dumper quote strings such as "n" or "1e3", which Go's YAML parser would misread. PyYAML
+# quotes any string that resolves to another type, so declare these to be floats. The last argument
+# lists their possible first characters.
 _DumperWithoutAnchors.add_implicit_resolver(
     "tag:yaml.org,2002:float", re.compile(f"(?:{NEEDS_QUOTES.pattern})$"), list("yYnN-+.0123456789")
 )
 
-# A released name that has moved to another module.
+# Keep `free_subnet` importable from this module, where earlier releases defined it.
 _MOVED = {"free_subnet": "kubedrill.kube.subnets"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)

@@ -1,6 +1,7 @@
-"""Read fields of API objects.
+"""Read common fields of Nodes, Pods and Events, given as the API's JSON dicts (`Object`).
 
-The API leaves out fields that are empty, zero or false, or writes them as null.
+The functions tolerate missing fields, because the API leaves out those that are empty, zero or
+false, or writes them as null.
 https://kubernetes.io/docs/reference/using-api/api-concepts/
 """
 
@@ -14,7 +15,7 @@ from typing import Any, Literal
 Object = Mapping[str, Any]
 Lack = Literal["node", "image", "configuration", ""]
 
-# The reasons of the scheduler and the kubelet that waiting alone does not end.
+# Status reasons that do not go away by waiting, each with what the pod is missing.
 _LACKS: Mapping[str, Lack] = {
     "Unschedulable": "node",
     "ErrImagePull": "image",
@@ -63,9 +64,9 @@ def is_ready(item: Object) -> bool:
 
 
 def is_routed(node: Object) -> bool:
-    """Return whether a Node's pod network is reported as set up.
+    """Return whether a Node's pod network is set up: NetworkUnavailable is False.
 
-    flannel reports that once it has a lease.
+    flannel sets this condition once it has leased the node's subnet.
     """
     conditions = node.get("status", {}).get("conditions") or []
     return any(
@@ -118,7 +119,7 @@ def why_waiting(pod: Object) -> str:
 
 
 def find_obstacle(pod: Object, *, init_containers: bool = True) -> Obstacle:
-    """Return the first reason why a Pod does not run: of its node, the scheduler or a container."""
+    """Return why a Pod does not run: it has failed, is unscheduled, or a container is stuck."""
     status = pod.get("status", {})
     if status.get("phase") == "Failed":
         return Obstacle(status.get("reason", ""), status.get("message") or "")
@@ -141,7 +142,7 @@ def _find_container_obstacle(container: Object) -> Obstacle:
     waiting = state.get("waiting") or {}
     if waiting.get("message"):
         return Obstacle(waiting["reason"], f"{waiting['reason']}: {waiting['message']}")
-    # A container that crashes again and again is in this state for a part of each back-off.
+    # A crash-looping container alternates between `waiting` and `terminated`, so check both.
     terminated = state.get("terminated") or {}
     if terminated.get("exitCode"):
         reason = terminated.get("reason", "Error")
@@ -156,9 +157,9 @@ def restarts(pod: Object) -> int:
 
 
 def last_seen(event: Object) -> float:
-    """Return when an Event last happened, in seconds since 1970.
+    """Return when an Event last happened, as a Unix timestamp.
 
-    The field depends on the Event's writer.
+    Different components fill in different time fields, so take the first that is set.
     """
     series = event.get("series") or {}
     return moment(

@@ -1,8 +1,10 @@
-"""Recognize the user's network plugin among the workloads of a cluster. Pure.
+"""Recognize which network plugin (CNI) the user has installed, from a cluster's workloads.
 
-The plugin's agents are the DaemonSets that mount the nodes' directory of CNI configurations.
-Nothing is stored, so a plugin that was installed by hand is found, too. kubedrill's flannel mounts
-no such directory.
+kubedrill needs this to wait for the plugin's pods and to report its name and version. An "agent" is
+a DaemonSet that mounts the node's /etc/cni. Recognizing plugins by that mount also finds those that
+were installed by hand. kubedrill's default flannel has no such mount, and is not reported.
+
+The functions take the API's JSON dicts (`Object`), and send no requests.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from kubedrill.kube.objects import Object
 
 CILIUM = "Cilium"
 CALICO = "Calico"
-# Network plugins, by the beginning of their DaemonSet's name. The first that is found counts.
+# {prefix of a DaemonSet's name: plugin}. If several prefixes match, the earliest entry wins.
 _NAMES = {
     "cilium": CILIUM,
     "canal": "Canal",
@@ -27,15 +29,15 @@ _NAMES = {
     "kube-flannel": "flannel",
     "flannel": "flannel",
 }
-# Operators that create a plugin's agents only once they run.
+# {name of an operator's Deployment: plugin}, for plugins whose agents the operator creates later.
 _OPERATORS = {"tigera-operator": CALICO}
 _CNI_DIRECTORY = "/etc/cni"
-_RELEASE = "meta.helm.sh/release-name"
+_HELM_RELEASE_ANNOTATION = "meta.helm.sh/release-name"
 
 
 @dataclass(frozen=True)
 class PluginWorkload:
-    """A DaemonSet or Deployment of a plugin. `is_agent` if it sets up the network of its nodes."""
+    """A DaemonSet or Deployment of a plugin, with its numbers of desired and ready pods."""
 
     namespace: str
     name: str
@@ -106,10 +108,11 @@ def find(daemon_sets: Sequence[Object], deployments: Sequence[Object]) -> Plugin
     for item in deployments:
         if item in operators or any(_belong_together(item, agent) for agent in agents):
             workloads.append(_read_deployment(item, node_count))
-    if not agents:
+    if not agents:  # only the operator exists so far
         return Plugin(_OPERATORS[_name(operators[0])], "", tuple(workloads))
 
-    # Multus and service meshes configure the network, too, but on top of a plugin.
+    # Multus and service meshes mount /etc/cni, too. So prefer the agent of a known plugin, and fall
+    # back to the first agent.
     known_name = name_known([_name(agent) for agent in agents])
     main_agent = next(agent for agent in agents if name_known([_name(agent)]) == known_name)
     return Plugin(known_name or _name(main_agent), _read_version(main_agent), tuple(workloads))
@@ -120,7 +123,11 @@ def _name(item: Object) -> str:
 
 
 def _belong_together(item: Object, agent: Object) -> bool:
-    """Return whether a workload is of an agent's release, or has a name like 'cilium-operator'."""
+    """Return whether a workload belongs to the same plugin as an agent.
+
+    It must be in the agent's namespace, and share its Helm release or the first word of its name,
+    as 'cilium-operator' and 'cilium' do.
+    """
     if item["metadata"]["namespace"] != agent["metadata"]["namespace"]:
         return False
     release = _read_release(agent)
@@ -130,7 +137,7 @@ def _belong_together(item: Object, agent: Object) -> bool:
 
 
 def _read_release(item: Object) -> str:
-    return str((item["metadata"].get("annotations") or {}).get(_RELEASE, ""))
+    return str((item["metadata"].get("annotations") or {}).get(_HELM_RELEASE_ANNOTATION, ""))
 
 
 def _first_word(name: str) -> str:
@@ -153,7 +160,8 @@ def _read_deployment(item: Object, node_count: int) -> PluginWorkload:
     return PluginWorkload(
         namespace=item["metadata"]["namespace"],
         name=_name(item),
-        # Such pods keep apart, so a small cluster has no room for all of them.
+        # Expect at most one pod per node: these Deployments use anti-affinity, so surplus replicas
+        # stay Pending in a small cluster.
         desired=min(replicas, node_count or replicas),
         ready=item.get("status", {}).get("readyReplicas", 0),
     )
@@ -161,5 +169,6 @@ def _read_deployment(item: Object, node_count: int) -> PluginWorkload:
 
 def _read_version(agent: Object) -> str:
     image = agent["spec"]["template"]["spec"]["containers"][0]["image"]
+    # The image is REGISTRY/NAME:TAG@DIGEST. Take the tag.
     last_part = image.partition("@")[0].rpartition("/")[2]
     return str(last_part.partition(":")[2].removeprefix("v"))

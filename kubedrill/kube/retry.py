@@ -1,4 +1,8 @@
-"""Repeat a kubectl call until the API answers."""
+"""Repeat a kubectl call while the API server is unreachable.
+
+The API can be briefly down while a cluster starts or fails over. Only such connection errors are
+retried; a request that the API refuses fails immediately.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
     """Repeat a kubectl call until the API answers, and return the result.
 
     Args:
-        give: runs kubectl once.
+        give: a function that runs kubectl once, and raises CommandFailed if it fails.
         patience: factor for all waiting times, for slow nodes.
 
     Raises:
@@ -32,12 +36,13 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
             return give()
         except CommandFailed as error:
             if client.unanswered(str(error)):
+                # Convert to the one exception that `until` below treats as "try again".
                 raise client.ApiUnavailable(str(error)) from error
             raise
 
     return until(
         attempt,
-        lambda _: (True, "taken"),
+        lambda _: (True, "taken"),  # any result ends the polling
         within=_WITHIN * patience,
         every=_EVERY * patience,
         what="an API that accepts requests",
@@ -45,5 +50,5 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
     )
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 take = retry_until_answered

@@ -1,5 +1,6 @@
-"""Evaluate label selectors. Pure.
+"""Evaluate Kubernetes label selectors locally, without asking the API.
 
+A selector (type `Object`) is the JSON dict from an API object.
 https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors
 """
 
@@ -40,5 +41,6 @@ def match_expression(expression: Object, labels: Labels) -> bool:
         case "DoesNotExist":
             return value is None
         case _:
-            # Exists. Gt and Lt are read like it, which names a node too many rather than too few.
+            # Exists. Gt and Lt are approximated as Exists, which may match too many nodes but never
+            # too few.
             return value is not None

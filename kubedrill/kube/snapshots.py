@@ -1,4 +1,8 @@
-"""Frozen snapshots of API objects, with the fields that kubedrill uses."""
+"""Immutable summaries ("snapshots") of API objects, with only the fields that kubedrill uses.
+
+The API client `Kube` builds them from JSON with the functions at the end of this module. Health
+checks and reports then read the snapshots. They are unrelated to etcd or volume snapshots.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +21,13 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 class NodeSnapshot:
     """A Node object at one moment.
 
-    `routed` tells whether its pod network has been set up. `machine` is its system and processor:
-    'linux/amd64'.
+    Args:
+        why: the message of the Ready condition.
+        taints: each as KEY=VALUE:EFFECT or KEY:EFFECT.
+        address: the InternalIP.
+        version: the kubelet's version.
+        routed: whether the node's pod network has been set up.
+        machine: operating system and architecture, such as 'linux/amd64'.
     """
 
     name: str
@@ -43,10 +52,11 @@ class NodeSnapshot:
 class PodSnapshot:
     """A Pod object at one moment.
 
-    `owner` is 'DaemonSet/NAME', for example, or 'Node/NAME' for the mirror of a static pod.
-    `started` is when the first of the running containers was started, in seconds since 1970; 0 if
-    none is running. `why` is what the scheduler or the kubelet says about a pod that does not run
-    yet, and `lacks` what it will never start without.
+    Args:
+        owner: KIND/NAME of the owner; 'Node/NAME' for the mirror pod of a static pod.
+        started: Unix time at which the oldest running container started; 0 if none is running.
+        why: the scheduler's or the kubelet's explanation if the pod does not run; else ''.
+        lacks: what the pod needs before it can start: 'node', 'image', 'configuration', or ''.
     """
 
     namespace: str
@@ -77,7 +87,7 @@ class WorkloadSnapshot:
 
 @dataclass(frozen=True)
 class EventSnapshot:
-    """An Event. `at` is when the event was last seen, in seconds since 1970."""
+    """An Event. `at` is the Unix time of its last occurrence, and `subject` is 'KIND NAME'."""
 
     at: float
     subject: str
@@ -87,7 +97,11 @@ class EventSnapshot:
 
 @dataclass(frozen=True)
 class ClusterSnapshot:
-    """The nodes and system workloads that `up` waits for, at one moment. `plugin` is the user's."""
+    """The nodes and system workloads that `invoke up` waits for, at one moment.
+
+    A workload is None if it does not exist. `plugin` is a network plugin that the user installed
+    instead of kubedrill's flannel.
+    """
 
     nodes: tuple[NodeSnapshot, ...]
     coredns: WorkloadSnapshot | None

@@ -1,4 +1,9 @@
-"""Choose subnets for nodes, pods and Services that hide no address which this host uses."""
+"""Choose subnets for a new cluster's nodes, pods and Services that do not clash with the host's.
+
+`invoke up` does this before it creates anything. If a cluster's subnet overlapped a route or a DNS
+server of the host, the cluster's pods could not reach those addresses. `changes` finds such clashes
+for pods and Services, and `settled` applies the replacements. `free_subnet` picks the nodes' /24.
+"""
 
 from __future__ import annotations
 
@@ -10,19 +15,19 @@ from typing import Any
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 
-# Private addresses (RFC 1918) that home routers, Docker itself (172.17 to 172.27 first) and VPNs
-# (10.x) seldom use.
+# The default range for node subnets: private addresses (RFC 1918) that home routers, Docker itself
+# (172.17 to 172.27 first) and VPNs (10.x) seldom use.
 POOL = IPv4Network("172.28.0.0/14")
-# For hosts that use the usual subnets: the other private addresses, and those for benchmarks
-# (RFC 2544).
+# Fallback ranges, in order of preference, if the host uses a default subnet: the private ranges,
+# and the range for benchmarks (RFC 2544).
 _RESERVES = (
     IPv4Network("10.0.0.0/8"),
     IPv4Network("198.18.0.0/15"),
     IPv4Network("192.168.0.0/16"),
     IPv4Network("172.16.0.0/12"),
 )
-# Routes with a shorter prefix are ignored. VPNs that take all traffic create such routes, to parts
-# of the Internet that are larger than any private network.
+# Routes wider than /8 are ignored. They come from VPNs that capture all traffic (0.0.0.0/1), and do
+# not mean that the addresses are in use.
 _SHORTEST_PREFIX = 8
 _KINDS = {"podSubnet": "pods", "serviceSubnet": "Services"}
 
@@ -60,6 +65,7 @@ def changes(
 
     Args:
         routes: networks to which this host has routes, without default routes.
+        servers: IP addresses of the host's name servers.
     """
     local_routes = _without_wide_routes(routes)
     name_servers = [IPv4Address(server) for server in servers]
@@ -80,7 +86,7 @@ def changes(
             continue
 
         replacement = None
-        if key in spec.open_subnets():
+        if key in spec.open_subnets():  # the user did not choose this subnet, so it may be replaced
             taken = [*local_routes, POOL]
             taken += [IPv4Network(server) for server in name_servers]
             taken += [other for other_key, other in subnets.items() if other_key != key]
@@ -92,7 +98,7 @@ def changes(
 
 
 def settled(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
-    """Return the spec with other subnets in place of those that this host uses.
+    """Return the spec with the replacement subnets of the clashes that `changes` found.
 
     Raises:
         InvalidSpec: the user chose a subnet that has a name server of this host.
@@ -114,7 +120,7 @@ def settled(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
 
 
 def docker_pools(info: Mapping[str, Any]) -> list[IPv4Network]:
-    """Return the IPv4 subnets of Docker's default-address-pools, as set in daemon.json."""
+    """Return the IPv4 subnets of Docker's default-address-pools, from `docker info`."""
     bases = [str(pool.get("Base", "")) for pool in info.get("DefaultAddressPools") or []]
     return [IPv4Network(base, strict=False) for base in bases if base and ":" not in base]
 
@@ -128,16 +134,17 @@ def free_subnet(
 
     Args:
         taken: Docker's networks, pod and service subnets, name servers.
-        pools: the subnets from which Docker was told to take its networks. Empty: POOL, or other
-            private addresses if a route leads to all of POOL.
+        routes: networks to which this host has routes.
+        pools: Docker's default-address-pools, if the user has set any. Otherwise the subnet comes
+            from POOL, or from the fallback ranges if one route of the host covers all of POOL.
     """
     taken = list(taken)
     local_routes = _without_wide_routes(routes)
     if not pools and any(POOL.subnet_of(route) for route in local_routes):
         if subnet := _last_free(24, [*taken, *local_routes]):
             return subnet
-        # The network of the nodes has priority over such a route, because it is narrower and
-        # directly connected.
+        # The fallback ranges are full, too. Use POOL despite the covering route: the nodes' subnet
+        # wins over it, because it is more specific and directly connected.
         local_routes = [route for route in local_routes if not POOL.subnet_of(route)]
     occupied = [*taken, *local_routes]
     for pool in pools or [POOL]:
@@ -190,21 +197,22 @@ def _first_free(
 def _last_free(
     prefix: int, taken: Sequence[IPv4Network], pools: Sequence[IPv4Network] = _RESERVES
 ) -> IPv4Network | None:
-    """Return the last free subnet of a pool.
+    """Return the highest free subnet of size /`prefix` in the first pool that has one.
 
-    People number their own networks from the beginning.
+    Searching from the top avoids clashes, because people number their networks from the bottom.
     """
     for pool in pools:
         if prefix >= pool.prefixlen:
-            count = 2 ** (prefix - pool.prefixlen)
-            size = 2 ** (32 - prefix)
-            last = int(pool.network_address) + (count - 1) * size
-            candidates = (IPv4Network((last - number * size, prefix)) for number in range(count))
+            subnet_count = 2 ** (prefix - pool.prefixlen)
+            subnet_size = 2 ** (32 - prefix)
+            last_start = int(pool.network_address) + (subnet_count - 1) * subnet_size
+            starts = (last_start - number * subnet_size for number in range(subnet_count))
+            candidates = (IPv4Network((start, prefix)) for start in starts)
             if subnet := _first_free(candidates, taken):
                 return subnet
     return None
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 Change = SubnetClash
 engine_pools = docker_pools

@@ -1,4 +1,9 @@
-"""Read the timers that decide how fast a cluster gets over a failure."""
+"""Read the timers that decide how fast a cluster gets over a failure.
+
+Examples are leader election timeouts and the grace period before a node is NotReady. Drills
+(kubedrill's failure tests) derive from them how long a recovery should take, also in a cluster with
+customized flags.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 
 MANAGER = "kube-controller-manager"
 SCHEDULER = "kube-scheduler"
-# The components by their keys in `extraArgs`.
+# {key in `extraArgs` of kubedrill's cluster configuration: name of the component}.
 _COMPONENTS = {
     "apiserver": "kube-apiserver",
     "controllerManager": MANAGER,
@@ -40,11 +45,13 @@ class Timers:
     """The timers of a cluster, in seconds. The defaults are those of Kubernetes.
 
     Args:
-        etcd_timeout: a member of etcd calls an election after this silence, or up to twice as much.
-        heartbeat: the interval in which a kubelet renews its node's Lease.
-        node_grace: a node is NotReady after so long without a heartbeat. It is checked every
-            `node_monitor`.
-        toleration: by default, pods stay on an unreachable node for so long.
+        manager: the leader election of the controller manager.
+        etcd_timeout: etcd's election timeout. A member that hears nothing from the leader starts an
+            election after a random time between once and twice this value.
+        heartbeat: the interval at which a kubelet renews its node's Lease.
+        node_grace: the time without a heartbeat after which a node is NotReady.
+        node_monitor: the interval at which the controller manager checks the heartbeats.
+        toleration: how long pods stay on an unreachable node by default.
     """
 
     manager: Election = Election()
@@ -63,6 +70,8 @@ class Timers:
     @property
     def not_ready(self) -> float:
         """Seconds from a node's death until it is NotReady, on average."""
+        # On average, the last heartbeat was half an interval before the death, and the next check
+        # comes half an interval after the grace period.
         return self.node_grace - self.heartbeat / 2 + self.node_monitor / 2
 
     @property
@@ -79,10 +88,12 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
     """Return the timers of the running components.
 
     Args:
-        extra_args: stand in for components that the API does not show, such as an external etcd.
+        extra_args: the flags from the cluster's configuration, by component. They are the fallback
+            for components without a visible pod, such as an external etcd.
     """
     flags = _read_flags(api, extra_args)
-    # A Lease also shows a duration that comes from a configuration file.
+    # Read the Leases too: they show the real duration even if a configuration file sets it, not a
+    # flag.
     system_leases = _list_if_allowed(api, _LEASES.format("kube-system"))
     leases = {lease["metadata"]["name"]: lease for lease in system_leases}
     node_leases = _list_if_allowed(api, _LEASES.format("kube-node-lease"), limit="1")
@@ -133,9 +144,8 @@ def _list_if_allowed(api: Kube, path: str, **query: Any) -> list[dict[str, Any]]
 
 
 def _read_election(flags: Mapping[str, Any], lease: Mapping[str, Any] | None) -> Election:
-    duration = _parse_seconds(flags.get("leader-elect-lease-duration")) or _read_lease_seconds(
-        lease
-    )
+    duration_flag = flags.get("leader-elect-lease-duration")
+    duration = _parse_seconds(duration_flag) or _read_lease_seconds(lease)
     retry = _parse_seconds(flags.get("leader-elect-retry-period"))
     return Election(duration or Election.lease, retry or Election.retry)
 
@@ -145,9 +155,9 @@ def _read_lease_seconds(lease: Mapping[str, Any] | None) -> float:
 
 
 def _parse_seconds(value: object, unit: str = "s") -> float:
-    """Return the seconds of '1m30s', or of a number in a unit; 0 for None.
+    """Convert a duration such as '1m30s', or a bare number in `unit`, to seconds; 0 for None.
 
-    Of a repeated flag, the last counts.
+    A list holds the values of a repeated flag, of which the last one wins.
     """
     if isinstance(value, list):
         value = value[-1]

@@ -1,4 +1,8 @@
-"""Read from the API's objects where PersistentVolumes keep their data."""
+"""Find out on which node, and in which directory, a PersistentVolume keeps its data.
+
+kubedrill needs this to tell which data is lost when a node is removed or its disk is wiped. The
+functions examine the API's JSON dicts (`Item`), and send no requests.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +16,11 @@ from kubedrill.kube.selectors import Labels, match_expression
 
 Item = Mapping[str, Any]
 
-# Annotation of a PersistentVolume whose data is gone with a node's disk: the node's name.
+# Annotation that kubedrill sets on a PersistentVolume whose data was lost with a node's disk. The
+# value is the node's name.
 LOST = "kubedrill.io/data-lost-with"
-# Annotation of a PersistentVolume whose data outlived a node's disk: the directory on the host.
+# Annotation for a PersistentVolume whose data survived the loss of a node's disk, because it is in
+# a directory of the host. The value is that directory.
 KEPT = "kubedrill.io/data-kept-in"
 HOSTNAME = "kubernetes.io/hostname"
 
@@ -48,9 +54,10 @@ class Volume:
 
     @property
     def local(self) -> bool:
-        """Whether the type is `local`.
+        """Whether the volume's type is `local`.
 
-        Unlike a hostPath, the kubelet never creates its directory.
+        The kubelet never recreates the missing directory of such a volume, as it may for a
+        hostPath.
         """
         return "local" in self.item["spec"]
 
@@ -93,9 +100,11 @@ class Volume:
 
 
 def labels_of(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
-    """Return the labels of Node objects by name.
+    """Return {node name: labels}, as `Volume.nodes` needs it.
 
-    Each of `names` that the API does not know gets only the label of its host name.
+    Args:
+        nodes: the Node objects from the API.
+        names: nodes to include even without a Node object. They get only the hostname label.
     """
     labels: dict[str, Labels] = {name: {HOSTNAME: name} for name in names}
     for node in nodes:
@@ -109,7 +118,7 @@ def normal(path: str) -> str:
 
 
 def is_below(path: str, directory: str) -> bool:
-    """Return whether a path is a directory, or lies in it."""
+    """Return whether `path` is `directory` itself or lies inside it."""
     return PurePosixPath(path).is_relative_to(directory)
 
 

@@ -1,12 +1,15 @@
-"""Watch a cluster's API: list the existing objects, then report each change until stopped.
+"""Watch a cluster's nodes, pods, leases and events, and report each change until stopped.
 
-A list gives all objects and a version, and the watch continues from that version. A stream that
+The dashboard and the monitor of a running drill (a failure test) use this module, so the watches
+must survive outages of the API. They pass what they see to a `Sink`, which the caller implements.
+
+A list gives all objects and a resourceVersion, from which the watch continues. A stream that
 ends or breaks is resumed from the last version seen, so no change is missed. If the API no longer
 knows that version (410 Gone), the objects are listed again.
 https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes
 
-The connections are those of the kubernetes library, but its class `Watch` is not used. That class
-takes an ERROR without `raw_object` for a bug of its own, lists nothing, and builds a model of each
+The connections come from the kubernetes library, but its class `Watch` is not used. That class
+mishandles an ERROR event without `raw_object`, does no initial list, and builds a model of each
 object, which costs many times the CPU of reading JSON.
 """
 
@@ -28,12 +31,13 @@ KINDS = {
     "leases": "/apis/coordination.k8s.io/v1/leases",
     "events": "/api/v1/events",
 }
-# Seconds after which the API server ends a stream by itself, and seconds within which data must
-# arrive. The second limit detects a connection whose other end died silently.
+# The API server is asked to end each stream after this time.
 _STREAM_SECONDS = 50
+# A stream without any data for this time is treated as a connection that died silently.
 _SILENCE_SECONDS = 60
 _CONNECT_SECONDS = 2
 _LIST_SECONDS = 10
+# Seconds between the end of a stream and the next request.
 _PAUSE = 0.5
 
 
@@ -90,9 +94,9 @@ class Watches:
             watch.interrupt()
 
     def stop(self) -> None:
-        """Stop all watches at once."""
+        """Stop all watches, and wait briefly for their threads."""
         self._stop.set()
-        self.reconnect()
+        self.reconnect()  # breaks the open streams; with `_stop` set, none is reopened
         for thread in self._threads:
             # A thread that is just connecting cannot be interrupted; it ends by itself.
             thread.join(_CONNECT_SECONDS + 0.5)
@@ -112,6 +116,7 @@ class _Watch:
         self._stop = stop
         self._lock = threading.Lock()
         self._response: Any = None
+        # Counts the calls of `interrupt`, so that the thread notices one even between two streams.
         self._interruptions = 0
 
     def run(self) -> None:
@@ -121,9 +126,9 @@ class _Watch:
         while not self._stop.is_set():
             try:
                 if interruptions_seen != self._interruptions:
-                    # The API may be back with older data (from a checkpoint or a snapshot). Asked
-                    # for changes since the last version seen, it would stay silent until it reaches
-                    # that version again.
+                    # List again after an interruption. The cluster may have been restored to older
+                    # data, and a watch from the last version seen would then stay silent until the
+                    # API reached that version again.
                     version = ""
                     interruptions_seen = self._interruptions
                 version = version or self._list()
@@ -133,8 +138,7 @@ class _Watch:
             except ApiUnavailable as error:
                 if not self._stop.is_set():
                     self._sink.lost(self.kind, "; ".join([error.what, *error.evidence])[:300])
-            # This is a pause that `stop` can end. wait.until does not fit, because no condition is
-            # awaited.
+            # Sleep on the event, so that `stop` can cut the pause short.
             self._stop.wait(_PAUSE)
 
     def interrupt(self) -> None:
@@ -168,7 +172,8 @@ class _Watch:
                 timeoutSeconds=str(_STREAM_SECONDS),
             )
             _require_ok(response)
-            # The response begins at once, but the next change may take long.
+            # Raise the socket's timeout: the headers arrive quickly, but the next change may take
+            # long.
             response.connection.sock.settimeout(_SILENCE_SECONDS)
         with self._lock:
             # `interrupt` or `stop` may have been called while the stream was being opened.

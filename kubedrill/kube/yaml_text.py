@@ -1,4 +1,9 @@
-"""Change the data of a YAML text, and keep its comments, quotes and indentation."""
+"""Change the data in a YAML text while keeping its comments, quotes and indentation.
+
+kubedrill uses this for static pod manifests, which users may have edited by hand. `edit` walks the
+parsed YAML nodes together with the old and the new data. Each difference yields a replacement of a
+span of the text; everything else stays untouched.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ from typing import Any
 
 import yaml
 
-# A span of the text, and what replaces it.
+# (start index, end index, replacement). Equal indexes insert, and an empty replacement deletes.
 _Edit = tuple[int, int, str]
 # Patterns for the text that may precede a mapping's key, or a list's item, on its line.
 _BEFORE_KEY = " *"
@@ -23,15 +28,16 @@ class _NotInPlace(Exception):
 
 
 def edit(text: str, wanted: Any) -> str | None:
-    """Return the text with the wanted data. None if its form does not allow that.
+    """Return `text`, changed so that it parses to `wanted`; None if that cannot be done in place.
 
-    The result is read again and compared, so an unusual form cannot lead to wrong data.
+    The result is parsed again and compared, so unusual formatting cannot lead to wrong data.
     """
     try:
         root = yaml.compose(text)
         if root is None:
             return None
         edits = list(_edit_value(text, root, yaml.safe_load(text), wanted))
+        # Apply the edits from the end, so that the indexes of the earlier ones stay valid.
         for start, end, replacement in reversed(edits):
             text = text[:start] + replacement + text[end:]
         return text if yaml.safe_load(text) == wanted else None
@@ -44,18 +50,20 @@ def _edit_value(text: str, node: yaml.Node, old: Any, new: Any) -> Iterator[_Edi
     if old == new:
         return
     if isinstance(node, yaml.MappingNode) and isinstance(new, dict):
+        # Keys can be added or removed line by line only in block style, not within `{...}`.
         if not node.flow_style or old.keys() == new.keys():
             yield from _edit_mapping(text, node, old, new)
             return
     elif isinstance(node, yaml.SequenceNode) and isinstance(new, list) and not node.flow_style:
         yield from _edit_list(text, node, old, new)
         return
+    # Otherwise replace the whole value, unless that would drop a comment.
     start = node.start_mark.index
     end = node.end_mark.index
     may_have_comments = isinstance(node, yaml.CollectionNode) and not text.lstrip().startswith("{")
     if may_have_comments and "#" in text[start:end]:
         raise _NotInPlace
-    # JSON is valid both in YAML and in a manifest that is JSON.
+    # Write the value as JSON, which is valid whether the file is YAML or JSON.
     line_break = "\n" if text[end - 1] == "\n" else ""
     yield start, end, json.dumps(new, default=str) + line_break
 
@@ -68,6 +76,7 @@ def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iter
             yield from _edit_value(text, value, old[key.value], new[key.value])
         else:
             yield _line_start(text, key, _BEFORE_KEY), _line_end(text, value), ""
+    # Append the new keys at the end of the mapping.
     first_key, _ = node.value[0]
     indent = " " * first_key.start_mark.column
     end = _line_end(text, node)
@@ -79,19 +88,22 @@ def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iter
 def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterator[_Edit]:
     items = node.value
     first_line = _line_start(text, items[0], _BEFORE_ITEM)
-    dash = text[first_line : items[0].start_mark.index]
+    dash = text[first_line : items[0].start_mark.index]  # indentation and "- ", for new items
     # SequenceMatcher needs hashable items.
     old_texts = [repr(item) for item in old]
     new_texts = [repr(item) for item in new]
     matcher = SequenceMatcher(None, old_texts, new_texts, autojunk=False)
+    # Each opcode says that old[start:end] becomes new[new_start:new_end].
     for kind, start, end, new_start, new_end in matcher.get_opcodes():
         if kind == "equal":
             continue
         added = new[new_start:new_end]
+        # If mappings replace the same number of items, edit inside each item to keep its comments.
         if len(added) == end - start and all(isinstance(item, dict) for item in added):
             for item, before, after in zip(items[start:end], old[start:end], added, strict=True):
                 yield from _edit_value(text, item, before, after)
             continue
+        # Otherwise insert a line for each new item, and delete the lines of the old items.
         place = _line_end(text, items[start - 1]) if start else first_line
         yield place, place, "".join(f"{dash}{_one_line(item)}\n" for item in added)
         for item in items[start:end]:
@@ -108,6 +120,7 @@ def _line_start(text: str, node: yaml.Node, before: str) -> int:
 
 def _line_end(text: str, node: yaml.Node) -> int:
     """Return where a node's last line ends. PyYAML's own end includes the comments after it."""
+    # Descend to the last scalar. An entry of a mapping is a pair of (key, value).
     while isinstance(node, yaml.CollectionNode) and not node.flow_style:
         last = node.value[-1]
         node = last[1] if isinstance(node, yaml.MappingNode) else last
@@ -116,6 +129,8 @@ def _line_end(text: str, node: yaml.Node) -> int:
 
 
 def _one_line(value: Any) -> str:
+    """Return a value as a single line of YAML."""
     text = yaml.safe_dump(value, default_flow_style=True, width=sys.maxsize, sort_keys=False)
+    # PyYAML ends a bare scalar with the document end marker "...".
     text = text.removesuffix("...\n").removesuffix("\n")
     return json.dumps(value, default=str) if "\n" in text else text

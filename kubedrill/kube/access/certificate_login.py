@@ -1,7 +1,8 @@
-"""Log in with a client certificate alone, as on kubedrill's own clusters.
+"""Log in to a Kubernetes API with a client certificate, without the `kubernetes` library.
 
-`Credentials` can do that, too, but its library takes a fifth of the processor time of `invoke
-status` to import.
+This is the fast path of the API client `Kube`, and it fits every cluster that kubedrill creates.
+The class `Credentials` handles all kinds of kubeconfig, but importing its library would take a
+fifth of the CPU time of `invoke status`.
 """
 
 from __future__ import annotations
@@ -20,13 +21,21 @@ from kubedrill.host import tls as host_tls
 
 _CLUSTER_KEYS = {"server", "certificate-authority-data"}
 _USER_KEYS = {"client-certificate-data", "client-key-data"}
-# A bring-up has this many threads.
+# Size of the connection pool: one connection for each thread that `invoke up` runs.
 _OPEN_CONNECTIONS = 16
 
 
 @dataclass(frozen=True)
 class CertificateLogin:
-    """The part of `Credentials` that `Kube` needs, for a login that never changes."""
+    """The address and the TLS settings of an API, for a login that never expires.
+
+    `Kube` uses this class and `Credentials` interchangeably, so both have `server`, `headers`,
+    `renew` and `pools`.
+
+    Args:
+        server: URL of the API.
+        server_name: the name to expect in the server's certificate; None for the host of the URL.
+    """
 
     server: str
     tls: ssl.SSLContext
@@ -53,6 +62,7 @@ class CertificateLogin:
             cluster = cluster_entry["cluster"]
             user = user_entry["user"]
             server_name = cluster.pop("tls-server-name", None)
+            # Any other key, such as a proxy or a token, needs `Credentials`.
             if set(cluster) != _CLUSTER_KEYS or set(user) != _USER_KEYS:
                 return None
             if not cluster["server"].startswith("https://"):
@@ -67,11 +77,11 @@ class CertificateLogin:
         return {}
 
     def renew(self, refused: Mapping[str, str]) -> bool:
-        """Return false: it makes no sense to repeat a refused request."""
+        """Return False: a certificate cannot be renewed, so a 401 response is final."""
         return False
 
     def pools(self) -> Any:
-        """Return connections to the API."""
+        """Return a new urllib3 connection pool for the API."""
         import urllib3
 
         return urllib3.PoolManager(

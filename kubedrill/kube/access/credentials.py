@@ -1,7 +1,9 @@
-"""Log in to an API in every way that a kubeconfig can name.
+"""Log in to a Kubernetes API with any authentication method that a kubeconfig supports.
 
-Only this module imports the library `kubernetes`. The library reads certificates, files, tokens and
-passwords, and runs login plugins. This module renews logins that expire.
+The API clients use this module for the kubeconfigs of users. It is the only module that imports the
+library `kubernetes`. The library reads certificates, tokens and passwords, and runs login plugins
+(the `exec` section of a kubeconfig's user). This module adds the renewal of logins that expire,
+which a long measurement needs.
 """
 
 from __future__ import annotations
@@ -25,9 +27,11 @@ from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.host import proxy
 from kubedrill.host import tls as host_tls
 
-# A login is renewed this many seconds before its end, or after 80 % of its time if that is later.
+# A login is renewed this many seconds before it expires, but not before the following share of its
+# lifetime has passed.
 _RENEW_AHEAD_SECONDS = 60.0
-# A file with a token is read again after this many seconds, as client-go does.
+_RENEW_AFTER_SHARE = 0.8
+# A token file is read again after this many seconds, as client-go does.
 _TOKEN_FILE_SECONDS = 60.0
 # Minimum seconds between two logins. Otherwise, if an API refuses every login, each request would
 # start a plugin.
@@ -66,7 +70,7 @@ class Credentials:
         """Log in again after the API has answered 401, unless another thread has done so since.
 
         Args:
-            refused: the result of `headers` that the request had.
+            refused: the object that `headers` returned for the refused request.
 
         Returns:
             Whether it makes sense to repeat the request.
@@ -77,7 +81,7 @@ class Credentials:
         """
         with self._renewal_lock:
             if self._headers is not refused:
-                return True
+                return True  # another thread has logged in again since the request was sent
             if not self._lifetime.renewable and time.time() >= self._lifetime.expires_at:
                 raise LoginEnded(
                     "the token in the kubeconfig has ended", todo=["log in again, as for kubectl"]
@@ -88,23 +92,27 @@ class Credentials:
             return True
 
     def client(self) -> Any:
-        """Return a connection of the kubernetes library. It never retries, because `until` does."""
+        """Return a new `ApiClient` of the kubernetes library.
+
+        The client never retries a request, because kubedrill's callers poll in their own loops.
+        """
         from kubernetes import client
 
         api_client = client.ApiClient(self._settings)
         pools = api_client.rest_client.pool_manager
         pools.headers = dict(self._headers)
-        # Since Python 3.13, the library's own TLS settings refuse some clusters. If our context
-        # cannot be created, the library fails for the same reason at the first request.
+        # Replace the library's TLS settings, which refuse some clusters since Python 3.13. If our
+        # SSL context cannot be created, keep the library's settings: they fail for the same reason
+        # at the first request.
         with contextlib.suppress(BrokenKubeconfig):
-            # Our context has loaded the files already.
+            # Our SSL context already holds the CA, the certificate and the key.
             pools.connection_pool_kw.update(
                 ssl_context=self._new_tls(), ca_certs=None, cert_file=None, key_file=None
             )
         return api_client
 
     def pools(self) -> Any:
-        """Return the connections of a new `client`."""
+        """Return the urllib3 connection pool of a new `client`."""
         return self.client().rest_client.pool_manager
 
     @property
@@ -162,7 +170,7 @@ class Credentials:
             self._renewal_lock.release()
 
     def _load(self) -> None:
-        """Log in. The errors are those of the constructor."""
+        """Log in, and store the new headers and lifetime. Raises the same errors as the class."""
         from kubernetes.config import ConfigException
 
         try:
@@ -185,6 +193,7 @@ class Credentials:
             ) from None
         self._loaded_at = time.time()
         self._renew_at = self._lifetime.renew_at
+        # If the cached property `tls` was already built, load the new client certificate into it.
         is_tls_cached = "tls" in self.__dict__
         if is_tls_cached and self.tls is not None:
             self._present_certificate(self.tls)
@@ -195,7 +204,7 @@ class Credentials:
 
 
 class _Lifetime(NamedTuple):
-    """When a login ends, and when to renew it, in seconds since 1970. Infinite if never."""
+    """Unix timestamps at which a login is due for renewal and expires; infinite for never."""
 
     renewable: bool = False
     renew_at: float = math.inf
@@ -203,13 +212,13 @@ class _Lifetime(NamedTuple):
 
 
 def _impersonation_headers(user: dict[str, Any]) -> dict[str, str]:
-    """Return the headers by which a user acts as somebody else.
+    """Return the HTTP headers for the impersonation settings (`as`, ...) of a kubeconfig's user.
 
     Raises:
-        BrokenKubeconfig: the request would need a header several times.
+        BrokenKubeconfig: the settings need a repeated header, which a dict cannot hold.
     """
     if not user.get("as"):
-        return {}  # client-go ignores the rest, too
+        return {}  # without `as`, client-go also ignores `as-uid` and `as-groups`
     groups = user.get("as-groups") or []
     fields = {
         "Impersonate-User": user.get("as"),
@@ -230,7 +239,7 @@ def _impersonation_headers(user: dict[str, Any]) -> dict[str, str]:
 
 
 def _settings(config: dict[str, Any]) -> Any:
-    """Return the library's settings of a kubeconfig without login plugin."""
+    """Return the library's `Configuration` for a kubeconfig that `_log_in` has prepared."""
     from kubernetes import client
     from kubernetes import config as library
 
@@ -239,17 +248,21 @@ def _settings(config: dict[str, Any]) -> Any:
     # The connection pool reads this setting only once, when it is created.
     settings.retries = False
     library.load_kube_config_from_dict(config, client_configuration=settings)
-    # The library would use HTTPS_PROXY even for 127.0.0.1. kubedrill/remote/login.py follows
-    # kubectl's rules.
+    # Use only the kubeconfig's proxy-url: the library would apply HTTPS_PROXY even to 127.0.0.1.
+    # kubedrill/remote/login.py evaluates the environment by kubectl's rules.
     settings.proxy = cluster.get("proxy-url")
     settings.no_proxy = ""
-    # The library ignores the login in a proxy's URL.
+    # The library ignores a user and password in the proxy's URL, so pass them as a header.
     settings.proxy_headers = proxy.login(settings.proxy or "")
     return settings
 
 
 def _log_in(config: dict[str, Any]) -> _Lifetime:
-    """Replace the user's login plugin or token file by the token or certificate that it gives."""
+    """Resolve the current user's login plugin or token file, and return the login's lifetime.
+
+    `config` is changed in place: the resulting token or certificate replaces the plugin or the
+    file.
+    """
     user = _current_entry(config, "user")
     if user.get("tokenFile"):
         user["token"] = Path(user.pop("tokenFile")).read_text().strip()
@@ -258,8 +271,8 @@ def _log_in(config: dict[str, Any]) -> _Lifetime:
     if plugin and not _has_static_login(user):
         return _log_in_with_plugin(plugin, user, _current_entry(config, "cluster"))
     if (user.get("auth-provider") or {}).get("name") == "oidc":
-        # kubectl writes each renewed login into the kubeconfig. If this process renewed the login,
-        # kubectl's copy would become invalid.
+        # Use the stored OIDC token, and never refresh it. A refresh by this process would
+        # invalidate the token that kubectl keeps in the kubeconfig.
         user["token"] = user.pop("auth-provider")["config"]["id-token"]
     return _Lifetime(expires_at=_read_expiry(user.get("token") or ""))
 
@@ -274,7 +287,7 @@ def _has_static_login(user: dict[str, Any]) -> bool:
 def _log_in_with_plugin(
     plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str, Any]
 ) -> _Lifetime:
-    """Give the user the token or certificate that a login plugin prints."""
+    """Run a login plugin, and store the token or certificate that it prints in `user`."""
     credential = _run_plugin(plugin, cluster)
     if credential.get("token"):
         user["token"] = credential["token"]
@@ -289,7 +302,7 @@ def _log_in_with_plugin(
 
     now = time.time()
     expires_at = datetime.fromisoformat(credential["expirationTimestamp"]).timestamp()
-    renew_at = max(expires_at - _RENEW_AHEAD_SECONDS, now + 0.8 * (expires_at - now))
+    renew_at = max(expires_at - _RENEW_AHEAD_SECONDS, now + _RENEW_AFTER_SHARE * (expires_at - now))
     return _Lifetime(renewable=True, renew_at=renew_at, expires_at=expires_at)
 
 

@@ -1,4 +1,13 @@
-"""Add and remove kubedrill's entries in the user's kubeconfig."""
+"""Add and remove kubedrill's entries in the user's kubeconfig.
+
+When kubedrill creates the cluster NAME, it adds a cluster, a user and a context, all called
+`kubedrill-NAME`, and makes that context current. When it deletes the cluster, it removes these
+entries and switches back to the previous context. For this, each context stores its "history": the
+contexts that were current before it.
+
+The kubeconfig is edited as a tree of PyYAML nodes (`root`), so that the user's other entries keep
+their spelling. The last two functions create and read kubeconfigs for programs inside a cluster.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +24,8 @@ from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_files, kubeconfig_yaml
 
 PREFIX = "kubedrill-"
-# Each of our contexts has an extension of this name. It lists the contexts that were current
-# before, the newest first. kubectl keeps extensions when it writes the file.
+# Name of the kubeconfig extension in which a context stores its history, the newest context first.
+# kubectl keeps extensions when it writes the file.
 _EXTENSION = "kubedrill"
 
 
@@ -35,15 +44,17 @@ def merge(
 ) -> str:
     """Add the cluster, user and context `kubedrill-CLUSTER`, and make that context current.
 
-    The context remembers which ones were current before it, for `without`. If it exists, it keeps
-    its namespace, which users set with `kubectl config set-context`.
+    Return the new text of the kubeconfig. The context stores its history, which `without` uses. If
+    the context exists already, it keeps the namespace that the user may have set.
 
     Args:
+        existing: the text of the user's kubeconfig; '' to start a new one.
         cluster: the name of the cluster, without the prefix.
         admin: the text of the admin.conf that kubeadm wrote.
         server: the URL of the API as seen from this machine. It replaces the URL in `admin`.
-        current: the user's current context, if it must stay current or another file names it.
-            With None, the new context replaces the current one of `existing`.
+        current: None to make the new context current. Otherwise `current-context` is left alone,
+            and the value names the user's current context, for the history. Pass it if the user's
+            context must stay current, or if another file of $KUBECONFIG sets it.
         proxy: URL of the HTTP proxy through which this machine reaches the API; '' for none.
 
     Raises:
@@ -64,15 +75,16 @@ def merge(
 
 
 def without(existing: str, cluster: str, current: str | None = None) -> str:
-    """Remove the entries that `merge` added to a kubeconfig.
+    """Return the text of a kubeconfig without the entries that `merge` added for a cluster.
 
-    Without such entries, the text stays exactly the same.
+    If there are no such entries, the text stays exactly the same.
 
-    If the removed context is the current one, the one that was current before it becomes current
-    again, if it still exists. Another choice of the user is kept.
+    If the removed context is current, the newest context of its history that still exists becomes
+    current. If the user has switched to another context, that context stays current.
 
     Args:
-        current: the context that becomes current instead, if other files decide that; '' for none.
+        current: the context to switch to, overriding the history; '' for none. Callers pass it if
+            $KUBECONFIG lists several files.
 
     Raises:
         BrokenKubeconfig: `existing` is no kubeconfig.
@@ -84,6 +96,7 @@ def without(existing: str, cluster: str, current: str | None = None) -> str:
         has_changed = True
         next_context = _context_before([root], name) if current is None else current
         _set_text(root, "current-context", next_context)
+    # Visit the lists `clusters`, `contexts` and `users`.
     for key in kubeconfig_yaml.LISTS:
         items = kubeconfig_yaml.items(root, key)
         other_items = [item for item in items if kubeconfig_yaml.name_of(item) != name]
@@ -142,16 +155,16 @@ def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
 
 
 def require_writable(path: Path) -> None:
-    """Raise if a kubeconfig cannot be changed. The errors are those of `merge_into`."""
+    """Raise the errors of `merge_into` if a kubeconfig cannot be changed. Nothing is written."""
 
     def check(text: str) -> None:
-        kubeconfig_yaml.parse(text)
+        kubeconfig_yaml.parse(text)  # raises if the text is no kubeconfig
 
     kubeconfig_files.rewrite(path, check)
 
 
 def use(path: Path, cluster: str) -> None:
-    """Make a cluster's context the current one in a file that may lack its entry.
+    """Set a file's `current-context` to a cluster's context, which another file may define.
 
     The errors are those of `merge_into`.
     """
@@ -196,7 +209,7 @@ def current_context(paths: Sequence[Path]) -> str:
 
 
 def context_before(paths: Sequence[Path], cluster: str) -> str:
-    """Return the context that was current before a cluster's context; '' if no file has it now.
+    """Return the context that was current before a cluster's context; '' if it no longer exists.
 
     Raises:
         BrokenKubeconfig: a file is no kubeconfig.
@@ -208,7 +221,7 @@ def entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
     """Return the content of an entry, such as a cluster's server and CA; None if it is missing.
 
     Args:
-        key: the list with the entry, one of kubeconfig_yaml.LISTS.
+        key: the list to search: 'clusters', 'contexts' or 'users'.
     """
     for item in kubeconfig_yaml.items(root, key):
         content = kubeconfig_yaml.get(item, kubeconfig_yaml.LISTS[key])
@@ -226,7 +239,7 @@ def _set_text(node: MappingNode, key: str, value: str) -> None:
 
 
 def _replace_entry(root: MappingNode, key: str, name: str, new_entry: Node) -> None:
-    """Put an entry where the first one of its name is, or at the end. Duplicates are removed."""
+    """Replace the entries called `name` in the list `key` by one new entry, or append it."""
     names = _list_names(root, key)
     position = names.index(name) if name in names else len(names)
     old_items = kubeconfig_yaml.items(root, key)
@@ -264,10 +277,10 @@ def _context_before(roots: Sequence[MappingNode], name: str) -> str:
 
 
 def _extend_history(root: MappingNode, name: str, current: str) -> list[str]:
-    """Return the contexts that the context `name` has to remember, the newest first.
+    """Return the history to store in the context `name`, the newest context first.
 
-    The current context may belong to a cluster that is removed first. So its own history is
-    included.
+    The history of the `current` context is included, because `current` may belong to a cluster that
+    is deleted before this one.
     """
     existing_contexts = _list_names(root, "contexts")
     candidates = [current, *_read_history(root, current), *_read_history(root, name)]
@@ -292,12 +305,12 @@ def _read_history(root: MappingNode, name: str) -> list[str]:
 def _create_entries(
     admin: str, cluster_name: str, server: str, proxy: str, history: Sequence[str], namespace: str
 ) -> dict[str, Node]:
-    """Turn an admin.conf into kubedrill's entries, by the keys of kubeconfig_yaml.LISTS."""
+    """Turn an admin.conf into one new entry each for 'clusters', 'contexts' and 'users'."""
     name = PREFIX + cluster_name
     cluster, user = _read_cluster_and_user(admin, cluster_name)
     _set_text(cluster, "server", server)
-    # kubeadm certifies this name for every API server, but 127.0.0.1 only if its configuration says
-    # so.
+    # Verify the server as "kubernetes": kubeadm puts this name into every API server certificate,
+    # whereas 127.0.0.1 is only there if it was configured.
     _set_text(cluster, "tls-server-name", "kubernetes")
     if proxy:
         _set_text(cluster, "proxy-url", proxy)
@@ -353,12 +366,12 @@ def _bad_admin(name: str, why: str) -> KubedrillError:
 
 
 def script(user: str, *, group: str = "", kubectl: str = "kubectl") -> str:
-    """Return the shell command that prints a user's kubeconfig, signed by the cluster's CA.
+    """Return a shell command that prints a new kubeconfig for `user`, signed by the cluster's CA.
 
-    kubeadm reads the cluster's own configuration, so the kubeconfig's server is the API endpoint.
-    With several control planes this is the load balancer, and the user still reaches the API if the
-    API server on the same node fails. Without the configuration, kubeadm would name this node
-    alone.
+    Run the command on a control plane node. It passes the cluster's configuration to kubeadm, so
+    that the kubeconfig points at the cluster's API endpoint. With several control planes this is
+    the load balancer, which survives the failure of one API server. Without the configuration, the
+    kubeconfig would point at this node alone.
     """
     group_flag = f" --org={group}" if group else ""
     return (

@@ -1,4 +1,9 @@
-"""Find, read and replace the user's kubeconfigs, by the rules of kubectl."""
+"""Find, read and safely rewrite the user's kubeconfig files, following kubectl's rules.
+
+kubedrill edits these files when it creates or deletes a cluster. This module handles the file
+system: $KUBECONFIG, permissions, locking and atomic replacement. `kubeconfig.py` decides on the
+content.
+"""
 
 from __future__ import annotations
 
@@ -30,16 +35,16 @@ _CHOOSE_ANOTHER = "choose another file: export KUBECONFIG=/path/of/a/file"
 def listed() -> list[Path]:
     """Return the files that $KUBECONFIG lists, or ~/.kube/config.
 
-    Of two entries with one name, the first file's wins.
+    The order matters: if two files define the same name, kubectl uses the first.
 
-    Empty items of the list are ignored. A `~` that no shell expanded is the user's home. kubectl
-    takes it as a directory of that name, so such a directory wins if the file exists there.
+    Empty items of the list are ignored. A leading `~/` that no shell expanded means the home
+    directory. kubectl reads it as a directory called `~`, so the literal path is kept if it exists.
     """
     items = os.environ.get("KUBECONFIG", "").split(os.pathsep)
     files = []
     for item in dict.fromkeys(items):
         if item.startswith("~/") and not _exists(Path(item)):
-            files.append(paths.home() / item[2:])
+            files.append(paths.home() / item.removeprefix("~/"))
         elif item:
             files.append(Path(item))
     return files or [paths.home() / ".kube" / "config"]
@@ -56,9 +61,10 @@ def default() -> Path:
 
 
 def export() -> str:
-    """Return the command that expands each `~` in $KUBECONFIG, which kubectl does not do.
+    """Return a shell command that sets $KUBECONFIG with each `~` expanded.
 
-    The result is '' if there is nothing to expand.
+    The user needs this command because kubectl does not expand `~`. The result is '' if there is
+    nothing to expand.
     """
     variable = os.environ.get("KUBECONFIG", "")
     files = [str(file) for file in listed()]
@@ -68,10 +74,10 @@ def export() -> str:
 
 
 def load(path: Path) -> MappingNode:
-    """Return the content of a kubeconfig. A missing file, a device and a pipe have no entries.
+    """Parse a kubeconfig into YAML nodes. A missing file, a device or a pipe counts as empty.
 
-    The file is not locked: kubedrill replaces it in one step, and a reader must not make kubectl
-    fail.
+    Reading takes no lock: kubedrill replaces the file atomically, and a lock would make a
+    concurrent kubectl fail.
 
     Raises:
         BrokenKubeconfig: the file cannot be read, or is no kubeconfig.
@@ -95,17 +101,18 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
         KubedrillError: the file is read-only, belongs to another user, is no regular file, or
             cannot be written.
     """
-    real_path = Path(os.path.realpath(path))  # a linked kubeconfig stays a link
+    real_path = Path(os.path.realpath(path))  # write to the target, so that a symlink survives
     try:
         _require_changeable(path)
         if dry_run.is_on() and not real_path.parent.exists():
+            # With --dry-run, the directory must not be created. Only check that it could be.
             writable.require_directory(real_path.parent)
             if change("") is None:
-                return  # a check alone must not create the directory
-            dry_run.require_real_run(f"the creation of {path}")
+                return  # the caller only wanted to know whether the file is writable
+            dry_run.require_real_run(f"the creation of {path}")  # always raises in a dry run
         for directory in (path.parent, real_path.parent):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with held(path):
+        with held(path):  # takes kubectl's lock file
             with _naming_file_in_errors(path):
                 new_text = change(_read(path))
             if new_text is not None:
@@ -188,7 +195,7 @@ def _replace(path: Path, text: str) -> None:
 def _copy_owner(original: Path, descriptor: int) -> None:
     status = original.stat()
     if status.st_uid != os.geteuid():
-        os.fchown(descriptor, status.st_uid, -1)
+        os.fchown(descriptor, status.st_uid, -1)  # -1 leaves the group unchanged
     # A user who has left the file's group cannot keep that group.
     with contextlib.suppress(PermissionError):
         os.fchown(descriptor, -1, status.st_gid)
@@ -203,13 +210,14 @@ def _sync_directory(directory: Path) -> None:
 
 
 def _overwrite(path: Path, text: str) -> None:
+    """Write a file in place, for the cases in which it cannot be replaced by a rename."""
     data = text.encode()
     with path.open("r+b", buffering=0) as file:
         os.fchmod(file.fileno(), 0o600)
         old_size = file.seek(0, os.SEEK_END)
         try:
-            # Grow the file first: on a full disk, this fails before the old text is lost. macOS has
-            # no posix_fallocate.
+            # Pad the file to its new size first, so that a full disk fails before the old text is
+            # lost. posix_fallocate would do the same, but macOS lacks it.
             _write_all(file, b"\n" * (len(data) - old_size))
             os.fsync(file.fileno())
         except OSError:
@@ -240,7 +248,7 @@ def _read(path: Path) -> str:
     try:
         mode = path.stat().st_mode
         if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
-            return ""  # to read a pipe would empty it, or wait for its writer
+            return ""  # reading a pipe would consume its data, or block until somebody writes
         data = path.read_bytes()
         # PowerShell writes UTF-16, and kubectl reads it.
         is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))

@@ -1,4 +1,8 @@
-"""Lock a kubeconfig in the way that kubectl does."""
+"""Lock a kubeconfig as kubectl does, by creating the file `<kubeconfig>.lock`.
+
+kubedrill holds this lock while it adds or removes a cluster's entries, so that it never overwrites
+a change of a concurrent kubectl or kubedrill.
+"""
 
 from __future__ import annotations
 
@@ -40,8 +44,8 @@ def held(path: Path) -> Iterator[None]:
 
     The file's directory must exist.
 
-    Like kubectl's lock, a SoftFileLock is a plain file. It also names its process, so the lock of a
-    killed process is taken over.
+    Like kubectl's lock, a SoftFileLock is a plain file. Unlike kubectl's, it contains the owner's
+    PID, so filelock can take over a lock that a killed kubedrill left behind.
 
     Raises:
         Busy: another program still held the lock after PATIENCE seconds.
@@ -49,7 +53,8 @@ def held(path: Path) -> Iterator[None]:
     """
     import filelock
 
-    # kubectl does not resolve links before it locks, so a linked file has two locks.
+    # kubectl does not resolve symlinks before it locks. For a symlink, lock both the link and its
+    # target.
     real_path = Path(os.path.realpath(path))
     lock_paths = sorted({lock_of(path), lock_of(real_path)})
     locks = [filelock.SoftFileLock(lock_path, is_singleton=False) for lock_path in lock_paths]
@@ -72,8 +77,8 @@ def _acquire_all(path: Path, locks: list[filelock.SoftFileLock]) -> None:
 
     try:
         until(
-            take_missing_locks,
-            lambda result: result,
+            read=take_missing_locks,
+            check=lambda result: result,  # already a pair of (passed, reason)
             within=PATIENCE,
             what=f"the lock of {path}",
             every=0.02,
@@ -92,8 +97,9 @@ def _try_to_acquire(lock: filelock.SoftFileLock) -> bool:
     except filelock.Timeout:
         return False
     except PermissionError:
-        # kubectl's lock has no permissions at all, so only root can read whose it is. The lock may
-        # be gone by now.
+        # Usually this means that kubectl holds the lock: it creates the file with mode 000, so only
+        # root can read it. The file may have been removed since. So it is a real error only if
+        # there is no lock file and the directory is not writable.
         directory = Path(lock.lock_file).parent
         if not os.path.lexists(lock.lock_file) and not os.access(directory, os.W_OK | os.X_OK):
             raise

@@ -1,8 +1,9 @@
-"""Change a kubeconfig without touching other entries.
+"""Parse, edit and write a kubeconfig as a tree of YAML nodes.
 
-The functions work on YAML nodes, not Python values, so that unchanged entries keep their spelling:
-`on`, `1.10`, dates, quotes, tags, anchors. Comments and blank lines are lost, as they are when
-kubectl writes the file.
+kubedrill uses these helpers to add and remove its own entries in the user's kubeconfig. They work
+on PyYAML nodes, not Python values, so that the other entries keep their spelling: `on`, `1.10`,
+dates, quotes, tags, anchors. Comments and blank lines are lost, as they are when kubectl writes the
+file.
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ from kubedrill.config.config_file import only_document
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 
-# The lists of a kubeconfig, with the key of an entry that holds its content (client-go,
-# clientcmd/api/v1/types.go).
+# The top-level lists of a kubeconfig, each with the key under which an entry has its content:
+# `clusters: [{name: ..., cluster: {...}}]`. See clientcmd/api/v1/types.go in client-go.
 LISTS = {"clusters": "cluster", "contexts": "context", "users": "user"}
 _EMPTY = (
     "apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\ncurrent-context: ''\nusers: []\n"
@@ -61,12 +62,14 @@ def _compose_or_raise(text: str) -> Node | None:
     if "\t" in text:
         with contextlib.suppress(ValueError):
             json.loads(text)
-            # The text is JSON, whose strings cannot contain a raw tab. So no value changes.
+            # The text is valid JSON. JSON strings cannot contain a raw tab, so replacing all tabs
+            # changes no value.
             text = text.replace("\t", " ")
     try:
         try:
             return _compose(text)
         except yaml.scanner.ScannerError:
+            # The cause may be a tab. Try again with spaces.
             return _compose(_TABS.sub(_blank_unless_quoted, text))
     except yaml.MarkedYAMLError as error:
         # str(error) would quote the line, which may hold a token.
@@ -83,6 +86,7 @@ def _blank_unless_quoted(match: re.Match[str]) -> str:
 
 
 def _compose(text: str) -> Node | None:
+    """Return the root node of the text's only YAML document. A second document is an error."""
     return only_document(yaml.SafeLoader(text), "another document begins here")
 
 
@@ -117,9 +121,9 @@ def put(node: MappingNode, key: str, value: Node) -> None:
 
 
 def items(root: Node | None, key: str) -> list[Node]:
-    """Return the entries of a list, such as one of LISTS.
+    """Return the entries of the list under `key`, such as 'clusters'.
 
-    `clusters: null`, which kubectl writes, has no entries.
+    The result is empty if the key is missing or null. kubectl writes `clusters: null`.
     """
     value = get(root, key)
     return list(value.value) if isinstance(value, SequenceNode) else []
@@ -136,7 +140,7 @@ def scalar(node: Node | None) -> str | None:
 
 
 def text(value: str) -> ScalarNode:
-    """Return a string node. `write` quotes the string if it would be read as another type."""
+    """Return a string node, quoted if kubectl would otherwise read it as a number or boolean."""
     style = "'" if NEEDS_QUOTES.fullmatch(value) else None
     return ScalarNode("tag:yaml.org,2002:str", value, style=style)
 

@@ -1,4 +1,7 @@
-"""Build the service account, roles and bindings of a program that uses the API."""
+"""Build RBAC objects as dicts: ServiceAccounts, roles and their bindings.
+
+The manifests of the components that kubedrill installs, such as flannel, use these helpers.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ def rule(group: str, resources: str, verbs: str) -> dict[str, Any]:
 
 
 def identity(name: str, namespace: str, rules: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return a service account, and the cluster role that it is bound to."""
+    """Return a ServiceAccount, a ClusterRole with `rules`, and their binding, all called `name`."""
     account = {"name": name, "namespace": namespace}
     role_and_binding = grant(name, rules, {"kind": "ServiceAccount", **account})
     return [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}, *role_and_binding]

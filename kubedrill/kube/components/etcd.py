@@ -1,4 +1,11 @@
-"""Query and change the members of etcd, with commands on their nodes."""
+"""Inspect and change a cluster's etcd, by running etcdctl on the nodes.
+
+kubedrill uses this module when it adds or removes control planes, recovers from a lost quorum, and
+looks for the leader in a drill (a failure test). etcd runs as a static pod, either on the control
+planes or on dedicated etcd nodes.
+
+Most constants are shell commands (strings) or argument lists (tuples) for callers to run on a node.
+"""
 
 from __future__ import annotations
 
@@ -27,15 +34,14 @@ ETCDCTL = (
     "--cacert /etc/kubernetes/pki/etcd/ca.crt "
     "--cert /etc/kubernetes/pki/etcd/peer.crt --key /etc/kubernetes/pki/etcd/peer.key"
 )
-# Runs etcdutl of the node, or of the etcd container if the node has none. Nodes from official
-# packages have their own, because the official etcd image lacks it. `DataDirectory.for_etcdutl`
-# gives a path to either.
+# Runs the node's etcdutl, or else the one in the etcd container. Nodes built from official packages
+# have the binary, because the official etcd image lacks it. Pass file paths through
+# `DataDirectory.for_etcdutl`, which works in both cases.
 ETCDUTL = "$(command -v etcdutl || echo crictl exec $(crictl ps --quiet --name '^etcd$') etcdutl)"
 
-# Prints the log lines that show how far the new etcd member of a control plane has come. `*` stands
-# for the pod's UID.
+# Prints the lines of etcd's log about promoted learners, for `votes`. `*` stands for the pod's UID.
 LOG = """grep -h '"promote member"' /var/log/pods/kube-system_etcd-*/etcd/*.log"""
-# Lists the members that the member on the same node knows.
+# Prints the member list, as the member on this node sees it, for `started`.
 LIST = f"{ETCDCTL} member list"
 # Stops the API server of a node, which would take a minute to end by itself after it has lost its
 # etcd.
@@ -43,15 +49,16 @@ END_API_SERVER = (
     "for i in $(crictl ps --quiet --name '^kube-apiserver$'); do crictl stop --timeout 2 $i; done"
 )
 _FOLLOW_UNIT = "kubedrill-follows-etcd"
+# `tail --pid` blocks until the etcd process exits.
 _FOLLOW_SCRIPT = f"tail --pid=$(pidof -s etcd) -f /dev/null && {END_API_SERVER}"
 # FOLLOW puts the script in single quotes. systemd expands $NAME itself, and turns $$ into $.
 _ESCAPED_SCRIPT = _FOLLOW_SCRIPT.replace("'", '"').replace("$", "$$")
 _STOP_FOLLOWING = f"systemctl stop {_FOLLOW_UNIT} 2>/dev/null || true"
-# Ends the wait of FOLLOW.
+# Cancels the background job that FOLLOW started.
 UNFOLLOW = ("sh", "-c", _STOP_FOLLOWING)
-# Waits in the background until etcd ends on a node, and stops the API server then. Without etcd,
-# the API server answers nothing for a minute, and the kubelet waits for its answer before it starts
-# the next etcd.
+# Starts a background job on a node that stops the API server as soon as etcd exits. This speeds up
+# a restart of etcd: an API server without etcd hangs for a minute, and the kubelet waits for its
+# response before it starts the new etcd.
 FOLLOW = (
     "sh",
     "-c",
@@ -60,14 +67,14 @@ FOLLOW = (
 )
 _FORCE_FLAG = "--force-new-cluster"
 # Succeeds if a member serves and was not started to form a new cluster.
-_SERVES = (
+_CHECK_SERVING = (
     f"if pgrep -ax etcd | grep -q -- {_FORCE_FLAG}; "
     f"then echo 'started with {_FORCE_FLAG}'; exit 1; fi; "
     f"{ETCDCTL} endpoint health --command-timeout=3s"
 )
 _PKI = "/etc/kubernetes/pki/etcd"
-# Sends a request to a peer with this node's certificate, as another member of etcd does. The peer's
-# port supports HTTP/2 only for gRPC.
+# curl with this node's peer certificate; append the URL of another member's peer port. HTTP/1.1 is
+# forced because that port supports HTTP/2 only for gRPC.
 ASK_PEER = tuple(
     shlex.split(
         "curl --silent --show-error --fail --http1.1 --max-time 5 "
@@ -115,7 +122,7 @@ class DataDirectory:
 
 
 def votes(log: str) -> bool:
-    """Return whether a new member of etcd has been promoted from a learner to a voting member."""
+    """Return whether the output of LOG shows that this node's learner became a voting member."""
     for line in log.splitlines():
         if '"promote member"' not in line:
             continue
@@ -126,7 +133,7 @@ def votes(log: str) -> bool:
 
 
 def started(members: str, name: str) -> bool:
-    """Return whether etcd lists the member of a node as started."""
+    """Return whether `members`, the output of LIST, shows the member `name` as started."""
     # Each line of LIST begins with: ID, STATUS, NAME
     return any(line.split(", ")[1:3] == ["started", name] for line in members.splitlines())
 
@@ -138,7 +145,7 @@ def etcd_nodes(nodes: Sequence[Node]) -> list[Node]:
 
 
 def alone(name: str) -> bool:
-    """Return whether a host name is that of a dedicated etcd node."""
+    """Return whether a host name is that of a dedicated etcd node, such as 'demo-etcd-1'."""
     return re.search(r"-etcd-\d+$", name) is not None
 
 
@@ -148,6 +155,8 @@ def forget_member(leader: Node, address: str) -> None:
     The address identifies the member, because a member that never started has no name yet. If etcd
     is still starting or electing a leader, the call waits.
 
+    Args:
+        leader: a node with a running member, on which etcdctl runs.
     Raises:
         TimedOut: etcd does not answer, or has no quorum.
     """
@@ -175,7 +184,7 @@ def wait_until_serving(node: Node, within: float) -> None:
         manifest = static_manifest.find(node, "etcd")
         if manifest and manifest.flag(_FORCE_FLAG.lstrip("-"), "false") != "false":
             return False, f"started with {_FORCE_FLAG}"
-        result = node.run(["sh", "-c", _SERVES], check=False, show=False, timeout=60)
+        result = node.run(["sh", "-c", _CHECK_SERVING], check=False, show=False, timeout=60)
         return result.status == 0, result.output.strip()[-300:]
 
     until(
@@ -186,19 +195,22 @@ def wait_until_serving(node: Node, within: float) -> None:
 def form_new_cluster(node: Node, patience: float = 1.0) -> None:
     """Turn the last member of etcd into a new cluster, after the quorum is lost for good.
 
-    The member keeps all its data. etcd is started once with --force-new-cluster, and then the API
-    server on the same node is restarted. The node itself removes the flag from the manifest, even
-    if this process is killed. After a power cut in between, another call removes the flag.
+    The member keeps all its data. etcd is started once with --force-new-cluster and once more
+    without it, and then the node's API server is restarted. A single script on the node does all
+    this, so the flag is removed even if kubedrill is killed. If the node loses power halfway, call
+    this function again to remove the flag.
 
-    A lost member may have acknowledged a write in its last tenth of a second that the last member
-    does not count as committed yet. Such a write is lost.
+    Writes from the last tenth of a second before the failure may be lost: another member may have
+    acknowledged them before this member learned that they were committed.
 
     Args:
-        patience: factor for all limits, for slow nodes.
+        patience: factor for all timeouts, for slow nodes.
     """
     limit = round(_RESTART_SECONDS * patience)
     manifest = static_manifest.read(node, "etcd")
     normal = manifest.with_flags([], without=[_FORCE_FLAG.lstrip("-")])
+    # Prefix of two staged manifests. In the script, `change forced` and `change normal` each move
+    # one of them into place and restart etcd, unless the manifest is the same already.
     copies = "/etc/kubernetes/kubedrill-etcd"
     text_files.write(node, f"{copies}.normal", normal.text)
     text_files.write(node, f"{copies}.forced", normal.with_flags([_FORCE_FLAG]).text)
@@ -267,9 +279,9 @@ def move_leader(cluster: ClusterNodes, leader: str, to: str) -> None:
 
 
 def add(addresses: Mapping[str, str]) -> str:
-    """Return the command that adds members to etcd before they join.
+    """Return the shell command that registers new etcd members as learners, before they start.
 
-    They have no vote until they are promoted.
+    A learner has no vote until it is promoted.
 
     Args:
         addresses: {host name: address} of the members' nodes.
@@ -281,10 +293,10 @@ def add(addresses: Mapping[str, str]) -> str:
     return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(commands)
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 of = etcd_nodes
 
-# Released names that have moved to other modules.
+# Public names of earlier releases, each with its current module. Old imports keep working.
 _MOVED = {
     "BEGINS": "kubedrill._compat.clusters",
     "Standing": "kubedrill._compat.clusters",

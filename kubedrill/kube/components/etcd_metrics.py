@@ -1,4 +1,8 @@
-"""Read the Prometheus metrics of an etcd member."""
+"""Read the Prometheus metrics of an etcd member.
+
+The disk check uses them to see how a slow disk affects etcd. A "sync" is an fsync of etcd's
+write-ahead log, which every write has to wait for.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +13,10 @@ from kubedrill.errors import NotFound
 from kubedrill.kube.components import static_manifest
 from kubedrill.providers.base import Node
 
+# Name of the histogram of sync durations.
 SYNCS = "etcd_disk_wal_fsync_duration_seconds"
-# In the order of the fields of EtcdMetrics.
+_CLOCK_DRIFT_SECONDS = 2
+# The metrics to read, in the order of the fields of EtcdMetrics.
 _NAMES = (
     f"{SYNCS}_count",
     f"{SYNCS}_sum",
@@ -22,7 +28,15 @@ _NAMES = (
 
 @dataclass(frozen=True)
 class EtcdMetrics:
-    """The counters of one member since its start."""
+    """One reading of a member's metrics. Counters begin at 0 when etcd starts.
+
+    Args:
+        syncs: the number of syncs.
+        sync_seconds: their total duration.
+        started: Unix time at which the process started.
+        leader_changes: the number of leader changes that the member has seen.
+        leads: 1 if the member is the leader, else 0.
+    """
 
     syncs: float
     sync_seconds: float
@@ -32,22 +46,30 @@ class EtcdMetrics:
 
     def has_restarted_since(self, earlier: EtcdMetrics) -> bool:
         """Return whether etcd has restarted. Its start time may drift a little with the clock."""
-        return abs(self.started - earlier.started) > 2 or self.syncs < earlier.syncs
+        has_new_start_time = abs(self.started - earlier.started) > _CLOCK_DRIFT_SECONDS
+        return has_new_start_time or self.syncs < earlier.syncs
 
     def mean_sync_since(self, earlier: EtcdMetrics) -> float | None:
-        """Return the mean milliseconds of the syncs in between; None if there was none."""
+        """Return the mean duration, in milliseconds, of the syncs since an earlier reading.
+
+        Return None if there was no sync, or if a restart has reset the counters.
+        """
         if self.has_restarted_since(earlier) or self.syncs == earlier.syncs:
             return None
         return 1000 * (self.sync_seconds - earlier.sync_seconds) / (self.syncs - earlier.syncs)
 
 
 def find_url(node: Node) -> str:
-    """Return the URL of the metrics, or raise SettingsClash if the manifest has none."""
+    """Return the URL of etcd's metrics, taken from the static pod manifest on a node.
+
+    Raises:
+        SettingsClash: the manifest is missing, or has no --listen-metrics-urls.
+    """
     return static_manifest.read(node, "etcd").health_url.removesuffix("readyz") + "metrics"
 
 
 def read(node: Node, url: str, seconds: float) -> EtcdMetrics:
-    """Return the metrics of a node's member, or raise CommandFailed."""
+    """Fetch the metrics with curl on the node, within `seconds`, or raise CommandFailed."""
     request = ["curl", "--silent", "--fail", "--noproxy", "*", "--max-time", str(seconds), url]
     return parse(node.run(request, show=False, timeout=seconds + 10).stdout)
 

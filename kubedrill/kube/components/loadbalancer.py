@@ -1,6 +1,12 @@
-"""The load balancer, HAProxy: its configuration, and commands to the running process.
+"""Build the configuration and the runtime commands of HAProxy, the API's load balancer.
 
-The functions only return commands. Callers run them on the load balancer's node.
+A cluster with several control planes has one extra node on which HAProxy spreads connections over
+the API servers. The functions here only return text and commands; callers run the commands on that
+node. `name` is always the name of a control plane node.
+
+A "self-hosted" control plane runs its API server as a pod that the cluster itself manages, not as a
+static pod. Such a node also reports a weight to HAProxy (an agent check), and weight 0 means "send
+me no new connections".
 """
 
 from __future__ import annotations
@@ -17,7 +23,7 @@ State = Literal["drain", "ready"]
 # The port at which a self-hosted control plane tells HAProxy its weight
 # (images/files/usr/local/sbin/kubedrill-weight).
 WEIGHT_PORT = 6444
-# Suffix of a control plane's second entry, which HAProxy uses when all first entries have weight 0.
+# Suffix of a control plane's backup server entry, which HAProxy uses if all weights are 0.
 ANYWAY = ":anyway"
 
 
@@ -28,21 +34,23 @@ def haproxy_config(control_planes: Mapping[str, str], closed: Collection[str] = 
 
     Args:
         control_planes: {node name: address}, including control planes that are not running yet.
-        closed: names of control planes that get no connections before `admit` opens them. HAProxy
-            treats a new server as healthy until its checks have failed. A control plane that is not
-            running yet would get every other connection for a second, and HAProxy would close these
-            when it finds the server down.
+        closed: names of control planes that start disabled, until `admit` enables them. Use it for
+            nodes that are not running yet. HAProxy treats a new server as healthy until its checks
+            fail, so for a second it would send connections there and then drop them.
     """
     servers = "\n".join(_server_lines(control_planes, closed))
-    # HAProxy removes a dead control plane after a failed connection and a failed check (1 s) and
-    # closes its other connections at once, so that their clients notice the failure too. While
-    # connections succeed, a check every 2 s is enough: each one costs the API server a TLS
-    # handshake and a read from etcd. The check's TLS is not verified: the load balancer exists
-    # before the CA, and the traffic that passes through is verified end to end.
-    # Two API servers that share a port also share the checks: the ready one answers for the other.
-    # While one replaces the other, the control plane therefore reports weight 0. If nothing listens
-    # on the port for weights, as on all control planes that are not self-hosted, HAProxy relies on
-    # its checks.
+    # Failover: HAProxy marks a control plane down after one failed connection and one failed check
+    # (1 s). It then closes all connections to that server immediately, so that clients reconnect.
+    # While connections succeed, a check every 2 s is enough; each check costs the API server a TLS
+    # handshake and a read from etcd.
+    #
+    # TLS: checks do not verify the certificate, because the load balancer starts before the CA
+    # exists. Client traffic passes through, and is verified end to end.
+    #
+    # Weights: during a self-hosted update, the old and the new API server share a port, so a check
+    # may reach the ready one while clients reach the other. The node reports weight 0 for that
+    # time. On other control planes nothing listens on WEIGHT_PORT, and HAProxy relies on its checks
+    # alone.
     # https://docs.haproxy.org/2.6/configuration.html#5.2-agent-check
     return f"""\
 global
@@ -96,8 +104,8 @@ def _server_lines(control_planes: Mapping[str, str], closed: Collection[str]) ->
     for name, address in control_planes.items():
         options = f"{checks} disabled" if name in closed else checks
         lines.append(f"    server {name} {address}:{API_PORT} {options}")
-    # A control plane with weight 0 is better than none. These backup entries step in then, and
-    # share the state of the first entries.
+    # If all weights are 0, any healthy API server is better than none. These backup entries ignore
+    # the weight, and take their health from the main entries (`track`).
     for name, address in control_planes.items():
         options = f"track control-planes/{name} backup"
         lines.append(f"    server {name}{ANYWAY} {address}:{API_PORT} {options}")
@@ -105,13 +113,15 @@ def _server_lines(control_planes: Mapping[str, str], closed: Collection[str]) ->
 
 
 def _last_resort_backend(control_planes: Mapping[str, str]) -> str:
-    """Return the backend for the time in which no API server is ready.
+    """Return the backend that HAProxy uses while no API server passes /readyz.
 
-    /readyz fails if etcd takes 2 s, so a slow etcd fails it on all servers at once. They still
-    serve, slowly. This check leaves etcd out, and still excludes servers that start or stop.
+    /readyz fails if etcd takes 2 s to respond, so a slow etcd fails it on all servers together,
+    although they still serve slowly. This backend's check skips etcd, but still excludes servers
+    that are starting or stopping.
 
-    Once a server is ready, its second entry closes all connections that were made here. They would
-    otherwise stay open when their server loses etcd.
+    Each control plane has a second entry, `NAME:ready`, that tracks the main backend. When it comes
+    up, it closes the connections made through the first entries. These would otherwise stay open
+    even if their API server lost etcd for good.
     """
     lines = [
         "backend last-resort",
@@ -143,9 +153,9 @@ def set_state(name: str, state: State) -> tuple[str, ...]:
 def trust(name: str) -> tuple[str, ...]:
     """Return the command that stops the checks of a control plane and treats it as healthy.
 
-    An API server serves clients that do not depend on its built-in roles two seconds before it
-    reports ready. The first control plane of a cluster needs the API most in these seconds, and has
-    no other API server to use. https://docs.haproxy.org/2.6/management.html#9.3
+    This saves two seconds when a cluster is created: the first API server can already serve
+    administrators that long before it reports ready, and there is no other server to use. Undo it
+    with `check`. https://docs.haproxy.org/2.6/management.html#9.3
     """
     return _socket_command(
         f"disable health control-planes/{name}; set server control-planes/{name} health up"
@@ -153,9 +163,10 @@ def trust(name: str) -> tuple[str, ...]:
 
 
 def admit(name: str) -> tuple[str, ...]:
-    """Return the command that opens a control plane. It gets connections once a check succeeds.
+    """Return the command that enables a control plane. It gets connections once a check passes.
 
-    `process` finds in the command's output which HAProxy process ran it.
+    The command also prints HAProxy's PID, which `process` extracts. So a caller can tell whether
+    the old or the new process got the command during a reload.
     https://docs.haproxy.org/2.6/management.html#9.3 (set server, show info)
     """
     server = f"control-planes/{name}"
@@ -185,6 +196,7 @@ def all_ready(count: int) -> str:
 
     https://docs.haproxy.org/2.6/management.html#9.1 (the fields pxname, svname and status)
     """
+    # An awk filter for the CSV of `show stat`: the main server entries whose status is UP.
     ready = f'$1 == "control-planes" && $2 !~ /{ANYWAY}|BACKEND/ && $18 ~ /^UP/'
     return (
         f"echo 'show stat' | socat -t 5 - {SOCKET} | awk -F , '{ready}' | grep -c . "
@@ -193,7 +205,7 @@ def all_ready(count: int) -> str:
 
 
 def take_in(name: str) -> tuple[str, ...]:
-    """Return the command that gives full weight to a control plane that no longer reports any."""
+    """Return the command that restores a node's full weight after it stops being self-hosted."""
     return _socket_command(
         f"set server control-planes/{name} state ready; "
         f"set server control-planes/{name} weight 100%"
@@ -201,5 +213,5 @@ def take_in(name: str) -> tuple[str, ...]:
 
 
 def _socket_command(commands: str) -> tuple[str, ...]:
-    # A load balancer created by an older version has no such socket, but works all the same.
+    # A load balancer that an older kubedrill created has no admin socket. Skip the command then.
     return ("sh", "-c", f"[ -S {SOCKET} ] || exit 0; echo '{commands}' | socat -t 5 - {SOCKET}")

@@ -1,4 +1,9 @@
-"""Addresses for Services of type LoadBalancer: MetalLB announces them in the nodes' network."""
+"""Build the manifests of MetalLB, and find out which node announces a Service's address.
+
+MetalLB is the add-on that gives Services of type LoadBalancer an IP address in the nodes' subnet.
+kubedrill runs it in layer 2 mode: a "speaker" pod runs on every node, and one of them "announces"
+each address, which means that it answers ARP requests for it.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +18,16 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "metallb-system"
-# Objects that serve MetalLB's webhooks.
+# Names of the objects for MetalLB's admission webhooks. kubedrill leaves them out.
 _WEBHOOK_OBJECTS = (
     "metallb-webhook-cert",
     "metallb-webhook-service",
     "metallb-webhook-configuration",
 )
-# These replace upstream's arguments. With port 0 there are no metrics, which would need
-# certificates.
+# Arguments by container name, which replace those of the upstream manifest. --port=0 turns off the
+# metrics, which would need certificates.
 _ARGUMENTS = {
-    # With webhooks, MetalLB refuses pools for half a minute after its start.
+    # With webhooks, MetalLB refuses IPAddressPools for half a minute after it starts.
     "controller": ["--port=0", "--webhook-mode=disabled"],
     # kubeadm excludes control planes from load balancers. In a cluster without workers, no node
     # would be left.
@@ -57,12 +62,12 @@ def announced(api: Kube, namespace: str, service: str) -> Announced:
 
 
 def longest_move(nodes: int) -> float:
-    """Return the most seconds until another node announces the address of a dead one.
+    """Return the worst-case seconds until another node takes over the address of a dead node.
 
-    MetalLB's speakers watch each other with memberlist and its defaults (DefaultLANConfig). Each
-    speaker probes one other per second, in an order that changes after each round. So it may reach
-    the dead one only at the end of the next round. A second later the node is suspected, and 4 s
-    later (more with over 10 nodes) it is declared dead.
+    The speakers detect failures with the library memberlist and its defaults (DefaultLANConfig).
+    Each speaker probes one peer per second, and shuffles the order after each round, so almost two
+    rounds may pass before it probes the dead node. A second later the node is suspected, and 4 s
+    after that (more with over 10 nodes) it is declared dead.
 
     Args:
         nodes: the number of nodes with a speaker, including the dead one.
@@ -96,11 +101,11 @@ def metallb_manifest(published: str, image: str) -> str:
 def pool_manifest(subnet: ipaddress.IPv4Network, *, ipv6: bool = False) -> str:
     """Return the manifest of the addresses that Services get.
 
-    Apply it after `metallb_manifest`, which defines its kinds.
+    Apply it after `metallb_manifest`, which has the CustomResourceDefinitions.
 
     Args:
-        subnet: the cluster's. Its addresses from .200 to .250 belong to no node.
-        ipv6: add the IPv6 addresses that follow from these.
+        subnet: the /24 of the cluster's nodes. Services get .200 to .250, which no node uses.
+        ipv6: also add the IPv6 range that kubedrill derives from these IPv4 addresses.
     """
     first = str(subnet[200])
     last = str(subnet[250])
@@ -124,7 +129,7 @@ def pool_manifest(subnet: ipaddress.IPv4Network, *, ipv6: bool = False) -> str:
 
 def _adjust_pod_template(template: dict[str, Any], image: str) -> None:
     """Change the pods of MetalLB's controller or speaker."""
-    template["metadata"].pop("annotations", None)  # they say where metrics are
+    template["metadata"].pop("annotations", None)  # Prometheus annotations; metrics are off
     pod = template["spec"]
     (container,) = pod["containers"]
     name = container["name"]
@@ -136,9 +141,10 @@ def _adjust_pod_template(template: dict[str, Any], image: str) -> None:
         "args": _ARGUMENTS[name],
     }
     container.pop("ports")
-    # With the project's periods, the pods are Ready after 16 s.
+    # Probe sooner and more often. With upstream's timing, the pods take 16 s to become Ready.
     container["readinessProbe"] |= {"initialDelaySeconds": 1, "periodSeconds": 2}
     if name == "controller":
+        # The only volume holds the certificate of the disabled webhooks.
         container.pop("volumeMounts")
         pod.pop("volumes")
         # The control plane may be the only node.

@@ -1,4 +1,9 @@
-"""Network policies: a pod on each node judges the first packet of each connection."""
+"""Build the manifest of the add-on that enforces NetworkPolicies.
+
+flannel does not enforce them. So kubedrill can install a DaemonSet of its own, whose pod on each
+node allows or drops the first packet of each connection. The program's source is in
+images/components/network-policies.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ HEALTH_PORT = 10266
 
 
 def policies_manifest(image: str, pod_subnet: str) -> str:
-    """Return the manifest of the program in images/components/network-policies."""
+    """Return the YAML of the DaemonSet and its RBAC objects. `pod_subnet` is the pod CIDR."""
     container = {
         "name": NAME,
         "image": image,
@@ -26,11 +31,11 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
         "env": [
             {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
         ],
-        # New connections wait for this program. Without a request, a busy node gives it no CPU.
+        # Every new connection waits for this pod, so reserve CPU for it even on a busy node.
         "resources": {"requests": {"cpu": "20m"}},
-        # If the program cannot reach the API, all traffic passes.
+        # The pod is Ready only while it enforces policies. Without the API, it allows everything.
         "readinessProbe": {"tcpSocket": {"host": "127.0.0.1", "port": HEALTH_PORT}},
-        # `kubectl describe` then shows what the kernel lacks.
+        # If the pod fails for lack of a kernel feature, `kubectl describe` shows the log.
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "securityContext": {"privileged": False, "capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
         "volumeMounts": [
@@ -46,7 +51,8 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
         "nodeSelector": {"kubernetes.io/os": "linux"},
         "containers": [container],
         "volumes": [
-            # containerd tells here which address a new pod has, before the API knows it.
+            # Through NRI (Node Resource Interface), containerd reports the IP of a new pod before
+            # the API knows it.
             {"name": "nri", "hostPath": {"path": "/var/run/nri", "type": "DirectoryOrCreate"}},
             {
                 "name": "xtables-lock",

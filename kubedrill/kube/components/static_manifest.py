@@ -1,7 +1,12 @@
-"""Read and change the manifest of a static pod. The node's file decides paths, ports and flags.
+"""Read and change the static pod manifests of a control plane: etcd, API server and so on.
 
-People edit these files, and tools rewrite them. So nothing here assumes the form that kubeadm
-writes, or its values.
+Drills (kubedrill's failure tests) use this module to look up a component's flags, ports and
+directories, and to restart it with other flags. People and tools edit these files, so nothing here
+assumes kubeadm's formatting or default values. If a customization makes an operation impossible,
+SettingsClash is raised.
+
+A `node` (type `Runs`) is any object that can run commands on a node. A `CheckResult` is a pair of
+(passed, explanation).
 """
 
 from __future__ import annotations
@@ -23,8 +28,9 @@ from kubedrill.providers.text_files import Runs
 from kubedrill.system.wait import CheckResult
 
 MANIFESTS = "/etc/kubernetes/manifests"
+# The default advice of a SettingsClash.
 FRESH = "run the drill on a new cluster: use --fresh instead of --name"
-# The port that each component has without --secure-port, and the path that tells its health.
+# For each component: its default port, and the URL path of its health check.
 _HEALTH = {
     "kube-apiserver": ("6443", "readyz"),
     "kube-controller-manager": ("10257", "healthz"),
@@ -97,17 +103,18 @@ class Manifest:
             raise self.clash(name, why)
 
     def clash(self, name: str, why: str) -> SettingsClash:
-        """Return the error for a flag that is in the way."""
+        """Return an error saying that the value of a flag blocks an operation, and `why`."""
         return SettingsClash(f"{self} has --{name}={self.flag(name)}, but {why}")
 
     def find_on_node(self, path: str) -> str:
-        """Return where the node has a path of the container.
+        """Translate a path inside the container to the path of the same file on the node.
 
         Raises:
             SettingsClash: the path is not in a hostPath volume.
         """
         container_path = PurePosixPath(path)
         mount = self._find_innermost_mount(container_path)
+        # A path with ".." or a subPathExpr (which has variables) cannot be translated reliably.
         if mount and ".." not in container_path.parts and not mount.get("subPathExpr"):
             relative_path = container_path.relative_to(mount["mountPath"])
             for volume in self.pod["spec"].get("volumes") or []:
@@ -126,7 +133,7 @@ class Manifest:
 
     @property
     def health_url(self) -> str:
-        """URL at which the component tells its health to its own node."""
+        """URL of the component's health check, for requests from the node itself."""
         if self.component == "etcd":
             urls = self.flag("listen-metrics-urls")
             if not urls:
@@ -153,7 +160,7 @@ class Manifest:
         return self._with_data(pod)
 
     def with_directory(self, name: str, path: str) -> Manifest:
-        """Return the manifest with a volume, by which the component shares a node's directory."""
+        """Return the manifest with the node's directory `path` mounted at the same path."""
         pod = copy.deepcopy(self.pod)
         container = self._find_container(pod)
         volumes = pod["spec"].get("volumes") or []
@@ -165,6 +172,7 @@ class Manifest:
         return self._with_data(pod)
 
     def _with_data(self, pod: dict[str, Any]) -> Manifest:
+        # Edit the text in place to keep its comments. If that is impossible, write it anew.
         text = yaml_text.edit(self.text, pod) or yaml.safe_dump(pod, sort_keys=False)
         return Manifest(self.component, text, self.node)
 
@@ -186,7 +194,8 @@ def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
     """Return a component's manifest. None if the node has none.
 
     Args:
-        moved_to: where a fault may have moved the file.
+        moved_to: a path to read if the manifest is missing. A drill stops a component by moving its
+            manifest out of the kubelet's directory.
 
     Raises:
         SettingsClash: another file describes the same pod, so the kubelet may run that one.
@@ -196,6 +205,7 @@ def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
     texts = {path: content.decode(errors="replace") for path, content in files.items()}
     moved_text = texts.pop(moved_to, None)
     text = texts.pop(path_of(component), moved_text)
+    # Make sure that no other file in the directory, such as a backup, defines the same pod.
     namespace, name = _read_pod_name(text or "") or ("kube-system", component)
     for path, other_text in texts.items():
         if name in other_text and _read_pod_name(other_text) == (namespace, name):
@@ -226,7 +236,7 @@ def runs_as_written(node: Runs, component: str) -> CheckResult:
     if result.status != 0:
         return False, f"{component} is not running"
     running = result.stdout.removesuffix("\0").split("\0")
-    # The kubelet replaces $(NAME) by a variable of the container.
+    # The kubelet expands $(NAME) in arguments, so such an argument matches any value.
     is_same = len(running) == len(wanted) and all(
         word == written or "$(" in written for word, written in zip(running, wanted, strict=True)
     )
@@ -267,7 +277,7 @@ def list_words(container: Mapping[str, Any]) -> list[str]:
 
 
 def parse_flags(words: Sequence[str]) -> Iterator[tuple[str, str, slice]]:
-    """Yield the name, the value and the span of each flag: --a=b, --a b, or --a for true."""
+    """Yield (name, value, slice of `words`) for each flag: `--a=b`, `--a b`, or `--a` for true."""
     for index, word in enumerate(words):
         if not str(word).startswith("-"):
             continue

@@ -1,4 +1,8 @@
-"""Commands for the static pods of a control plane."""
+"""Build shell commands that restart the static pods of a control plane node.
+
+The commands stop containers with crictl, and the kubelet starts them again. Callers run them on the
+node.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +15,7 @@ def restart() -> str:
 
     The kubelet starts them again.
     """
+    # Shell variables: $c is the name of a component, and $i the ID of its container.
     stop_container = stop("$i")
     stop_component = f'for i in $(crictl ps --quiet --name "^$c\\$"); do {stop_container}; done'
     return f"for c in {' '.join(STATIC_PODS)}; do {stop_component}; done"

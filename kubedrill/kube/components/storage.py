@@ -1,4 +1,9 @@
-"""Volumes for applications: local-path-provisioner creates a directory on a node for each claim."""
+"""Build the manifest of local-path-provisioner, which provides a cluster's PersistentVolumes.
+
+For each PersistentVolumeClaim, the provisioner starts a short-lived "helper pod" that creates a
+directory on a node. kubedrill installs either upstream's image, whose helper pod runs shell
+scripts, or its own build, whose helper pod runs the binary /volume.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +12,19 @@ import json
 from kubedrill.kube.access.rbac import grant, identity, rule
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 
-# As in kind and minikube.
+# The default StorageClass. It has the same name as in kind and minikube.
 STORAGE_CLASS = "standard"
-# Manifests for k3s, k3d and Rancher name this class.
+# A second, equivalent StorageClass, so that manifests written for k3s, k3d and Rancher work.
 _K3S_CLASS = "local-path"
 CLASSES = (STORAGE_CLASS, _K3S_CLASS)
 PROVISIONER = "rancher.io/local-path"
 NAMESPACE = "local-path-storage"
-# /var is a volume of the node, so directories outlive its container.
+# Where a node keeps the volumes. /var is a Docker volume, so the data outlives the node's
+# container.
 FOLDER = "/var/local-path"
 _NAME = "local-path-provisioner"
 _CONFIG = "local-path-config"
-# What the helper pod runs with /bin/sh. Applications run as any user.
+# Scripts for the helper pod of upstream's image. Mode 777 lets applications run as any user.
 _SCRIPTS = {
     "setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n',
     "teardown": 'rm -rf "$VOL_DIR"\n',
@@ -29,13 +35,14 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
     """Return the manifest of local-path-provisioner and its storage classes.
 
     Args:
-        helper_image: an image with a shell, if `image` is upstream's. kubedrill's own image has the
-            binary /volume.
+        image: the image of the provisioner.
+        helper_image: with upstream's `image`, an image with a shell for the helper pod. With
+            kubedrill's own `image`, leave it empty: the helper pod then uses `image`, too.
     """
     namespace = {
         "apiVersion": "v1",
         "kind": "Namespace",
-        # The helper pod mounts a directory of its node.
+        # Pod Security must allow the helper pod's hostPath volume.
         "metadata": {"name": NAMESPACE, "labels": PRIVILEGED},
     }
     rules = [
@@ -67,8 +74,8 @@ def storage_class(name: str, *, default: bool) -> dict[str, object]:
             "name": name,
             "annotations": {
                 "storageclass.kubernetes.io/is-default-class": str(default).lower(),
-                # If a node lost its disk, a hostPath volume would be a new, empty directory. The
-                # pod of a local volume does not start, and its events name the missing directory.
+                # Use `local` volumes, so that data loss is visible: if the directory is gone, the
+                # pod does not start. A hostPath volume would silently be recreated empty.
                 "defaultVolumeType": "local",
             },
         },
@@ -124,8 +131,8 @@ def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
         "name": _NAME,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
-        **({"command": [_NAME]} if upstream else {}),  # that image has no entrypoint
-        # Both files are given, so that the start needs no answer of the API.
+        **({"command": [_NAME]} if upstream else {}),  # upstream's image has no entrypoint
+        # Pass both files as paths, so that the provisioner can start while the API is down.
         "args": [
             "start",
             f"--config={config}/config.json",
@@ -148,7 +155,8 @@ def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
                 "operator": "Exists",
                 "effect": "NoSchedule",
             },
-            # New claims wait until the pod has moved. The default is 300 s.
+            # Leave a failed node after 30 s instead of 300 s, because no new claim gets a volume
+            # until this pod runs again.
             {"key": "node.kubernetes.io/not-ready", **for_30_seconds},
             {"key": "node.kubernetes.io/unreachable", **for_30_seconds},
         ],

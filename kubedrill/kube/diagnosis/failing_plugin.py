@@ -1,4 +1,9 @@
-"""Find out why a network plugin does not become ready, in the words of its own pods."""
+"""Explain why the user's own network plugin, such as Cilium or Calico, does not become ready.
+
+`invoke up` calls `FailingPlugin.why` repeatedly while it waits for the plugin. The explanation is
+an error object that is returned, not raised. If it is of the class `Hopeless`, waiting cannot help,
+and `up` gives up early. Any other error is shown only if the wait times out.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +19,10 @@ from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 from kubedrill.terminal.terminal_text import printable
 
-# A container may end a few times while it waits for another. The fourth restart comes after 70 s.
+# Restarts that count as a crash loop. Fewer are normal while a container waits for another one. The
+# kubelet's fourth restart comes after 70 s.
 _CRASH_LOOP_RESTARTS = 4
-# Seconds for which a registry may fail to deliver an image.
+# Image pulls that still fail after this many seconds count as hopeless.
 _PULL_SECONDS = 90
 _NEVER_STARTS = ("ErrImageNeverPull", "InvalidImageName")
 _QUOTED_LINES = 5
@@ -28,7 +34,7 @@ _LOAD_IMAGE_HINT = (
 
 @dataclass(frozen=True)
 class FailingPlugin:
-    """The search for a pod of the plugin that fails."""
+    """Looks for failing pods of the network plugin. `began` is when the wait started."""
 
     api: Kube
     began: float = field(default_factory=time.monotonic)
@@ -36,7 +42,7 @@ class FailingPlugin:
     def why(self) -> KubedrillError | None:
         """Return the reason: Hopeless if waiting does not help, None if no pod gives one."""
         reasons: list[KubedrillError] = []
-        with contextlib.suppress(ApiUnavailable):  # the wait itself reports that
+        with contextlib.suppress(ApiUnavailable):  # the caller's wait reports an API outage itself
             for pod in self._pods_of_unready_workloads():
                 if reason := self._examine(pod):
                     reasons.append(reason)
@@ -55,6 +61,7 @@ class FailingPlugin:
                     yield pod
 
     def _examine(self, pod: Object) -> KubedrillError | None:
+        """Return why a pod fails: an image cannot be pulled, or a container crashes. Else None."""
         if objects.is_ready(pod):
             return None
         subject = f"the plugin's pod {pod['metadata']['name']}"
@@ -75,7 +82,9 @@ class FailingPlugin:
     def _describe_crash(
         self, subject: str, pod: Object, container: Object
     ) -> KubedrillError | None:
-        # After a node's reboot, a container that is starting has restarts, too.
+        """Return an error that quotes a restarted container's output; None if it did not crash."""
+        # A node's reboot also raises the restart count. Such a container is running again, or was
+        # terminated for the reason "Unknown".
         state = container.get("state") or {}
         if "running" in state:
             return None

@@ -1,6 +1,11 @@
-"""Find out why pods are missing, in the words of Kubernetes.
+"""Explain why the pods that kubedrill waits for are missing or do not start.
 
-Every wait for pods uses this as its `because`.
+Polling loops (`until`) call `MissingPods.why` when a wait drags on. It looks at Events and pod
+statuses for three causes: the API refuses to create the pod, the scheduler finds no node, or the
+kubelet cannot start a container.
+
+The explanation is an error object that is returned, not raised. If it is of the class `Hopeless`,
+waiting cannot help, and the loop gives up early. Any other error is shown only on a timeout.
 """
 
 from __future__ import annotations
@@ -20,19 +25,19 @@ from kubedrill.system.wait import until
 
 # Seconds for one call of `kubectl rollout status`, which itself waits for the rollout's end.
 _ROLLOUT_SECONDS = 5
-# The reason of an Event that tells of a pod which a controller could not create.
+# The Event reason with which a controller reports that it could not create a pod.
 _REFUSED = "FailedCreate"
 # Reasons of Events by which the cluster autoscaler and Karpenter announce a node for a pod.
 _NEW_NODE = ("TriggeredScaleUp", "Nominated")
 # Reasons of Events by which a kubelet tells why it creates no container. The pod's status has no
 # reason then.
 _NO_CONTAINER = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
-# What controllers write before the API server's own words.
+# Boilerplate that controllers put before the API server's message. It is stripped.
 _CONTROLLERS_PREFIX = re.compile(
     r"^(\(combined from similar events\): )?(Error creating: |create Pod .*? failed error: )?"
     r"(Internal error occurred: )?"
 )
-# What the scheduler adds to its reason about preemption and devices.
+# Boilerplate about preemption and devices at the end of the scheduler's message. It is stripped.
 _SCHEDULERS_SUFFIX = re.compile(r"( no new claims to deallocate,)? preemption:.*", re.DOTALL)
 # Prefixes of the taints that Kubernetes and kubeadm set themselves.
 _USUAL_TAINTS = ("node.kubernetes.io/", "node-role.kubernetes.io/control-plane")
@@ -40,14 +45,16 @@ _USUAL_TAINTS = ("node.kubernetes.io/", "node-role.kubernetes.io/control-plane")
 
 @dataclass(frozen=True)
 class MissingPods:
-    """The search for the reason why pods are missing.
+    """Finds the reason why pods are missing in some namespaces.
 
     Args:
-        since: refusals from before this moment do not count, in seconds since 1970.
-        starting: seconds after `since` in which an unscheduled pod may still get a node, because
-            the scheduler is starting.
-        foreign: whether kubedrill did not create the cluster. Nobody is about to load an image
-            there, and the user may lack the permission to list nodes.
+        cluster: the cluster's name, for suggested commands.
+        nodes: names of the nodes that the cluster should have.
+        since: Unix time at which the wait began. Older refusals are ignored.
+        starting: grace period in seconds after `since`, for a scheduler that is still starting.
+            Until it ends, no pending pod counts as hopeless.
+        foreign: True if kubedrill did not create the cluster. kubedrill cannot load a missing image
+            into such a cluster, and the user may lack the permission to list nodes.
     """
 
     api: Kube
@@ -59,9 +66,10 @@ class MissingPods:
     foreign: bool = False
 
     def why(self, workloads: Collection[str] = ()) -> KubedrillError | None:
-        """Return the reason; None if Kubernetes gives none.
+        """Return the first reason found; None if Kubernetes gives none.
 
-        The reason is a Hopeless if only a change of the cluster helps.
+        Args:
+            workloads: names of the workloads whose pods matter; empty for all pods.
         """
         # The wait itself reports an API that does not respond.
         with contextlib.suppress(ApiUnavailable):
@@ -105,9 +113,10 @@ class MissingPods:
             if event.reason in (_REFUSED, "SuccessfulCreate") and event.at >= int(self.since):
                 newest_events[event.subject] = event
         for event in newest_events.values():
-            controller_name = event.subject.partition(" ")[2]
+            controller_name = event.subject.partition(" ")[2]  # the subject is "KIND NAME"
             if event.reason == _REFUSED and _belongs_to(controller_name, workloads):
                 message = _CONTROLLERS_PREFIX.sub("", event.message)
+                # Advice exists only for refusals that last until somebody changes the cluster.
                 todo = refusals.todo(self.api, message, namespace)
                 error_class = Hopeless if todo else KubedrillError
                 return error_class(f"the API refuses pods of {event.subject}: {message}", todo=todo)
@@ -144,8 +153,8 @@ class MissingPods:
         lacks_room = "Insufficient" in pod.why
         if self.foreign:
             gets_new_node = bool(self._find_event(pod, _NEW_NODE))
-            # Some pod is always about to end in a large cluster. That helps only a pod that lacks
-            # room.
+            # A terminating pod only helps a pod that lacks resources. Without this condition
+            # nothing would ever be hopeless, since a large cluster always has one.
             may_get_node = gets_new_node or (lacks_room and self._is_room_coming())
             error_class = Hopeless if is_late and not may_get_node else KubedrillError
             return error_class(message + self._describe_taints(pod))
@@ -176,17 +185,18 @@ class MissingPods:
         return ""
 
     def _list_events(self, namespace: str) -> list[EventSnapshot]:
-        """Return the Events of a namespace in order; none if the user may not list them."""
+        """Return a namespace's Events, oldest first; an empty list if they cannot be listed."""
         try:
             events = self.api.events(namespace)
         except ApiUnavailable:
             return []
+        # Timestamps are whole seconds. Within one second, treat a refusal as the newest Event.
         return sorted(events, key=lambda event: (event.at, event.reason == _REFUSED))
 
     def _describe_taints(self, pod: PodSnapshot) -> str:
-        """Return the taints that may keep a pod away, if the user may see them.
+        """Return ' (taints: ...)' if the scheduler blames taints, which it does not name itself.
 
-        The scheduler does not name them.
+        Return '' if there are no unusual taints, or if the nodes cannot be listed.
         """
         if "taint" not in pod.why:
             return ""
@@ -204,6 +214,7 @@ class MissingPods:
         try:
             return any(pod.deleting for pod in self.api.pods())
         except ApiUnavailable:
+            # Unknown. In kubedrill's own cluster, the API is probably down briefly: keep waiting.
             return not self.foreign
 
 

@@ -1,6 +1,7 @@
-"""Recognize why the API server refuses an object, and say what helps.
+"""Turn an admission error of the API server into advice for the user.
 
-Admission decides after authorization:
+When a webhook, a quota, a policy, Pod Security or a LimitRange rejects an object, kubedrill shows
+this advice below the error. Each piece of advice ("hint") is a sentence that ends in a command.
 https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/
 """
 
@@ -10,11 +11,10 @@ import re
 
 from kubedrill.kube.client import ApiUnavailable, Kube
 
-# A Service asks for the node port of another one.
+# Part of the error for a Service whose nodePort another Service already uses.
 PORT_TAKEN = "provided port is already allocated"
 _WEBHOOK = re.compile(r'webhook "(?P<name>[^"]+)"')
-# What the API server writes if a webhook does not answer: the URL has the names of the Service and
-# its namespace.
+# Extracts a webhook's Service and namespace from the URL in the error for an unreachable webhook.
 _SERVICE = re.compile(r'"https://(?P<name>[^./"]+)\.(?P<namespace>[^./":]+)\.svc[:/]')
 # Refusals that last until somebody changes a setting of the cluster, each with its hint.
 _HINTS_BY_PATTERN = (
@@ -40,27 +40,30 @@ _HINTS_BY_PATTERN = (
         "pod-security.kubernetes.io/enforce=privileged",
     ),
 )
+# Matches the errors for resources that violate a LimitRange.
 _LIMIT_RANGE = re.compile(
     r"(?:minimum|maximum) \S+ usage per |limit to request ratio per "
     r"|must be less than or equal to \S+ limit"
 )
-_CONFIGURATIONS = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
+_WEBHOOK_CONFIGURATION_KINDS = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
 
 
 class ReadOnlyHint(str):
-    """A hint whose command changes nothing, so that it suits a shared cluster, too."""
+    """A hint whose command changes nothing, so that it is safe to show for a shared cluster."""
 
 
 def todo(api: Kube | None, said: str, namespace: str) -> list[str]:
-    """Return what a user can do about a refusal; empty if it is unknown, or may end by itself.
+    """Return hints for a refusal; none if it is not recognized, or may go away by itself.
 
     Args:
-        api: looks up details that the message lacks; None to do without them.
-        said: the API server's message.
+        api: a client to look up details that the message lacks; None to skip the lookups.
+        said: the API server's error message.
+        namespace: the namespace of the refused object.
     """
     if webhook := _WEBHOOK.search(said):
         if "denied the request" in said:
             return [f"do what this webhook demands, {_suggest_removal(api, webhook['name'])}"]
+        # The webhook did not respond. If its pods are just starting, waiting is enough.
         if api and _may_be_starting(api, said):
             return []
         return [f"start the server of this webhook, {_suggest_removal(api, webhook['name'])}"]
@@ -87,15 +90,15 @@ def _may_be_starting(api: Kube, message: str) -> bool:
         selector = ",".join(f"{key}={value}" for key, value in labels.items())
         return bool(labels) and bool(api.pods(service["namespace"], selector))
     except ApiUnavailable:
-        return True
+        return True  # unknown, so do not claim that the refusal is permanent
 
 
 def _suggest_removal(api: Kube | None, webhook: str) -> str:
-    """Return how to remove a webhook.
+    """Return the second half of a hint: how to remove a webhook.
 
-    The API server's message names only the webhook, not its object.
+    The error names only the webhook, so search for the configuration object that contains it.
     """
-    for kind in _CONFIGURATIONS:
+    for kind in _WEBHOOK_CONFIGURATION_KINDS:
         try:
             configurations = (
                 api.items(f"/apis/admissionregistration.k8s.io/v1/{kind}") if api else []
@@ -106,4 +109,4 @@ def _suggest_removal(api: Kube | None, webhook: str) -> str:
             if any(entry["name"] == webhook for entry in configuration.get("webhooks") or []):
                 name = configuration["metadata"]["name"]
                 return f"or remove it: kubectl delete {kind.removesuffix('s')} {name}"
-    return f"or find it, and remove it: kubectl get {','.join(_CONFIGURATIONS)}"
+    return f"or find it, and remove it: kubectl get {','.join(_WEBHOOK_CONFIGURATION_KINDS)}"

@@ -1,4 +1,9 @@
-"""Find out from the objects of the API why a pod gets no response from a Service. Pure.
+"""Explain why a client pod gets no response from a Service, and suggest NetworkPolicies.
+
+kubedrill measures downtime with "probes": pods that keep sending requests to a Service. If a probe
+cannot connect from the start, these functions find the cause: no endpoints, a wrong port, or a
+NetworkPolicy. They only examine API objects (JSON dicts, type `Object`), and send no requests. In
+the returned sentences, "it" is the Service.
 
 https://kubernetes.io/docs/tasks/debug/debug-application/debug-service/
 https://kubernetes.io/docs/concepts/services-networking/network-policies/
@@ -50,7 +55,7 @@ def explain_missing_endpoints(service: Object, pods: Sequence[Object]) -> str:
 
 
 def find_target_port(port: Object, pod: Object) -> int | None:
-    """Return the pod's port to which a Service's port leads; None if no port has that name."""
+    """Resolve an entry of a Service's `ports` to a pod's port number; None for an unknown name."""
     target_port = port.get("targetPort", port["port"])
     if isinstance(target_port, int):
         return target_port
@@ -64,8 +69,9 @@ def explain_wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
     """Return why a port of a Service does not lead to a ready pod; '' if nothing suggests that.
 
     Args:
-        refused: whether connections are refused. A process may listen on a port that its pod does
-            not declare.
+        port: an entry of the Service's `ports`.
+        refused: whether the probe saw "connection refused". An undeclared targetPort is blamed only
+            then, because a process may listen on a port that its pod does not declare.
     """
     number = find_target_port(port, pod)
     declared = [int(pod_port["containerPort"]) for pod_port in _list_ports(pod)]
@@ -93,7 +99,10 @@ def explain_wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
 def denying_ingress(
     policies: Sequence[Object], client: Client, pod: Object, port: int
 ) -> list[Object]:
-    """Return the policies that select a pod, unless one of them admits the client to the port."""
+    """Return the NetworkPolicies that block the client from a pod's port; empty if it is allowed.
+
+    Policies are additive: one rule that admits the client is enough.
+    """
     metadata = pod["metadata"]
     selecting = _policies_selecting(policies, "Ingress", metadata.get("labels") or {})
     for policy in selecting:
@@ -105,7 +114,7 @@ def denying_ingress(
 
 
 def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
-    """Return the policies that select the client, unless one of them allows all connections.
+    """Return the NetworkPolicies that restrict the client's egress; empty if one allows all.
 
     Args:
         policies: those of the client's namespace.
@@ -119,10 +128,10 @@ def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
 
 
 def admitting_policy(denying: Object, service: Object, client: Client, port: int) -> Object:
-    """Return a policy that admits the client to one port of a Service's pods.
+    """Return a new NetworkPolicy that admits the client to one port of a Service's pods.
 
-    The new policy selects only pods that the policy `denying` selects, too. Any other pod would
-    lose all its other clients.
+    It selects only pods that the existing policy `denying` already isolates. Selecting any other
+    pod would isolate that pod, and cut off all its other clients.
     """
     selector = dict(denying["spec"].get("podSelector") or {})
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), **service["spec"]["selector"]}
@@ -162,7 +171,7 @@ def free_egress_policy(client: Client) -> Object:
 
 
 def creation_command(made: Object, context: str) -> str:
-    """Return the command that creates an object. It replaces no other one of that name."""
+    """Return a `kubectl create` command for the object `made`. It never overwrites an object."""
     text = json.dumps(made, separators=(",", ":"))
     return f"echo {shlex.quote(text)} | kubectl --context {shlex.quote(context)} create -f -"
 
@@ -187,6 +196,7 @@ def _has_port(rule: Object, pod: Object, port: int) -> bool:
     """Return whether a rule covers a TCP port of a pod. A rule without ports covers all."""
 
     def covers(entry: Object) -> bool:
+        # A NetworkPolicy's port entry has a number or a name, just like a Service's.
         first_port = find_target_port(entry, pod) if "port" in entry else port
         if first_port is None or entry.get("protocol", "TCP") != "TCP":
             return False
@@ -197,9 +207,9 @@ def _has_port(rule: Object, pod: Object, port: int) -> bool:
 
 
 def _has_peer(peers: Sequence[Object] | None, client: Client, namespace: str) -> bool:
-    """Return whether the peers of a rule include the client.
+    """Return whether the `from` list of a rule includes the client. An empty list includes all.
 
-    Address blocks are for clients outside of the cluster.
+    `namespace` is the policy's. An ipBlock never matches, since it is meant for external clients.
     """
 
     def includes(peer: Object) -> bool:

@@ -1,4 +1,13 @@
-"""Find the settings in which a node differs from its defaults, or from the ConfigMaps. Pure."""
+"""Find the settings of a node's components that differ from the defaults or from kubeadm's config.
+
+This detects hand edits, such as a flag added to a static pod manifest. They matter because `kubeadm
+upgrade` regenerates these files from its ConfigMaps, and so discards the edits.
+
+`Settings` is a dict from `SettingKey(component, type, name)` to a value. The type is "flag",
+"volume" or "resource" for a static pod, and "field" for the kubelet's configuration. `live` holds
+the settings that a component runs with, and `configured` those in kubeadm's ConfigMaps. An `Edit`
+is one differing setting with its live value, which is None if the setting was removed.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +19,7 @@ from kubedrill.config.quantities import parse_quantity
 from kubedrill.kube.settings import node_agents, static_pods
 from kubedrill.kube.settings.static_pods import Settings
 
-# The settings of a node, by the components that could be read.
+# {component: its live settings} for one node. Components that could not be read are missing.
 NodeState = dict[str, Settings]
 _MOUNT_FIELDS = ("hostPath", "readOnly")
 
@@ -22,19 +31,20 @@ def read_kubelet(configuration: Mapping[str, Any]) -> Settings:
 
 
 def list_chosen(node: NodeState) -> list[Edit]:
-    """Return the settings of a node that somebody chose, in the ConfigMaps or by hand."""
+    """Return all non-default settings of a node, whether from the ConfigMaps or from hand edits."""
     chosen = []
     for component, live in node.items():
-        for key in sorted({*live, *_list_required(component)}):
+        for key in sorted({*live, *_list_kubeadm_defaults(component)}):
+            # OF_NETWORKING (clusterDNS, clusterDomain) is derived by kubeadm, not chosen.
             if key.name not in node_agents.OF_NETWORKING and not _is_default(key, live):
                 chosen.append(_as_edit(key, live))
     return chosen
 
 
 def list_edits(component: str, live: Settings, configured: Settings) -> list[Edit]:
-    """Return the settings of a component that its ConfigMap and its defaults do not explain."""
+    """Return a component's hand edits: settings that match neither ConfigMap nor defaults."""
     edits = []
-    for key in sorted({*live, *configured, *_list_required(component)}):
+    for key in sorted({*live, *configured, *_list_kubeadm_defaults(component)}):
         is_default = _is_default(key, live)
         if key in configured:
             if not _is_as_configured(key, live, configured):
@@ -45,26 +55,28 @@ def list_edits(component: str, live: Settings, configured: Settings) -> list[Edi
 
 
 def list_missing(edits: Iterable[Edit], node: NodeState) -> list[Edit]:
-    """Return the edits that a node does not run with."""
+    """Return those of `edits` that are not in effect on a node."""
     return [edit for edit in edits if not _has_edit(node.get(edit.component), edit)]
 
 
 def _has_edit(live: Settings | None, edit: Edit) -> bool:
     if live is None:
         return False
+    # The edit removed a kubelet field, so the kubelet should show the default.
     if edit.value is None and edit.type == "field":
         return _is_default(edit.key, live)
     if edit.value is None or edit.type != "flag":
         return _is_same(edit.key, live.get(edit.key), edit.value)
-    # A patch appends a flag to kubeadm's own, and the last value counts.
+    # A kubeadm patch appends its flag after kubeadm's own, and the last value wins. So compare only
+    # the end of the list of values.
     value = live.get(edit.key)
     texts = value if isinstance(value, list) else [value]
     wanted = edit.list_texts()
     return texts[-len(wanted) :] == wanted
 
 
-def _list_required(component: str) -> Settings:
-    """Return the defaults that a component lacks only if somebody has removed them."""
+def _list_kubeadm_defaults(component: str) -> Settings:
+    """Return the settings that kubeadm always writes, so that a removed one is noticed, too."""
     return {} if component == KUBELET else static_pods.list_defaults(component)
 
 

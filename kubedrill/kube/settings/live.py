@@ -1,4 +1,10 @@
-"""Read the settings with which a cluster's components run, through its API."""
+"""Read the settings that a cluster's components actually run with, using only the API.
+
+kubedrill uses them to detect hand edits and to copy an existing cluster's configuration. Control
+plane components are read from their mirror pods, and kubelets from their /configz endpoint.
+`Settings` maps each flag, volume, resource or field to its value; a `NodeState` is {component:
+Settings} for one node.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +23,7 @@ MirrorPods = dict[str, dict[str, Mapping[str, Any]]]
 
 
 def read_mirror_pods(api: Kube, *, patience: float = 1) -> MirrorPods:
-    """Return the pods by which kubelets show the static pods of the control plane."""
+    """Return the mirror pods of the control plane. `patience` multiplies the request timeout."""
     selector = f"component in ({','.join(static_pods.COMPONENTS)})"
     mirror_pods: MirrorPods = {}
     for pod in api.items(SYSTEM_PODS, patience=patience, labelSelector=selector):

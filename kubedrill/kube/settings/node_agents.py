@@ -1,7 +1,8 @@
-"""The defaults of the kubelet and of kube-proxy, and the fields that differ from them. Pure.
+"""Default configuration of the kubelet and kube-proxy, with helpers to compare fields against it.
 
-The defaults are those of 1.32 to 1.38: pkg/kubelet/apis/config/v1beta1/defaults.go, with
-kubeadm's own on top. A field that is not listed has a zero as its default.
+kubedrill uses this to tell which settings of an existing cluster somebody has customized. The
+defaults are those of Kubernetes 1.32 to 1.38 (pkg/kubelet/apis/config/v1beta1/defaults.go), with
+kubeadm's overrides applied. A field that is not listed defaults to its Go zero value.
 """
 
 from __future__ import annotations
@@ -103,7 +104,8 @@ KUBE_PROXY: Fields = {
     "iptables.localhostNodePorts": True,
     "logging.flushFrequency": "5s",
 }
-# kubeadm, the kubelet or the container runtime fill these in, from the node or the cluster.
+# Fields that are never reported as customized, because kubeadm, the kubelet or the container
+# runtime compute them for each node or cluster.
 _COMPUTED = {
     "apiVersion",
     "kind",
@@ -119,14 +121,15 @@ _COMPUTED = {
     "tlsCertFile",
     "tlsPrivateKeyFile",
 }
-# kubeadm derives these from the cluster's networking, so only the ConfigMap knows them.
+# Fields that kubeadm derives from the cluster's networking. They have no fixed default, so they can
+# only be compared with the kubelet's ConfigMap.
 OF_NETWORKING = ("clusterDNS", "clusterDomain")
 
 
 def flatten(document: Mapping[str, Any], prefix: str = "") -> Fields:
-    """Return the fields that a configuration sets, except computed ones.
+    """Flatten a nested configuration to {dotted path: value}, without computed or unset fields.
 
-    A map stays whole if its own keys have dots, as those of evictionHard do.
+    A map whose keys contain dots, such as evictionHard, stays a single value.
     """
     fields: Fields = {}
     for name, value in document.items():
@@ -152,7 +155,7 @@ def nest(fields: Fields) -> dict[str, Any]:
 
 def is_default(path: str, value: object, defaults: Fields) -> bool:
     """Return whether a field has the value that it has without any configuration."""
-    if path.startswith("featureGates."):  # a gate that is off may be on by default
+    if path.startswith("featureGates."):  # defaults vary, so even `false` may be a choice
         return False
     if path not in defaults:
         return value in (None, False, "0")
@@ -170,8 +173,9 @@ def is_same(first: object, second: object) -> bool:
 
 
 def list_kubelet_defaults(fields: Fields) -> Fields:
-    """Return the kubelet's defaults, of which two depend on other fields."""
+    """Return the kubelet's defaults, adjusting the two that depend on its other fields."""
     defaults = dict(KUBELET)
+    # If the update frequency is set, the report frequency defaults to the same value.
     frequency = fields.get("nodeStatusUpdateFrequency")
     if frequency and is_same(fields.get("nodeStatusReportFrequency"), frequency):
         defaults["nodeStatusReportFrequency"] = frequency

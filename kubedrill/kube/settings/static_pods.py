@@ -1,4 +1,8 @@
-"""Compare the flags, volumes and resources of static pods with those that kubeadm writes. Pure.
+"""Extract the flags, volumes and resources of static pods, and list kubeadm's defaults for them.
+
+kubedrill compares the two to find what somebody has customized in a control plane. Both have the
+form `Settings`: a dict from `SettingKey(component, type, name)` to a value, where the type is
+"flag", "volume" or "resource".
 
 The defaults are those of kubeadm 1.32 to 1.38: cmd/kubeadm/app/phases/controlplane and etcd.
 """
@@ -17,6 +21,7 @@ from kubedrill.kube.components.static_manifest import list_words, parse_flags
 Settings = dict[SettingKey, Any]
 
 _CONTROLLER_FLAGS = {"bind-address": "127.0.0.1", "leader-elect": "true"}
+# Flags that kubeadm always writes with these values, by component.
 _FLAGS = {
     "kube-apiserver": {
         "allow-privileged": "true",
@@ -66,6 +71,7 @@ _KUBEADMS_VOLUMES = re.compile(
     r"ca-certs|k8s-certs|kubeconfig|flexvolume-dir|etcd-(data|certs(-\d+)?)"
     r"|etc-pki(-ca-trust|-tls-certs)?|(etc|usr-share|usr-local-share)-ca-certificates"
 )
+# kubeadm's resource requests and liveness probe.
 _REQUESTS = {
     "kube-apiserver": {"cpu": "250m"},
     "kube-controller-manager": {"cpu": "200m"},
@@ -73,6 +79,7 @@ _REQUESTS = {
     "etcd": {"cpu": "100m", "memory": "100Mi"},
 }
 _LIVENESS = {"failureThreshold": 8, "periodSeconds": 10, "timeoutSeconds": 15}
+# Each component's section in a ClusterConfiguration.
 _SECTIONS = {
     "kube-apiserver": "apiServer",
     "kube-controller-manager": "controllerManager",
@@ -115,7 +122,7 @@ def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
 
 
 def has_changed_liveness(component: str, pod: Mapping[str, Any]) -> bool:
-    """Return whether the kubelet restarts a component sooner or later than kubeadm intends."""
+    """Return whether the timing of a component's liveness probe differs from kubeadm's."""
     probe = find_container(component, pod).get("livenessProbe")
     return probe is not None and any(probe.get(name) != value for name, value in _LIVENESS.items())
 
@@ -134,7 +141,7 @@ def read_configuration(component: str, cluster: Mapping[str, Any]) -> Settings:
         section = (cluster.get("etcd") or {}).get("local") or {}
     else:
         section = cluster.get(_SECTIONS[component]) or {}
-    flags = as_arguments(section.get("extraArgs"))
+    flags = as_arguments(section.get("extraArgs"))  # kubeadm's list of name and value, as a dict
     assert isinstance(flags, dict)
     settings = _flags_as_settings(component, flags)
     for volume in section.get("extraVolumes") or ():
@@ -164,8 +171,9 @@ def _flags_as_settings(component: str, flags: Mapping[str, Any]) -> Settings:
 
 
 def _describe_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> Any:
+    """Return a mount's hostPath, readOnly and pathType, or a placeholder for any other volume."""
     if "hostPath" not in volume or mount.get("subPath") or mount.get("subPathExpr"):
-        return production.WITHHELD
+        return production.WITHHELD  # the text "<left out>"
     fields = {
         "hostPath": volume["hostPath"]["path"],
         "readOnly": mount.get("readOnly"),
