@@ -1,5 +1,5 @@
-"""From running nodes to a Ready cluster, with kubeadm.
+"""The core of `invoke up`: create nodes, and turn them into a Ready cluster with kubeadm.
 
-Imports `images` and `kube`. Start with `bringup.py`; `init_phases.py` and `join_phases.py` say
-which part of kubeadm runs when.
+Start with `bringup.py`, which orders the steps. `init_phases.py` and `join_phases.py` define which
+phases of kubeadm run when. This package builds on the packages `images` and `kube`.
 """

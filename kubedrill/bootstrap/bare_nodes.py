@@ -1,4 +1,9 @@
-"""Files of nodes on which a learner installs Kubernetes with kubeadm: `invoke up --bare`."""
+"""Prepare "bare" nodes, on which a learner installs Kubernetes by hand: `invoke up --bare`.
+
+kubedrill starts such nodes but does not run kubeadm. This module supplies the files and commands
+that let ordinary kubeadm tutorials work there, although the nodes are containers and may have no
+internet access.
+"""
 
 from __future__ import annotations
 
@@ -20,17 +25,17 @@ from kubedrill.providers.base import File
 
 KUBEADM = "/root/kubeadm.yaml"
 FLANNEL = "/root/kube-flannel.yaml"
-# The configuration with which `up` would have run kubeadm. Once the cluster works, kubedrill's
-# other commands use it.
+# Path of the full kubeadm configuration that a normal `up` would have used. kubedrill's other
+# commands read it once the learner's cluster works.
 USUAL = "/var/lib/kubedrill/kubeadm-init.yaml"
-# The kubelet reads all files *.conf of this directory after config.yaml, which kubeadm writes. It
-# is not below /etc/kubernetes, which guides delete after `kubeadm reset`.
+# The kubelet's drop-in directory, whose *.conf files override the config.yaml from kubeadm. It is
+# outside /etc/kubernetes, which tutorials delete after `kubeadm reset`.
 _SETTINGS = "/etc/kubedrill/kubelet.conf.d"
 _DROP_IN = "/etc/systemd/system/kubelet.service.d/20-settings.conf"
 _WANTS = "/etc/systemd/system/kubelet.service.d/20-conntrack.conf"
-# Without a configuration, kubeadm lets kube-proxy set the host's limit of connections. The kernel
-# refuses that in a container, and kube-proxy exits. This unit starts with the kubelet, waits for
-# kube-proxy's ConfigMap, and fixes it.
+# If the learner runs kubeadm without a configuration file, kube-proxy tries to set the host's
+# conntrack limit. The kernel refuses that in a container, and kube-proxy exits. This systemd unit
+# starts with the kubelet, waits for kube-proxy's ConfigMap, and turns the setting off.
 _CONNTRACK = "kubedrill-conntrack"
 _CONNTRACK_UNIT = f"""\
 [Unit]
@@ -56,12 +61,12 @@ for _ in $(seq 150); do
 done
 """  # noqa: E501
 
-# The settings that a cluster made with kubeadm.yaml has.
-_PLAIN = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "serviceSubnet"}
+# The only cluster settings that bare nodes support.
+_SUPPORTED_KEYS = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "serviceSubnet"}
 
 
 def require_plain(spec: ClusterSpec) -> None:
-    """Raise if a cluster has settings that the learner's kubeadm.yaml cannot get."""
+    """Raise InvalidSpec if the cluster's settings include any that bare nodes do not support."""
     if spec.provider != ClusterSpec().provider:
         raise InvalidSpec(
             f"--bare does not go with the provider {spec.provider}: "
@@ -72,7 +77,7 @@ def require_plain(spec: ClusterSpec) -> None:
     changed_keys = [
         key
         for key, value in spec.model_dump(by_alias=True).items()
-        if key not in _PLAIN and value != defaults[key]
+        if key not in _SUPPORTED_KEYS and value != defaults[key]
     ]
     if changed_keys:
         raise InvalidSpec(
@@ -89,7 +94,13 @@ def list_files(
     flannel_image: str,
     key: str,
 ) -> list[File]:
-    """Return the files that a node needs so that kubeadm works there without the internet."""
+    """Return the files to write into a bare node so that kubeadm works there offline.
+
+    Args:
+        machine: facts about the nodes, such as the cgroup version and image tags.
+        keys: the bootstrap token and certificate key.
+        key: the node's short name, such as 'control-plane-1'.
+    """
     config = f"--config=/var/lib/kubelet/config.yaml --config-dir={_SETTINGS}"
     node_files = [
         File(f"{_SETTINGS}/10-container.conf", to_yaml([kubelet_config(spec, machine)])),
@@ -157,8 +168,9 @@ conntrack:
 def name_images(version: str) -> list[str]:
     """Return the command that tags a node's images with the names that kubeadm expects.
 
-    The image store may have other versions of etcd and CoreDNS than kubeadm would pull. etcd keeps
-    its name if it has another minor version: it would not know all the flags that kubeadm chooses.
+    A node may have other versions of etcd and CoreDNS than kubeadm would pull. For each missing
+    image, the script tags another version of the same repository. For etcd it accepts only the same
+    minor version, because another one might not know the flags that kubeadm passes.
     """
     return [
         "sh",
@@ -184,6 +196,7 @@ def register_packages(version: str) -> list[str]:
     return ["sh", "-c", f"set -eu\nkubernetes={shlex.quote(version.removeprefix('v'))}{_PACKAGES}"]
 
 
+# Builds and installs an empty .deb for each binary, and pins its version. Expects $kubernetes.
 _PACKAGES = r"""
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT
@@ -200,5 +213,5 @@ dpkg --force-unsafe-io --install "$work"/*.deb
 """  # noqa: E501
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 files = list_files

@@ -1,4 +1,16 @@
-"""The steps that turn running nodes into a Ready cluster. Each step can be repeated."""
+"""The main sequence of `invoke up`: boot nodes, run kubeadm on them, and wait for a Ready cluster.
+
+One such run is a "bring-up". `BringUp.steps` lists its steps. To save time, most steps start their
+work in a thread pool and return; a later step waits for the results that it needs. A bring-up can
+be repeated on an existing cluster, where it only adds what is missing.
+
+Terms:
+- key: a node's name without the cluster's prefix, such as 'worker-1'.
+- leader: the control plane on which `kubeadm init` and kubectl run. It is unrelated to leader
+  election. The other control planes are the "further" ones.
+- slow nodes: emulated machines that are several times slower than real hardware. They get longer
+  timeouts, and less runs in parallel.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +22,8 @@ from dataclasses import dataclass, field
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import bare_nodes, init_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.context import KUBEADM, BringUpContext
+from kubedrill.bootstrap.context import KUBEADM as _KUBEADM_SECONDS
+from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
 from kubedrill.bootstrap.repair import deleted_nodes, losses
 from kubedrill.bootstrap.steps import before_joins, node_boot, plugin_readiness, user_settings
@@ -35,13 +48,19 @@ _CA = "/etc/kubernetes/pki/ca.crt"
 
 @dataclass
 class _State:
-    """What the steps of one bring-up hand on to each other.
+    """The state that the steps of one bring-up share.
 
     Args:
-        first_key: the key of the control plane that leads the bring-up, such as control-plane-1.
+        publish: see `BringUp.run`.
+        first_key: the key of the leader, usually control-plane-1.
         further_keys: the keys of the other control planes.
-        nodes: by key. Each future ends once its node has booted.
-        new_cluster: None if the cluster existed before.
+        nodes: by key. Each future completes once its node has booted.
+        init_begun: set once the leader's kubelet runs. The other nodes boot after that.
+        new_cluster: the running `kubeadm init`; None if the cluster existed before.
+        discovery_file: the content of the file with which `kubeadm join` finds the API.
+        host_name: adds a DNS name for the user's machine to CoreDNS and to the nodes.
+        second_member_joined: set once a second control plane has joined etcd.
+        late_dns: the installation of CoreDNS, if it is postponed until workers are Ready.
     """
 
     pool: ThreadPoolExecutor
@@ -72,8 +91,8 @@ class BringUpStep:
     """One step of a bring-up.
 
     Args:
-        begin: does its work, or starts it in the background.
-        after: waits for the work of earlier steps that this one needs.
+        begin: does the step's work, or starts it in the background.
+        after: runs before `begin`, and blocks until the step's preconditions hold.
     """
 
     name: str
@@ -81,21 +100,25 @@ class BringUpStep:
     after: Callable[[_State], None] = lambda _: None
 
 
+# `old_parameters` and `OldName` keep the names of earlier releases working.
 @old_parameters(made="images")
 @dataclass
 class BringUp:
     """One bring-up of a cluster: creates its nodes, and joins them with kubeadm.
 
     Args:
-        api_host: if this is 127.0.0.1, the API's port is published on this machine. Otherwise it is
-            the address of a node.
-        once_serving: gets the first control plane of a new cluster as soon as its API serves. It
-            runs beside the joins.
-        reset: nodes that exist, and must join again after a `kubeadm reset`.
-        suspect: returns a reason, known from elsewhere, why the cluster does not become ready.
-        plane_files: each new control plane gets them before kubeadm runs.
-        install_plugin: gets all nodes and a kubeconfig once they have joined, if the spec names a
-            network plugin.
+        provider: creates the nodes, as containers, VMs or pods.
+        api_host: the address at which this machine reaches the API. With 127.0.0.1, the API's port
+            is published on this machine as `api_port`.
+        existing: the nodes that have joined already, by host name.
+        proxy: URL of the HTTP proxy that leads to the API if Docker runs remotely; else ''.
+        once_serving: called in the background with the leader of a new cluster, as soon as its API
+            responds.
+        reset: nodes that exist but must join again after a `kubeadm reset`, by host name.
+        suspect: returns a cause that the caller knows for a cluster that does not become ready.
+        plane_files: files to write into each new control plane before kubeadm runs.
+        install_plugin: installs the user's network plugin, if there is one. It is called with all
+            nodes and a kubeconfig, after the nodes have joined.
     """
 
     spec: ClusterSpec
@@ -139,8 +162,8 @@ class BringUp:
         """Create the nodes that are missing, join them, and wait until the cluster is Ready.
 
         Args:
-            publish: receives admin.conf as soon as the file exists, and returns a kubeconfig that
-                works on this machine.
+            publish: a function that stores the cluster's admin.conf for the user. It receives the
+                text, and returns a kubeconfig that works from this machine.
 
         Raises:
             StepFailed: a step failed. The error names the node and the command, and has the end of
@@ -161,11 +184,10 @@ class BringUp:
                     step.after(state)
                     step.begin(state)
         except BaseException:
-            # Steps that wait in other threads stop at their next look at this flag.
+            # Tell the steps that are polling in other threads to stop.
             self._context.failed.set()
             pool.shutdown(wait=False, cancel_futures=True)
-            # Some nodes may be in the middle of their creation. The next removal of the cluster
-            # must find them.
+            # Let nodes that are being created finish, so that deleting the cluster finds them.
             wait([boot for boot in self._boots if not boot.done()])
             raise
         pool.shutdown()
@@ -211,9 +233,10 @@ class BringUp:
         ]
 
     def _boot_first_control_plane(self, state: _State) -> None:
-        """Begin to boot the first control plane, the load balancer, external etcd, and all VMs."""
+        """Start booting the leader, the load balancer and external etcd; with VMs, all nodes."""
         keys = [BALANCER, state.first_key] if state.further_keys else [state.first_key]
-        if self.spec.kind.virtual:  # a VM boots slowly, and uses no more than one processor
+        # VMs boot slowly and use one CPU each, so start them all together.
+        if self.spec.kind.virtual:
             keys += [*state.further_keys, *state.worker_keys]
         state.nodes = self._begin_boots(state.pool, (*self.spec.etcd_keys(), *keys))
 
@@ -222,11 +245,11 @@ class BringUp:
             boot.result()
 
     def _queue_other_nodes(self, state: _State) -> None:
-        """Let the other nodes boot once the first kubelet runs.
+        """Schedule the other nodes to boot once the leader's kubelet runs.
 
-        From then on, the first control plane mostly waits. Slow nodes boot before `kubeadm init`,
-        which needs all processors. If further control planes join, workers boot later: they have
-        time.
+        From then on the leader mostly waits, so CPU is free. There are two exceptions. Slow nodes
+        boot immediately, so that they are done before `kubeadm init` needs all CPUs. And if further
+        control planes join, the workers boot only later, in `_join_workers`.
         """
         are_slow = self._context.has_slow_nodes()
         keys = list(state.further_keys)
@@ -235,7 +258,7 @@ class BringUp:
         new_keys = [key for key in keys if key not in state.nodes]
         state.nodes |= self._begin_boots(state.pool, new_keys, after=state.init_begun)
         if are_slow or self._context.has_joined(state.leader):
-            state.init_begun.set()
+            state.init_begun.set()  # let the nodes boot immediately
 
     def _await_slow_nodes(self, state: _State) -> None:
         """If nodes are slow, say so, and wait until all of them have booted."""
@@ -252,7 +275,7 @@ class BringUp:
         """
         context = self._context
         leader = state.leader
-        if self.spec.kind.elsewhere:
+        if self.spec.kind.elsewhere:  # nodes are pods in another cluster: ask one about its host
             context.base_facts = node_specs.with_facts_of_host(context.base_facts, leader)
         etcd_nodes = {key: state.nodes[key].result() for key in self.spec.etcd_keys()}
         before_joins.start_external_etcd(context, etcd_nodes, leader)
@@ -265,7 +288,8 @@ class BringUp:
             ca = leader.run(["cat", _CA], show=False).stdout
         else:
             ca = self._start_new_cluster(state).ca
-        # Such a configuration may refuse the anonymous request with which a join begins.
+        # With an authentication-config, the API server may refuse the anonymous request with which
+        # `kubeadm join` begins. The discovery file then needs the token.
         needs_login = "authentication-config" in self.spec.extra_args.get("apiserver", {})
         token = self._secrets.token if needs_login else ""
         endpoint = self.addresses.endpoint(self.spec)
@@ -284,11 +308,12 @@ class BringUp:
         return cluster
 
     def _await_join_tokens(self, state: _State) -> None:
-        """Wait until kubeadm has created what joining nodes need.
+        """Wait until `kubeadm init` has created everything that joining nodes need.
 
-        That is its configuration, tokens and RBAC, and last cluster-info. On real hardware this is
-        one second before `kubeadm init` ends. Joining nodes do not need the rest of it, which waits
-        for the controllers and installs add-ons.
+        They need its ConfigMaps, tokens and RBAC rules. The ConfigMap cluster-info comes last, so
+        it is the signal. On real hardware it appears a second before `kubeadm init` ends; the rest
+        only waits for the controllers and installs add-ons. With slow nodes, wait for the whole
+        command.
         """
         cluster = state.new_cluster
         if cluster is None:
@@ -302,7 +327,7 @@ class BringUp:
                     cluster.init.done() or cluster.api.has_config_map("kube-public", "cluster-info")
                 ),
                 lambda is_done: (is_done, "kubeadm has not come so far"),
-                within=KUBEADM,
+                within=_KUBEADM_SECONDS,
                 every=0.1,
                 what="kubeadm's bootstrap tokens",
                 transient=(client.ApiUnavailable,),
@@ -320,7 +345,7 @@ class BringUp:
         state.control_plane_joins = [state.pool.submit(self._joins.join_control_planes, *arguments)]
 
     def _await_second_etcd_member(self, state: _State) -> None:
-        """Leave all processors to joining control planes until etcd has its second member."""
+        """Delay the workers until etcd has a second member, so that control planes get the CPUs."""
         if not state.further_keys or self._context.has_slow_nodes():
             return
         (joins,) = state.control_plane_joins
@@ -329,17 +354,18 @@ class BringUp:
             self._context.wait(
                 lambda: state.second_member_joined.is_set() or joins.done(),
                 lambda is_done: (is_done, "still joining"),
-                within=3 * KUBEADM,
+                within=3 * _KUBEADM_SECONDS,
                 every=0.1,
                 what="the second member of etcd",
             )
         if joins.done():
-            joins.result()  # if they failed, no worker is needed
+            joins.result()  # raises if a join failed, before any worker is booted in vain
 
     def _join_workers(self, state: _State) -> None:
-        """Boot the workers, and begin their joins.
+        """Boot the workers, and start their joins in the background.
 
-        Their kubelets start once they can get their certificates.
+        Each worker's kubelet waits for the event `api_ready` before it requests its certificate. If
+        it asked too early, it would back off and become Ready later.
         """
         cluster = state.new_cluster
         api_ready = threading.Event()
@@ -348,9 +374,9 @@ class BringUp:
         if cluster is None:
             api_ready.set()
         elif state.further_keys or self._context.has_slow_nodes():
-            # With several control planes, the controllers work by now. On slow nodes, joins at the
-            # same time would delay them. A kubelet that joins earlier backs off while it waits for
-            # its certificate, and is Ready 10 to 20 s later.
+            # Wait for the controller manager, which signs the certificates; a kubelet that asks
+            # earlier becomes Ready 10 to 20 s later. With several control planes it is running by
+            # now anyway. On slow nodes, concurrent joins would delay its start.
             with prefer_init_error(cluster.init), self._context.step("controllers running"):
                 self._first_control_plane.await_controllers(state.leader, cluster.api)
             api_ready.set()
@@ -359,8 +385,8 @@ class BringUp:
             arguments = (state.nodes[key], key, state.discovery_file, api_ready)
             state.worker_joins.append(state.pool.submit(self._joins.join_worker, *arguments))
         if cluster and not api_ready.is_set():
-            # A kubelet that requests its certificate before the API is ready tries again only 2 s
-            # later.
+            # With one control plane, the joins have already started. Release the kubelets once the
+            # API is ready: an earlier request would fail, and be retried only after 2 s.
             with prefer_init_error(cluster.init):
                 self._first_control_plane.await_ready_api(state.leader, cluster.api)
             api_ready.set()
@@ -376,7 +402,8 @@ class BringUp:
         """
         admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
         state.kubeconfig = state.publish(admin_conf)
-        state.api = Kube(state.kubeconfig, timeout=self._context.limit(5))
+        # `limit` stretches the timeout for slow nodes.
+        state.api = Kube(state.kubeconfig, timeout=self._context.limit(seconds=5))
         if self.existing:
             nodes = [boot.result() for boot in state.nodes.values()]
             joined_nodes = [node for node in nodes if self._context.has_joined(node)]
@@ -385,7 +412,7 @@ class BringUp:
             )
 
     def _install_plugin(self, state: _State) -> None:
-        """Install the user's network plugin once all nodes have joined, and wait for its agents."""
+        """Install the user's network plugin once all nodes have joined, and wait for its pods."""
         if self.install_plugin:
             self._await_joins(state)
             nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
@@ -399,13 +426,13 @@ class BringUp:
             state.late_dns = [state.pool.submit(self._install_dns, state, host_name)]
 
     def _install_dns(self, state: _State, host_name: HostName) -> None:
-        """Install CoreDNS once the workers are Ready, unless an earlier `up` has come so far."""
+        """Install CoreDNS once the workers are Ready, unless an earlier `up` has installed it."""
         context = self._context
         leader = state.leader
         for join in state.worker_joins:
             join.result()
-        # kubeadm cannot repeat the phase: it would try to migrate the Corefile from a version that
-        # it does not know.
+        # READY is a marker file: the cluster was complete once. The phase must not run twice,
+        # because kubeadm would try to migrate the Corefile from a version that it does not know.
         if context.has_joined(leader) and (has_file(leader, READY) or state.api.coredns()):
             return
         await_ready_workers(context, state.api, state.worker_keys)
@@ -414,7 +441,11 @@ class BringUp:
             ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool,
         ):
             phase = pool.submit(
-                context.run_kubeadm, leader, init_phases.coredns(), "kubeadm-init", "-coredns"
+                context.run_kubeadm,
+                leader,
+                init_phases.coredns(),
+                name="kubeadm-init",
+                part="-coredns",
             )
             host_name.add_to_new_coredns(state.api, phase.done)
             phase.result()
@@ -424,25 +455,25 @@ class BringUp:
             work.result()
 
     def _check_cluster(self, state: _State) -> None:
-        """Wait until all nodes are Ready, add the host's name, and mark the cluster as ready."""
+        """Wait until the cluster is Ready, add the DNS name of the host, and mark the success."""
         host_name = state.host_name.result()
         nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
         hosts_files = state.pool.submit(host_name.add_to_nodes, nodes)
         await_ready_cluster(self._context, state.api, state.leader, self.suspect)
-        if self.spec.network == "none":
+        if self.spec.network == "none":  # the user installs a network plugin by hand
             plugin_readiness.spread_dns(self._context, state.api, state.leader)
         user_settings.await_kubelets(self._context, state.api, state.leader)
         hosts_files.result()
         host_name.add_to_running_coredns(state.api)
-        # Every control plane gets the mark, because any of them may be lost.
+        # Write the marker file READY to every control plane, because any of them may be lost.
         keys = (state.first_key, *state.further_keys)
         control_planes = [state.nodes[key].result() for key in keys]
         losses.mark_cluster({node.name: node for node in control_planes})
 
     def _list_control_planes_joined_first(self) -> list[str]:
-        """Return the keys of all control planes.
+        """Return the keys of all control planes, with those that have already joined first.
 
-        The first leads the bring-up: one that has joined, if any has.
+        The first key becomes the leader, so an existing cluster is led by a working node.
         """
         keys = [key for key in self.spec.node_keys() if key.startswith("control-plane")]
         return sorted(
@@ -462,7 +493,7 @@ class BringUp:
                 self._context.wait(
                     after.is_set,
                     lambda is_set: (is_set, "still waiting"),
-                    within=KUBEADM,
+                    within=_KUBEADM_SECONDS,
                     every=0.05,
                     what="its turn",
                 )
@@ -485,7 +516,7 @@ class BringUp:
         return node_boot.create_node(self._context, key, self.images, published_port)
 
     def _prepare_bare_node(self, node: Node, key: str) -> None:
-        """Give a node the files, image names and packages that a guide's commands expect."""
+        """Give a node the files, image tags and packages that kubeadm tutorials expect."""
         spec = self.spec
         facts = self._context.read_node_facts()
         flannel = self.images.flannel_image
@@ -495,7 +526,7 @@ class BringUp:
         host_name = HostName(self._context, node, is_docker_remote=bool(self.proxy))
         host_name.add_to_nodes([node])
 
-    # Names of earlier releases.
+    # Aliases under the names that earlier releases used.
     balancer = OldName("start_balancer")
     bare = OldName("create_bare_nodes")
     made = OldName("images")

@@ -1,4 +1,8 @@
-"""Flags of Kubernetes components as kubeadm lists them. A flag may appear several times."""
+"""Convert command-line flags of Kubernetes components to kubeadm's `extraArgs`.
+
+kubedrill holds flags as {name: value}, where the value is a list for a repeated flag. kubeadm's
+ClusterConfiguration wants a list of {"name": ..., "value": ...} entries instead.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +35,10 @@ def as_list(value: str | Sequence[str]) -> list[str]:
 def with_arguments(
     configuration: str, part: str, arguments: Mapping[str, str | Sequence[str]]
 ) -> str:
-    """Add flags of one component to a ClusterConfiguration.
+    """Return the YAML text of a ClusterConfiguration with more flags for one component.
 
     Args:
+        part: the component's section, such as 'apiServer' or 'scheduler'.
         arguments: {flag without dashes: value or values}. Feature gates are added to the existing
             ones. Any other flag replaces all existing ones of its name.
     """
@@ -51,5 +56,5 @@ def with_arguments(
     return to_yaml([cluster])
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 listed = as_list

@@ -1,4 +1,11 @@
-"""Shared state of one bring-up: time limits, waiting, and the flag that stops all steps."""
+"""`BringUpContext`, the object that all steps of one `invoke up` (a "bring-up") share.
+
+The steps run in several threads. The context gives them the cluster's settings, runs kubeadm, polls
+with timeouts, and lets the failure of one step stop the others.
+
+"Slow nodes" are emulated machines, several times slower than real hardware. All timeouts are
+stretched for them.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +29,25 @@ from kubedrill.terminal.console import Reporter
 
 T = TypeVar("T")
 
-# Limits in seconds, not expectations: five times what a slow machine with two cores took.
+# Timeouts in seconds for one kubeadm command, and for the API to come up. Each is five times what a
+# slow machine with two cores needed.
 KUBEADM = 600
 API = 300
 
 
+# `old_parameters` and `OldName` keep the names of earlier releases working.
 @old_parameters(real="base_facts", keys="secrets")
 @dataclass
 class BringUpContext:
-    """The settings and secrets that all steps of a bring-up share. It runs kubeadm, and waits.
+    """The settings, secrets and helpers that all steps of a bring-up share.
 
     Args:
-        base_facts: facts about the nodes for kubeadm's configuration, without their slowness.
+        provider: creates the nodes, as containers, VMs or pods.
+        base_facts: facts about the nodes, such as the cgroup version. Use `read_node_facts`, which
+            adds the measured slowdown.
+        existing: the nodes that had joined before this bring-up, by host name.
+        secrets: the bootstrap token and certificate key.
+        failed: set when any step fails. Every `wait` then stops.
         reset: names of the nodes that exist, and join again after a `kubeadm reset`.
     """
 
@@ -57,9 +71,14 @@ class BringUpContext:
         files_on_success: Sequence[File] = (),
         unwritten_logs: list[File] | None = None,
     ) -> None:
-        """Run kubeadm in a node, within the time limit of a bring-up.
+        """Run the kubeadm command `argv` in a node, and store its output in a log file there.
 
-        `kubeadm.run_kubeadm` explains the arguments.
+        Args:
+            name: the first part of the log's file name; by default, the command's first two words.
+            part: a suffix for that file name, such as '-etcd'.
+            files_on_success: files to write into the node if the command succeeds.
+            unwritten_logs: if given, a successful run writes no files, and appends its log to this
+                list for the caller to write.
         """
         run_kubeadm(
             node,
@@ -73,7 +92,7 @@ class BringUpContext:
         )
 
     def read_node_facts(self) -> kubeadm_config.NodeFacts:
-        """Return the facts about the nodes for kubeadm's configuration, with their slowness."""
+        """Return `base_facts` with the measured slowdown of the nodes filled in."""
         return replace(self.base_facts, slow=self.slowdown())
 
     def has_joined(self, node: Node) -> bool:
@@ -91,13 +110,17 @@ class BringUpContext:
         transient: tuple[type[Exception], ...] = (),
         because: Callable[[], KubedrillError | None] = lambda: None,
     ) -> T:
-        """Wait until a check passes.
+        """Call `read` until `check` accepts its result, and return that result.
 
-        On slow nodes, wait longer and check less often. Stop if another step fails.
+        On slow nodes, wait longer and poll less often. Stop if another step fails.
 
         Args:
+            check: returns (passed, description of the state).
             within: seconds to wait at most, if nodes are not slow.
             every: seconds between two reads, if nodes are not slow.
+            what: names the awaited condition in the error.
+            transient: exceptions from `read` that only mean "not yet".
+            because: looks for the cause while the check keeps failing.
 
         Raises:
             Hopeless: `because` found a reason that does not go away by waiting.
@@ -119,6 +142,7 @@ class BringUpContext:
             every=every * self.slowdown(),
             what=what,
             transient=transient,
+            # Show the latest state, without secrets, in the terminal's progress line.
             seen=lambda state: live_line.now(self.console.redacted(state)),
             because=because,
         )
@@ -153,7 +177,7 @@ class BringUpContext:
                 f"step '{what}' failed", evidence=self.console.redacted(str(error)).splitlines()
             ) from error
 
-    # Names of earlier releases.
+    # Aliases under the names that earlier releases used.
     joined = OldName("has_joined")
     keys = OldName("secrets")
     machine = OldName("read_node_facts")
@@ -161,6 +185,6 @@ class BringUpContext:
     slow = OldName("slowdown")
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 PATIENCE = speed.MOST_PATIENCE
 Undertaking = BringUpContext

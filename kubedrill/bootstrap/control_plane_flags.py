@@ -1,10 +1,14 @@
-"""Change the flags that depend on whether a cluster has one control plane or several.
+"""Switch the flags that depend on whether a cluster has one control plane or several.
 
-kubeadm gives a joining control plane the flags of the ConfigMap `kubeadm-config`, which date from
-`kubeadm init`. So when a second control plane joins, the ConfigMap and the first control plane need
-other flags. On slow nodes, a single control plane has no leader election: without the change, two
-controller managers would work at once. And members of etcd must agree on heartbeat and election
-timeout.
+This runs when a cluster grows from one control plane to two, or shrinks back. kubeadm gives a
+joining control plane the flags in the ConfigMap `kubeadm-config`, which were chosen at `kubeadm
+init`. So both the ConfigMap and the existing control plane need new flags. For example, a single
+control plane on a slow node runs without leader election, which would let two controller managers
+act at the same time. And all etcd members must agree on heartbeat and election timeout.
+
+`slow` is how many times slower than real hardware the nodes are; it is 1 except on emulated
+machines. `configuration` is the YAML text of a ClusterConfiguration, and `part` is one of its
+sections: 'etcd', 'controllerManager' or 'scheduler'.
 """
 
 from __future__ import annotations
@@ -29,13 +33,13 @@ from kubedrill.providers.nodes import until_api_serves
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
-# For each part of a ClusterConfiguration: its component, and the flags that change. The values are
-# those that kubeadm sets if the configuration has none.
+# kubeadm's own values for the flags that change. '' means that kubeadm does not set the flag.
 _ELECTION_FLAGS = {
     "leader-elect-lease-duration": "",
     "leader-elect-renew-deadline": "",
     "leader-elect-retry-period": "",
 }
+# {section of the ClusterConfiguration: (name of the static pod, kubeadm's values of the flags)}.
 _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
     "etcd": ("etcd", {"heartbeat-interval": "", "election-timeout": ""}),
     "controllerManager": ("kube-controller-manager", {"leader-elect": "true", **_ELECTION_FLAGS}),
@@ -46,8 +50,9 @@ _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
 _RUN_SECONDS = 60
 _SERVE_SECONDS = 120
 _NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
-# Moves back the manifests that a killed run has left outside the kubelet's directory. If the run
-# was killed after it had moved them, only the empty directory is left.
+# HELD is a directory in which manifests are parked while their pods must not run. If a killed run
+# left manifests there, this script moves them back; if it left only the empty directory, the script
+# removes it. The last word of START_CONTROLLERS is the shell script that does the move.
 _RESTORE_MANIFESTS = (
     f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
 )
@@ -57,7 +62,7 @@ _RESTORE_MANIFESTS = (
 def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
     """Return a ClusterConfiguration with the flags for one control plane, or for several.
 
-    Flags whose values differ from kubedrill's are the user's, and stay.
+    A flag whose value is not kubedrill's default was set by the user, and is kept.
     """
     cluster = yaml.safe_load(configuration)
     old_defaults = _list_default_flags(slow, is_single=not is_single)
@@ -73,24 +78,25 @@ def _replace_defaults(
 ) -> None:
     """Give a component's extraArgs the new default of each flag that still has its old default."""
     arguments = component.get("extraArgs") or []
-    names = set()
+    names_to_replace = set()
     for name in old.keys() | new.keys():
         values = [argument["value"] for argument in arguments if argument["name"] == name]
         has_old_default = values == ([old[name]] if old.get(name) else [])
         if has_old_default and old.get(name) != new.get(name):
-            names.add(name)
-    if names:
-        kept_arguments = [argument for argument in arguments if argument["name"] not in names]
-        new_flags = {name: value for name, value in new.items() if name in names}
+            names_to_replace.add(name)
+    if names_to_replace:
+        kept_arguments = [
+            argument for argument in arguments if argument["name"] not in names_to_replace
+        ]
+        new_flags = {name: value for name, value in new.items() if name in names_to_replace}
         component["extraArgs"] = [*kept_arguments, *kubeadm_config.flags(new_flags)]
 
 
 def with_flags(manifest: str, part: str, configuration: str) -> str:
-    """Return the manifest of a static pod with the flags of a ClusterConfiguration.
+    """Return the text of a static pod manifest, updated to the flags of a ClusterConfiguration.
 
-    Only flags that depend on the number of control planes change. `kubeadm init phase` would write
-    a new manifest: changes by users would be lost, and etcd's `--initial-cluster`, which a member
-    needs as it is.
+    Only the flags in _FLAGS change. Regenerating the manifest with `kubeadm init phase` would lose
+    the user's edits, and etcd's `--initial-cluster`, which must not change.
     """
     component, defaults = _FLAGS[part]
     section = _find_component(yaml.safe_load(configuration), part) or {}
@@ -104,7 +110,7 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
             wanted_flags.append((name, value))
 
     old_manifest = Manifest(component, manifest)
-    old_flags = [flag for flag in old_manifest.flags if flag[0] in defaults]
+    old_flags = [(name, value) for name, value in old_manifest.flags if name in defaults]
     if sorted(wanted_flags) == sorted(old_flags):
         return manifest
     arguments = [f"--{name}={value}" for name, value in wanted_flags]
@@ -114,14 +120,14 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
 def apply(node: Node, configuration: str, slow: float) -> None:
     """Restart the only control plane's components with new flags, and wait until they run.
 
-    The flags are those of a ClusterConfiguration. Components that have them already are not
-    restarted. Neither are those that are no static pods there, such as an external etcd.
+    The flags come from `configuration`. A component is skipped if it has these flags already, or
+    is not a static pod on this node, such as an external etcd.
 
     Args:
         node: the control plane. No other node may run a controller manager or a scheduler.
     """
     node.run(["sh", "-c", _RESTORE_MANIFESTS])
-    within = speed.limit(_RUN_SECONDS, slow)
+    within = speed.limit(_RUN_SECONDS, slow)  # stretched for slow nodes
     new_manifests = {}
     for part, (component, _) in _FLAGS.items():
         manifest = static_manifest.find(node, component)
@@ -149,12 +155,15 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
 
 
 def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float) -> None:
-    """Stop the controllers, delete their leases, and start them with other manifests.
+    """Stop the controller manager and scheduler, delete their Leases, and start them anew.
 
-    If a manifest were changed in place, the kubelet would look only 10 to 15 s later whether the
-    old pod has ended (allowPodStart in pkg/kubelet/pod_workers.go). And a controller manager keeps
-    its lease for 15 s after its end. Joining nodes would wait for their certificates meanwhile. The
-    mirror pod disappears when the kubelet is done with the static pod.
+    This is faster than editing the manifests in place, which matters because joining nodes wait for
+    the controller manager to sign their certificates. After an edit in place, the kubelet takes 10
+    to 15 s to notice that the old pod has ended (allowPodStart in pkg/kubelet/pod_workers.go), and
+    the old Lease stays valid for 15 s.
+
+    Args:
+        manifests: {component: text of its new manifest}.
     """
     node.write(
         [File(f"{HELD}/{component}.yaml", text, 0o600) for component, text in manifests.items()]
@@ -169,6 +178,7 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
     try:
         node.run(["rm", "-f", *(f"{MANIFESTS}/{component}.yaml" for component in manifests)])
         with contextlib.suppress(TimedOut):  # after a timeout, the restart only takes longer
+            # A mirror pod disappears once the kubelet has finished with its static pod.
             until(
                 lambda: node.run(get_pods, check=False),
                 are_gone,
@@ -184,7 +194,7 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
 
 
 def slowness_of(node: Node) -> float:
-    """Return how many times slower than real hardware a node is, by its kubeadm timeouts."""
+    """Return the `slow` with which a node was set up, derived from its kubeadm timeouts."""
     files = f"{kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG}"
     script = f"sed -n 's/^  kubernetesAPICall: //p' {files} 2>/dev/null"
     timeouts = node.run(["sh", "-c", script], check=False, show=False).stdout.split()
@@ -213,6 +223,7 @@ def _find_component(cluster: dict[str, Any], part: str) -> dict[str, Any] | None
 
 def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping[str, str]]:
     """Return the flags that kubedrill sets for each part if the user sets none."""
+    # Generate the configuration of a dummy cluster, and read the flags back from it.
     spec = ClusterSpec().model_copy(update={"control_planes": 1 if is_single else 2})
     facts = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
     text = kubeadm_config.init_config(spec, Addresses(POOL), facts, kubeadm_config.Secrets("", ""))

@@ -1,9 +1,11 @@
-"""Set up etcd on nodes of its own, with kubeadm's phases.
+"""Set up an external etcd cluster on dedicated nodes, with kubeadm's phases.
 
+`invoke up` does this before `kubeadm init` if the cluster's settings say `etcd: external`. It also
+replaces a lost member. Each etcd node runs a standalone kubelet, with etcd as a static pod:
 https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/setup-ha-etcd-with-kubeadm/
 
-Each of these nodes keeps the key of etcd's CA, as control planes with a member do. So any node can
-be lost and replaced.
+Every etcd node gets the key of etcd's CA, so any of them can be lost and replaced. A node's `key`
+is its short name, such as 'etcd-1'.
 """
 
 from __future__ import annotations
@@ -36,19 +38,26 @@ from kubedrill.system.wait import CheckResult
 CA_KEY = "/etc/kubernetes/pki/etcd/ca.key"
 CERTIFICATES = ("etcd-server", "etcd-peer", "etcd-healthcheck-client")
 _PHASE_SECONDS = 60
+# wait(read, check) calls `read` until `check` accepts the result of the command.
 Wait = Callable[[Callable[[], Result], Callable[[Result], CheckResult]], object]
 
 
+# Paths on an etcd node: kubeadm's configuration, the kubelet's, and a systemd drop-in.
 CONFIG = "/etc/kubernetes/kubeadm-etcd.yaml"
 KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
 UNIT = "/etc/systemd/system/kubelet.service.d/20-no-api.conf"
-# A kubelet without a kubeconfig does not wait for an API.
+# Content of the drop-in. A kubelet without a kubeconfig runs standalone, without an API server.
 NO_API = '[Service]\nEnvironment="KUBELET_KUBECONFIG_ARGS="\n'
 
 
 @dataclass(frozen=True)
 class Members:
-    """The members of an external etcd, and the steps that start or replace them."""
+    """The members of an external etcd, and the steps that start or replace them.
+
+    Args:
+        machine: facts about the nodes, such as the cgroup version and etcd's image tag.
+        nodes: the etcd nodes by key, in order.
+    """
 
     spec: ClusterSpec
     addresses: Addresses
@@ -67,18 +76,17 @@ class Members:
         with ThreadPoolExecutor(max_workers=len(self.nodes)) as pool:
             list(pool.map(_prepare_kubelet, self.nodes.values()))
         _run_phase(first, "certs", "apiserver-etcd-client")
-        for count, key in enumerate(self.nodes, 1):
-            self._start_member(key, None if count == 1 else first, count, wait)
+        for member_count, key in enumerate(self.nodes, start=1):
+            sponsor = None if member_count == 1 else first
+            self._start_member(key, sponsor, member_count, wait)
         for node in self.nodes.values():
-            node.write([File(JOINED, "")])
+            node.write([File(JOINED, "")])  # a marker file: the node's setup is complete
 
     def replace(self, key: str, wait: Wait) -> None:
         """Start a new member on a new node in place of a lost one.
 
-        All other members must be healthy.
-
-        Another attempt after a failure needs another new node, because the data of a removed member
-        is of no use.
+        All other members must be healthy. If this fails, retry with a fresh node: a member that
+        was removed cannot rejoin with its old data.
 
         Args:
             key: etcd-1, etcd-2 or etcd-3. Its node is new and has no data.
@@ -105,10 +113,11 @@ class Members:
         self._write_config(key, replaces=True)
         node.write(_read_ca(signer))
         _prepare_kubelet(node)
-        # The first control plane gets its client certificate from the first node for etcd.
+        # The first etcd node must have the API server's client certificate, because
+        # `give_client_certificate` copies it from there.
         if key == next(iter(self.nodes)):
             _run_phase(node, "certs", "apiserver-etcd-client")
-        forget_member(signer, self.addresses.node(key))
+        forget_member(signer, self.addresses.node(key))  # etcdctl member remove
         self._start_member(key, signer, len(self.nodes), wait)
         node.write([File(JOINED, "")])
 
@@ -131,19 +140,19 @@ class Members:
         """Add a member and start it, then wait until all members are healthy.
 
         Args:
-            sponsor: the node of a member that adds the new one; None for the very first member.
+            sponsor: the node on which `etcdctl member add` runs; None for the very first member.
+            member_count: the number of members, including the new one.
         """
         node = self.nodes[key]
         if sponsor is not None:
             url = peer(self.addresses, key)
             is_member = f"{ETCDCTL} member list | grep -qF ' {url},'"
             add_member = f"{is_member} || {ETCDCTL} member add {node.name} --peer-urls={url}"
-            # etcd refuses a further member ('unhealthy cluster') until the previous one has been
-            # there for some seconds.
+            # Retry: etcd refuses a new member ('unhealthy cluster') until the previous one has been
+            # connected for some seconds.
             wait(partial(sponsor.run, ["sh", "-c", add_member], check=False), _has_succeeded)
         _run_phase(node, "etcd", "local")
-        # A member takes part only once it has all earlier data. The next member has to wait for
-        # that.
+        # Wait until the new member has caught up with the data, before another one is added.
         health = f"{ETCDCTL} endpoint health --cluster --command-timeout=3s"
         read_health = partial((sponsor or node).run, ["sh", "-c", health], check=False, show=False)
         wait(read_health, partial(_are_healthy, member_count))
@@ -152,11 +161,11 @@ class Members:
     def give_client_certificate(self, control_plane: Node) -> None:
         """Copy etcd's CA and a client certificate to the first control plane.
 
-        Further ones get them from kubeadm.
+        The other control planes get them through `kubeadm join`.
         """
         copy_client_certificate(next(iter(self.nodes.values())), control_plane)
 
-    # Name of earlier releases.
+    # Alias under the name that earlier releases used. `old_parameters` does the same for keywords.
     introduce = OldName("give_client_certificate")
 
 
@@ -185,8 +194,8 @@ def _prepare_kubelet(node: Node) -> None:
     """Create the node's own certificates, and start a kubelet that waits for manifests."""
     for certificate in CERTIFICATES:
         _run_phase(node, "certs", certificate)
-    # If the directory is missing when the kubelet starts, the kubelet looks for it again only after
-    # 20 s.
+    # Create the manifest directory first. If it is missing when the kubelet starts, the kubelet
+    # checks again only after 20 s.
     start = (
         "mkdir -p /etc/kubernetes/manifests && systemctl daemon-reload && systemctl restart kubelet"
     )
@@ -217,10 +226,11 @@ def _are_healthy(member_count: int, result: Result) -> CheckResult:
 def member_config(
     spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts, *, replaces: bool = False
 ) -> str:
-    """Return the configuration file for kubeadm's phases on a node that runs only etcd.
+    """Return kubeadm's configuration file for one etcd node.
 
-    The first member begins alone, and each further one joins those before it. A replacement joins
-    all others: etcd starts it only if its list of members is that of the cluster at this moment.
+    etcd starts a member only if its --initial-cluster lists exactly the current members. In a new
+    cluster, these are the member itself and those before it. For the replacement of a lost member
+    (`replaces`), they are all members.
     """
     member_keys = spec.etcd_keys()
     if not replaces:

@@ -1,10 +1,17 @@
-"""Commands for the phases of `kubeadm init`, split so that some phases can run at the same time.
+"""Commands that run `kubeadm init` in pieces, so that `invoke up` can overlap them.
 
-Pure.
+A plain `kubeadm init` runs its phases one after another, and limits itself to five API requests a
+second after a burst of ten. kubedrill runs each of kubeadm's phases once, but in this order:
 
-kubeadm itself runs its phases one after another, and after a burst of ten requests sends the API
-five a second at most. Here each phase is still kubeadm's own, and runs once. Only the last one,
-which prints how other nodes join, is left out unless nodes are slow.
+1. BEGIN starts etcd and the API server.
+2. HOLD writes the manifests of the "controllers" (controller manager and scheduler) to a directory
+that the kubelet does not watch. FINALIZE finishes the kubelet's setup.
+3. Once the API responds, BOOTSTRAP creates the built-in RBAC roles, START_CONTROLLERS releases the
+manifests, and `api_phases` uploads the configuration and installs add-ons.
+4. `last_phases` ends the initialization. The phase show-join-command is left out.
+
+Slow (emulated) nodes lack the CPU for overlapping, and run BEGIN and then `remaining_phases`. This
+module only builds commands; the caller runs them on the first control plane.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-init/#init-phases
 """
 
@@ -37,12 +44,18 @@ PHASES = (
     "addon/kube-proxy",
     "show-join-command",
 )
-_FIRST = ("preflight", "certs", "kubeconfig", "etcd", "control-plane/apiserver", "kubelet-start")
+_BEGIN_PHASES = (
+    "preflight",
+    "certs",
+    "kubeconfig",
+    "etcd",
+    "control-plane/apiserver",
+    "kubelet-start",
+)
 
 
-# The user of this kubeconfig belongs to system:masters, so the API server grants all rights at
-# once. admin.conf has none until the API server has created its roles, and kubeadm has bound
-# admin.conf to one.
+# This kubeconfig works from the API server's first moment, because its user is in system:masters.
+# admin.conf only works once the RBAC roles exist and kubeadm has bound its user to one.
 SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
 
 
@@ -71,28 +84,26 @@ def _single_phase(*phase: str) -> list[str]:
 
 def in_parallel(commands: Sequence[Sequence[str]]) -> list[str]:
     """Return one command that runs several commands at the same time."""
+    # kubedrill-at-once is a script in the node image.
     return ["kubedrill-at-once", *map(shlex.join, commands)]
 
 
-# etcd and the API server start alone: clients that wait for the API would take processor time from
-# them.
-BEGIN = only_phases(*_FIRST)
-# All phases that BEGIN leaves out. Slow nodes run them in one command, because they have no
-# processor time for several.
+# Starts only etcd and the API server, so that no waiting client competes with them for CPU.
 #
-# The API server ends itself if it has not checked all addresses of Services within a minute after
-# it began to serve (pkg/registry/core/rest/storage_core.go), or has not created its roles within 30
-# s (storage_rbac.go). No flag changes these limits. Until then, a controller manager that ends and
-# restarts, and a scheduler that asks for missing objects, would take processor time from the API
-# server.
-_AFTERWARDS = tuple(phase for phase in PHASES if phase not in _FIRST)
+# This matters most on slow nodes. The API server exits if it has not checked all Service IPs within
+# a minute of serving (pkg/registry/core/rest/storage_core.go), or has not created its roles within
+# 30 s (storage_rbac.go), and no flag changes these limits. A crash-looping controller manager and a
+# retrying scheduler would take the CPU time that it needs.
+BEGIN = only_phases(*_BEGIN_PHASES)
+# All phases that BEGIN leaves out.
+_REMAINING_PHASES = tuple(phase for phase in PHASES if phase not in _BEGIN_PHASES)
 _CONTROLLERS = ("control-plane/controller-manager", "control-plane/scheduler")
 MANIFESTS = "/etc/kubernetes/manifests"
+# The controllers' manifests wait in this directory until START_CONTROLLERS moves them.
 HELD = "/etc/kubernetes/held-manifests"
 
-# Writes the manifests of the controllers while etcd and the API server start. kubeadm always writes
-# to the same directory, so another one, which the kubelet does not watch, is mounted over it for
-# this command.
+# Writes the controllers' manifests to HELD while etcd and the API server start. kubeadm can only
+# write to MANIFESTS, so HELD is bind-mounted over it in a private mount namespace.
 HOLD = [
     "unshare",
     "--mount",
@@ -103,19 +114,19 @@ HOLD = [
         f"{shlex.join(only_phases(*_CONTROLLERS))}"
     ),
 ]
-# The phase kubelet-finalize lets the first kubelet read its certificate from a file that the
-# kubelet renews, and restarts the kubelet for this. kubeadm does so near its end, while the node's
-# first pods wait. It can be done earlier: the kubelet writes that file at its first start. And once
-# STARTED prints an ID for each static pod, the kubelet has nothing to do until the API serves.
+# Prints one container ID each for etcd and the API server, once they are running.
 STARTED = ["crictl", "ps", "--quiet", "--state", "running", "--name", "^(etcd|kube-apiserver)$"]
+# Switches the kubelet to its rotating client certificate, and restarts it. kubeadm does this near
+# its end, where the restart delays the node's first pods. Run it as soon as STARTED lists the
+# static pods: the certificate exists by then, and the kubelet is idle until the API responds.
 FINALIZE = only_phases("kubelet-finalize")
-# The API server begins to create its own objects a second after it serves, and takes another
-# second. This command creates the same objects at once.
+# A script in the node image that immediately creates the API server's built-in objects, such as its
+# RBAC roles. The API server would only begin a second after it serves, and take another second.
 BOOTSTRAP = ["kubedrill-bootstrap-objects"]
-# These two objects are created before all others. As soon as the API server serves, the kubelet
-# registers its node, and reports its static pods once. Pods whose priority class is missing are
-# reported up to 10 s later, after a probe, and joining nodes wait for the pod of etcd.
-# (pkg/apis/scheduling/v1/helpers.go)
+# The built-in PriorityClasses (pkg/apis/scheduling/v1/helpers.go), which kubedrill creates before
+# all other objects. The kubelet tries to create its mirror pods as soon as the API responds. If
+# their PriorityClass is missing, it retries up to 10 s later, and joining control planes wait for
+# etcd's mirror pod.
 PRIORITY_CLASSES = (
     {
         "metadata": {"name": "system-node-critical"},
@@ -133,10 +144,10 @@ PRIORITY_CLASSES = (
         ),
     },
 )
-# Exit status of BOOTSTRAP on nodes from official packages: there is no list of the objects that
-# their API server creates.
+# Exit status of BOOTSTRAP if the node has no list of the built-in objects. This is the case for
+# nodes built from official packages.
 NO_LIST = 3
-# Flags with which the API server creates other roles than BOOTSTRAP, or none.
+# API server flags that change which built-in roles exist. With any of them, BOOTSTRAP is not used.
 _OTHER_ROLES = {
     "feature-gates",
     "authorization-mode",
@@ -144,20 +155,21 @@ _OTHER_ROLES = {
     "runtime-config",
     "emulated-version",
 }
-# When this role exists, the API server has created half of its own roles. It will have all of them
-# by the time that a pod takes to start, so the controllers may start now. If they started earlier,
-# the scheduler would be refused, and ask again after up to 3 s. A controller manager that leads
-# before the API server reports itself healthy looks again after 1 s
+# Without BOOTSTRAP, this ClusterRole is the signal to start the controllers. The API server creates
+# it about halfway through its roles, and finishes the rest while the controllers' pods start. An
+# earlier start would cost time: a refused scheduler retries after up to 3 s, and a controller
+# manager that finds the API server unhealthy retries after 1 s
 # (cmd/kube-controller-manager/app/helper.go).
 #
-# The API server is healthy only after it has checked its roles, even if BOOTSTRAP created them. It
-# begins this check a second after it serves. The check of its priority classes begins then, too,
-# and takes no time (wait.Poll in storage_rbac.go and storage_scheduling.go).
+# Even with BOOTSTRAP, the API server reports healthy only after it has checked its roles and
+# PriorityClasses. Both checks begin a second after it serves, and the second one is instant
+# (wait.Poll in storage_rbac.go and storage_scheduling.go).
 MARKER_ROLE = "system:controller:attachdetach-controller"
 START_CONTROLLERS = ["sh", "-c", f"mv {HELD}/* {MANIFESTS} && rmdir {HELD}"]
 _DNS = "addon/coredns"
 _PROXY = "addon/kube-proxy"
-# This phase binds admin.conf to its role, because it is the first to use that kubeconfig.
+# Besides tainting the node, this phase makes kubeadm bind the user of admin.conf to its role,
+# because it is the first phase to use that kubeconfig.
 _MARK = "mark-control-plane"
 
 
@@ -167,13 +179,14 @@ def must_spread_dns(spec: ClusterSpec) -> bool:
 
 
 def is_dns_delayed(spec: ClusterSpec) -> bool:
-    """Return whether CoreDNS is installed only once there are workers to run it.
+    """Return whether CoreDNS is left out of `kubeadm init`, and installed once workers are Ready.
 
-    If CoreDNS came earlier, all its pods would run on the first node that has a pod network.
-    kubeadm's documentation moves the pods once other nodes have joined.
+    Otherwise all CoreDNS pods would land on the first node that has a pod network. kubeadm's
+    documentation solves this by restarting them after other nodes have joined.
     https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/create-cluster-kubeadm/
 
-    With `network: none`, no node runs CoreDNS before `up` has ended.
+    With `network: none`, the user installs a plugin after `up`, so `up` cannot wait for Ready
+    workers.
     """
     return must_spread_dns(spec) if spec.has_flannel else spec.network != "none"
 
@@ -184,16 +197,16 @@ def makes_usual_roles(spec: ClusterSpec) -> bool:
 
 
 def remaining_phases(*, dns: bool, proxy: bool = True) -> list[str]:
-    """Return the command for all phases that BEGIN leaves out."""
+    """Return the command for all phases after BEGIN, with or without CoreDNS and kube-proxy."""
     is_wanted = {_DNS: dns, _PROXY: proxy}
-    return only_phases(*(phase for phase in _AFTERWARDS if is_wanted.get(phase, True)))
+    return only_phases(*(phase for phase in _REMAINING_PHASES if is_wanted.get(phase, True)))
 
 
 @old_parameters(other_planes="has_further_control_planes")
 def last_phases(*, has_further_control_planes: bool) -> list[str]:
     """Return the command for the last phases.
 
-    They start once the controllers work, to leave them the processor.
+    Run it once the controllers work, so that it does not compete with their start for CPU.
     """
     if has_further_control_planes:  # `api_phases` has marked the control plane already
         return only_phases("wait-control-plane")
@@ -205,7 +218,10 @@ def api_phases(*, has_further_control_planes: bool, dns: bool, proxy: bool = Tru
     """Return the command for the phases that need an API server, but not its controllers.
 
     Args:
-        has_further_control_planes: these need the certificates, and admin.conf with its role.
+        has_further_control_planes: whether more control planes will join. They need the uploaded
+            certificates and a working admin.conf.
+        dns: whether to install CoreDNS.
+        proxy: whether to install kube-proxy.
     """
     uploads = [_single_phase("upload-config", "all")]
     if has_further_control_planes:
@@ -234,7 +250,7 @@ def coredns() -> list[str]:
     return _single_phase("addon", "coredns")
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 HALFWAY = MARKER_ROLE
 LET_GO = START_CONTROLLERS
 RIGHTS = SUPER_ADMIN_CONF

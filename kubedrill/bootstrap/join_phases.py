@@ -1,9 +1,10 @@
-"""Commands for the phases of `kubeadm join`. Pure.
+"""Commands that run `kubeadm join`, whole for a worker and in three pieces for a control plane.
 
-The phases are split so that a control plane starts etcd before its API server. kubeadm itself
-starts the API server first, and the member of etcd may have to wait for its turn. Until that member
-serves, the API server retries less and less often, and so does the kubelet, which uses this API
-server.
+`invoke up` runs AT_ONCE, ETCD and AT_LAST on each joining control plane, so that its etcd member
+starts before its API server. A plain `kubeadm join` starts the API server first. While etcd is
+still missing, the API server and the kubelet back off, which delays the join.
+
+This module only builds the commands; the caller runs them on the node.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-join/#join-workflow
 """
 
@@ -27,13 +28,13 @@ PHASES = (
 )
 # All phases, for a worker. The phases for control planes do nothing there.
 WHOLE = ["kubeadm", "join", "--config", JOIN_CONFIG]
-# If the first file exists, a worker's kubelet gets its certificate before it starts. If the second
-# one exists, the kubelet waits for RELEASE_KUBELET before it asks for the certificate. The
-# kubelet's unit runs kubedrill-certificate, which reads both.
+# Two marker files for workers. The script kubedrill-certificate reads them before the kubelet
+# starts. If the first exists, the script fetches the kubelet's client certificate in advance.
 CERTIFICATE_FIRST = "/var/lib/kubedrill/certificate-first"
+# If this one exists, the script first blocks on the named pipe /run/kubedrill-turn.
 HELD = "/var/lib/kubedrill/held"
-# A pipe that is opened for reading and writing does not block. When it is closed, its reader in the
-# node sees the end.
+# Unblocks that script: closing the pipe gives its reader an end of file. The pipe is opened for
+# both reading and writing (3<>), so that this command does not block if there is no reader.
 RELEASE_KUBELET = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HELD}"]
 
 
@@ -52,10 +53,10 @@ AT_ONCE = only_phases(
     "check-etcd",
     "kubelet-start",
 )
-# Control planes run this phase one after another, unless etcd knows all of their members before.
-# With external etcd, the phase does nothing.
+# Control planes run this phase one after another, unless all of their members were added to etcd in
+# advance. With external etcd, the phase does nothing.
 ETCD = only_phases("etcd-join")
-# These phases need the API server, which needs its member of etcd.
+# Starts the API server and completes the join. Run it once the node's etcd member is up.
 AT_LAST = only_phases(
     "control-plane-prepare/control-plane",
     "kubelet-wait-bootstrap",
@@ -64,6 +65,6 @@ AT_LAST = only_phases(
 )
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 TURN = RELEASE_KUBELET
 part = only_phases

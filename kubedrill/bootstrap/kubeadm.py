@@ -1,4 +1,8 @@
-"""Run kubeadm in a node, and keep its output there."""
+"""Run kubeadm commands in a node, and store their output in log files on that node.
+
+Creating, extending and upgrading a cluster all go through `run_kubeadm`. `await_no_kubeadm` keeps a
+repeated command from colliding with a kubeadm that an interrupted run left behind.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +15,11 @@ from kubedrill.system.shell import Result, pasteable
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
-# Prints the kubeadm processes that run. It is no failure if there are none.
-_RUNNING = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
+# Lists the running kubeadm processes. pgrep's exit status 1 (no match) counts as success.
+_LIST_KUBEADM_PROCESSES = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
 
 
+# `old_parameters` keeps the keyword names of earlier releases working.
 @old_parameters(done="files_on_success", kept="unwritten_logs")
 def run_kubeadm(
     node: Node,
@@ -28,18 +33,23 @@ def run_kubeadm(
     files_on_success: Sequence[File] = (),
     unwritten_logs: list[File] | None = None,
 ) -> Result:
-    """Run kubeadm in a node, and keep its output without secrets in /var/log/kubedrill there.
+    """Run kubeadm in a node, and write its output, with secrets removed, to /var/log/kubedrill.
 
     Args:
-        name: the log file is NAME + PART + .log. By default, NAME is the first two words of the
-            command.
-        then: further advice for the error.
-        unwritten_logs: if given, a successful run writes no file at all, but adds its log to this
-            list.
+        name: the first part of the log's file name; by default, the command's first two words.
+        part: a suffix for that file name, such as '-etcd'.
+        then: further advice to show if the command fails.
+        files_on_success: files to write into the node, together with the log, after a success.
+        unwritten_logs: if given, a successful run writes no files, and appends its log to this
+            list. The caller can then write several logs in one go.
+
+    Raises:
+        CommandFailed: kubeadm failed. The log is written in any case.
     """
     result = node.run(argv, check=False, timeout=timeout)
     output = console.redacted(result.output)
     log_name = name or "-".join(argv[:2])
+    # is_needed=False: skip the log, rather than fail, if the user has mounted that directory.
     log = File(f"/var/log/kubedrill/{log_name}{part}.log", output, is_needed=False)
     if result.status != 0:
         node.write([log])
@@ -59,15 +69,19 @@ def run_kubeadm(
 def await_no_kubeadm(
     node: Node, console: Reporter, *, cluster_name: str, within: float, then: str
 ) -> None:
-    """Wait for the end of a kubeadm that an interrupted run left in a node.
+    """Wait until a kubeadm process that an interrupted run left in a node has ended.
 
-    When the process that started a command in a node dies, the command continues until its own time
-    limit. A second kubeadm would change the same files. The first one is not killed here, because
-    halfway it leaves more to repair than at its end.
+    A command in a node keeps running after kubedrill is killed, and a second kubeadm would change
+    the same files. The old process is not killed, because a half-finished kubeadm leaves more to
+    repair.
+
+    Args:
+        within: seconds to wait at most.
+        then: further advice to show after a timeout.
     """
 
     def list_processes() -> str:
-        return node.run(_RUNNING, timeout=60, show=False).stdout.strip()
+        return node.run(_LIST_KUBEADM_PROCESSES, timeout=60, show=False).stdout.strip()
 
     if not (processes := list_processes()):
         return
@@ -98,5 +112,5 @@ def await_no_kubeadm(
         ) from error
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 until_none_runs = await_no_kubeadm

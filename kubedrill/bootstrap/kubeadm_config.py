@@ -1,6 +1,15 @@
-"""kubeadm's configuration files, made from the spec.
+"""Generate kubeadm's configuration files (init, join, upgrade) and patches for a cluster.
 
-The API is kubeadm.k8s.io/v1beta4:
+The functions return text or dicts, which `invoke up` and other commands write into the nodes. They
+use these arguments throughout:
+
+- spec: the user's settings for the cluster.
+- key: a node's name without the cluster's prefix, such as 'worker-1'.
+- machine: `NodeFacts`, the properties of the nodes that kubedrill has detected.
+- keys: the `Secrets` for joining.
+
+The functions of `slow_nodes` return longer timeouts for emulated machines, and usually nothing on
+real hardware. The file format is kubeadm.k8s.io/v1beta4:
 https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 """
 
@@ -45,12 +54,11 @@ ETCD_CLIENT = (
 )
 API = "kubeadm.k8s.io/v1beta4"
 CRI_SOCKET = "unix:///run/containerd/containerd.sock"
-# Long enough for the slowest bring-up, and short enough to be worthless soon (kubeadm's default: 24
-# h). The certificate key stays useful for longer: the Secret that it decrypts, kubeadm-certs, lives
-# 2 h whatever the token's TTL is (cmd/kubeadm/app/phases/copycerts/copycerts.go).
+# Lifetime of the bootstrap token: long enough for the slowest `up`, but far below kubeadm's default
+# of 24 h. The certificate key outlives it: the Secret kubeadm-certs, which that key decrypts,
+# always exists for 2 h (cmd/kubeadm/app/phases/copycerts/copycerts.go).
 TOKEN_TTL = "1h0m0s"
-# kubeadm checks these properties of a machine. A container has no kernel configuration, swap, cores
-# or memory of its own.
+# Preflight checks to ignore, because a container has no kernel, swap, CPUs or memory of its own.
 IGNORED_CHECKS = (
     "SystemVerification",
     "Swap",
@@ -58,24 +66,21 @@ IGNORED_CHECKS = (
     "Mem",
     "FileContent--proc-sys-net-bridge-bridge-nf-call-iptables",
 )
-# kubeadm knows CoreDNS's configuration only up to the version of CoreDNS that it would install
-# itself.
+# Preflight checks that fail for a CoreDNS version newer than the one kubeadm would install.
 _DNS_CHECKS = ("CoreDNSUnsupportedPlugins", "CoreDNSMigration")
 
-# At its start, the controller manager requests a token for each of its controllers: more than 100
-# requests. With the default burst of 30 and 20 requests a second, the first controller works after
-# 5.5 s. The rate stays at its default.
+# Raise the burst to speed up the controller manager's start, when it sends over 100 requests for
+# its controllers' tokens. With the defaults (burst 30, 20 a second), that takes 5.5 s.
 _CONTROLLER_MANAGER = {"kube-api-burst": "200"}
-# A candidate that finds the API not ready tries again after 2 to 4.4 s (default: 2 s, jitter 1.2).
-# A single control plane has no competitors, so a long period would only delay its first start. With
-# several control planes the default stays, because drills are there to show how long a failover
-# takes.
+# Retry leader election quickly if there is only one control plane: the default (2 to 4.4 s with
+# jitter) would only delay its first start. Several control planes keep the default, so that
+# measured failover times are realistic.
 _SINGLE_ELECTION = {"leader-elect-retry-period": "500ms"}
 
-# Kubernetes' default for memory, on nodes that have a size. Others must not evict when the host's
-# memory runs out.
+# Kubernetes' default eviction threshold for memory. Only nodes with a memory limit get it; the
+# others see the host's memory, and must not evict pods when the host runs low.
 _EVICTIONS = {"eviction-hard": "memory.available<100Mi"}
-# kubeadm keeps the pods of CoreDNS apart only by nodes.
+# Spreads CoreDNS over zones. kubeadm itself only spreads it over nodes.
 _DNS_OVER_ZONES = {
     "maxSkew": 1,
     "topologyKey": ZONE,
@@ -83,10 +88,10 @@ _DNS_OVER_ZONES = {
     "labelSelector": {"matchLabels": {"k8s-app": "kube-dns"}},
 }
 
-# Directory of the serving certificates of the controller manager and the scheduler, if the node has
-# them (images/files, kubedrill-serving-certificates). Without them, each component would sign its
-# own at each start.
-_SERVING = "/etc/kubernetes/serving"
+# Directory with pre-generated serving certificates for the controller manager and the scheduler
+# (see kubedrill-serving-certificates in images/files). If it is empty, each component generates a
+# self-signed certificate at every start.
+_SERVING_CERTIFICATES = "/etc/kubernetes/serving"
 
 
 @dataclass(frozen=True)
@@ -103,6 +108,8 @@ class NodeFacts:
     """Facts about the nodes on which kubeadm's configuration depends.
 
     Args:
+        cgroup: the cgroup version, 1 or 2.
+        pull: whether kubeadm may pull missing images.
         etcd_tag: tag of etcd's image; None for kubeadm's own.
         dns_tag: tag of CoreDNS's image; None for kubeadm's own.
         slow: how many times slower than real hardware the nodes are.
@@ -117,7 +124,7 @@ class NodeFacts:
     slow: float = 1.0
     can_lower_oom_score: bool = True
 
-    # Name of earlier releases.
+    # Alias under the name that earlier releases used. `old_parameters` does the same for keywords.
     shields = OldName("can_lower_oom_score")
 
 
@@ -143,7 +150,7 @@ def init_config(
     """Return the configuration file for `kubeadm init`, or for one of its phases.
 
     Args:
-        first: the control plane on which kubeadm runs, and whose API server kubeadm asks.
+        first: the key of the control plane on which the command runs.
     """
     init = {
         "apiVersion": API,
@@ -216,7 +223,8 @@ def discovery_file(ca: str, endpoint: str, token: str = "") -> str:
 def phase_config(configuration: str, node: str, address: str) -> str:
     """Return the file for `kubeadm init phase` on a control plane of an existing cluster.
 
-    Without an InitConfiguration, kubeadm would use the address that has the default route.
+    `configuration` is the cluster's ClusterConfiguration as YAML. An InitConfiguration is added,
+    because kubeadm would otherwise advertise the address that has the default route.
     """
     init = {
         "apiVersion": API,
@@ -235,9 +243,8 @@ def upgrade_config(
     """Return the configuration file for `kubeadm upgrade plan`, `apply` and `node`.
 
     Args:
-        has_own_dns: whether CoreDNS is not the one that kubeadm would install. Then its phase is
-            skipped: it has nothing to change, and would fail at a version that kubeadm does not
-            know.
+        has_own_dns: whether the cluster sets its own CoreDNS version. kubeadm's CoreDNS phase is
+            then skipped: it has nothing to change, and would fail on an unknown version.
         has_patches: whether a worker has patches. Control planes always have some.
     """
     checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if has_own_dns else ())]
@@ -262,10 +269,14 @@ def has_own_dns(configuration: str) -> bool:
 
 
 def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
-    """Return kubeadm's patches: {file name: content}.
+    """Return the kubeadm patches for CoreDNS and the static pods: {file name: content}.
 
-    CoreDNS's readiness is probed every second instead of every ten, so that the cluster sees at
-    once when CoreDNS is available. Slow nodes get no more probes than they can answer.
+    The patches mainly adjust probes. On real hardware, CoreDNS's readiness is probed every second
+    instead of every ten, so that `up` ends sooner.
+
+    Args:
+        slow: how many times slower than real hardware the nodes are.
+        zones: whether to spread CoreDNS over zones.
     """
     container = {"name": "coredns", **slow_nodes.coredns(slow)}
     pod: dict[str, object] = {"containers": [container]}
@@ -277,11 +288,11 @@ def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
 
 
 def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str]:
-    """Return kubeadm's patches for the control plane with an IPv4 address.
+    """Return all kubeadm patches for the control plane whose IPv4 address is `address`.
 
-    With IPv6 alone, the API server must advertise an address that pods reach. kubeadm's own setting
-    would move etcd there, too. etcd and the load balancer stay on IPv4 instead, which no pod
-    notices.
+    In an IPv6-only cluster, the API server must advertise its IPv6 address, so that pods can reach
+    it. This is done by a patch, because kubeadm's advertiseAddress would move etcd to IPv6, too.
+    etcd and the load balancer stay on IPv4, which pods never see.
     """
     common = patches(slow, zones=spec.has_several_zones())
     if spec.ip_family != "ipv6":
@@ -303,9 +314,13 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
     election = _SINGLE_ELECTION if spec.control_planes == 1 and machine.slow == 1 else {}
     election = {**election, **slow_nodes.elections(machine.slow, spec.control_planes)}
     server_flags = {**slow_nodes.apiserver(machine.slow), **_users_flags(spec, "apiserver")}
-    scheduler_flags = {"cert-dir": _SERVING, **election, **_users_flags(spec, "scheduler")}
+    scheduler_flags = {
+        "cert-dir": _SERVING_CERTIFICATES,
+        **election,
+        **_users_flags(spec, "scheduler"),
+    }
     manager_flags = {
-        "cert-dir": _SERVING,
+        "cert-dir": _SERVING_CERTIFICATES,
         **_CONTROLLER_MANAGER,
         **election,
         **slow_nodes.grace(machine.slow),
@@ -314,8 +329,8 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
     serving = [
         {
             "name": "serving",
-            "hostPath": _SERVING,
-            "mountPath": _SERVING,
+            "hostPath": _SERVING_CERTIFICATES,
+            "mountPath": _SERVING_CERTIFICATES,
             "pathType": "DirectoryOrCreate",
         }
     ]
@@ -330,8 +345,8 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
         "kind": "ClusterConfiguration",
         "clusterName": spec.name,
         "kubernetesVersion": spec.version(),
-        # kubeadm creates 16 keys on the first control plane. With these keys `kubeadm init` took
-        # 7.3 s, and with RSA-2048, kubeadm's default, 8.6 s.
+        # ECDSA keys are faster to generate. `kubeadm init` creates 16 keys, and took 7.3 s instead
+        # of 8.6 s with the default, RSA-2048.
         "encryptionAlgorithm": "ECDSA-P256",
         "controlPlaneEndpoint": f"{addresses.endpoint(spec)}:{API_PORT}",
         "networking": {
@@ -362,7 +377,7 @@ def _list_certificate_names(spec: ClusterSpec, addresses: Addresses) -> list[str
     names = [addresses.node(key) for key in spec.node_keys() if key.startswith("control-plane")]
     if spec.ip_family != "ipv4":
         names += [ipv6.address(address) for address in names]
-    if spec.control_planes > 1:  # a script of `--endpoint` may verify the certificate
+    if spec.control_planes > 1:  # the option `--endpoint` may put the API on a floating IP
         names.append(addresses.floating)
     return sorted({"localhost", "127.0.0.1", addresses.endpoint(spec), *names})
 
@@ -404,7 +419,8 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         # Pods may be unable to reach the node's own nameserver. The node's entrypoint writes this
         # file for them.
         "resolvConf": "/etc/kubedrill/resolv.conf",
-        # The disk is the host's, so the node must not clean up when others fill it.
+        # Turn off disk eviction and image garbage collection: the disk is the host's, and other
+        # programs may fill it.
         "evictionHard": {
             "imagefs.available": "0%",
             "nodefs.available": "0%",
@@ -422,7 +438,10 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
 
 
 def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
-    """Return the extra arguments of a component that takes them as fields of its file."""
+    """Return the user's fields for the KubeletConfiguration or KubeProxyConfiguration.
+
+    They are stored in `extra_args` as YAML text, and are parsed here.
+    """
     fields = {}
     for name, value in spec.extra_args.get(component, {}).items():
         fields[name] = yaml.safe_load(value) if isinstance(value, str) else value
@@ -430,10 +449,10 @@ def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
 
 
 def _choose_oom_score(machine: NodeFacts) -> dict[str, Any]:
-    """Return the OOM score to set if the kernel refuses any that is better than 0.
+    """Return `oomScoreAdj: 0` if the nodes may not lower OOM scores; otherwise nothing.
 
-    Otherwise the kubelet and kube-proxy would lose 0.2 s at each start: they try twice, 100 ms
-    apart (pkg/util/oom/oom_linux.go).
+    Without it, the kubelet and kube-proxy lose 0.2 s at each start on two failed attempts
+    (pkg/util/oom/oom_linux.go).
     """
     return {} if machine.can_lower_oom_score else {"oomScoreAdj": 0}
 
@@ -478,13 +497,15 @@ def _choose_kubelet_flags(
     address = addresses.node(key)
     evictions = _EVICTIONS if settings.memory else {}
     kubelet_flags = {
+        # `in_families` picks the IPv4 address, the IPv6 address or both, as the cluster requires.
         "node-ip": ",".join(spec.in_families(address, ipv6.address(address))),
         **evictions,
         **slow_nodes.kubelet_flags(machine.slow),
         **spec.extra_args.get("kubelet", {}),
     }
     for flag, threshold in evictions.items():
-        # A user's threshold for the disk must not end the one for memory.
+        # If the user has set --eviction-hard without a memory threshold, append the default
+        # threshold. An empty flag, which turns eviction off, stays empty.
         if "memory.available" not in str(kubelet_flags[flag]) and kubelet_flags[flag]:
             kubelet_flags[flag] = ",".join([*as_list(kubelet_flags[flag]), threshold])
     if settings.labels:
@@ -499,6 +520,7 @@ def list_taints(spec: ClusterSpec, key: str) -> list[str]:
     is_tainted = key.startswith("control-plane") and spec.workers > 0
     default_taints = [CONTROL_PLANE_TAINT] if is_tainted else []
     taints = unique_taints([*default_taints, *spec.settings(key).taints])
+    # As with kubectl, a trailing "-" is the user's way to remove a taint.
     return [text for text in taints if not text.endswith("-")]
 
 
@@ -511,9 +533,9 @@ def _parse_taint(text: str) -> dict[str, str]:
 
 
 def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
-    """Return the extra arguments of a component.
+    """Return the user's flags for a component, with the cluster-wide feature gates merged in.
 
-    Its own feature gates come after the cluster's, and so win.
+    The component's own feature gates come last, so they override the cluster's.
     """
     own_flags = spec.extra_args.get(component, {})
     flags = {**_feature_gates_flag(spec), **own_flags}
@@ -535,6 +557,6 @@ def without_none(values: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in values.items() if value is not None}
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 Machine = NodeFacts
 own_dns = has_own_dns

@@ -1,4 +1,14 @@
-"""Image, disks and files of each node, as the spec asks for."""
+"""Describe the nodes that `invoke up` creates: their images, resources and configuration files.
+
+`of_containers`, `of_vms` and `of_pods` select the images for each kind of node. `node_spec`
+combines them with the user's settings into a `NodeSpec`, from which a provider (Docker, Vagrant or
+another Kubernetes cluster) creates one node. The other functions generate files for a new node, or
+check it.
+
+An "image store" is a volume or disk with the binaries and container images of one Kubernetes
+version, which nodes mount. `built` describes the node image and the store that have been built. A
+node's `key` is its name without the cluster's prefix, such as 'worker-1'.
+"""
 
 from __future__ import annotations
 
@@ -28,11 +38,12 @@ from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.terminal.console import Reporter
 
+# The key of the node that runs HAProxy.
 BALANCER = "load-balancer"
 PROXY_PATH = "/etc/systemd/system/containerd.service.d/proxy.conf"
 SERVICES_PATH = "/etc/systemd/system/kubelet.service.d/10-services.conf"
-# Keeps a node from writing the CNI configuration of kubedrill's flannel. It would replace that of a
-# user's flannel.
+# Disables the systemd units that write flannel's CNI configuration, for clusters with another
+# network plugin. They would overwrite the configuration of a flannel that the user installs.
 NO_CNI = "systemctl --quiet disable --now kubedrill-cni.path kubedrill-cni-first.path"
 _CHAINS = ("OUTPUT", "FORWARD")
 # Number of the capability CAP_SYS_RESOURCE.
@@ -41,7 +52,17 @@ _SYS_RESOURCE = 24
 
 @dataclass(frozen=True)
 class NodeImages:
-    """Images from which nodes are created, their source, and facts about the machine."""
+    """The images from which a cluster's nodes are created, and facts about their host.
+
+    Args:
+        image: the node image: a container image, or the file of a Vagrant box.
+        stores: {Kubernetes version: volume or disk of its image store}.
+        machine: facts for kubeadm's configuration, such as the cgroup version.
+        source: where the binaries come from; 'modules' if they were compiled from Go modules.
+        proxy: Docker's HTTP proxy settings.
+        parts: the version and origin of each component in the nodes.
+        kubelets: the kubelets of workers that have their own version, by node key.
+    """
 
     image: str
     stores: Mapping[str, str]
@@ -49,10 +70,8 @@ class NodeImages:
     machine: kubeadm_config.NodeFacts
     nameservers: tuple[str, ...]
     source: str = "modules"
-    # The proxy of Docker (host/proxy.py).
     proxy: Mapping[str, str] = field(default_factory=dict)
     parts: Parts = ()
-    # The kubelets of workers that have their own version, by node key.
     kubelets: Mapping[str, Bundle] = field(default_factory=dict)
     # None unless the nodes are containers.
     built: Built | None = field(default=None, compare=False)
@@ -63,6 +82,7 @@ def role_of(key: str) -> Role:
     return next(role for role in ROLES if key == role or key.rpartition("-")[0] == role)
 
 
+# `old_parameters` keeps the keyword names of earlier releases working.
 @old_parameters(made="images")
 def node_spec(
     spec: ClusterSpec,
@@ -71,11 +91,16 @@ def node_spec(
     images: NodeImages,
     api_port: int | None,
 ) -> NodeSpec:
-    """Return the description of one node, from which a provider creates it."""
+    """Return the description of one node, from which a provider creates it.
+
+    Args:
+        api_port: the host port on which to publish the API; None to publish none.
+    """
     settings = spec.settings(key)
     publish: dict[tuple[int, str], int] = {
         (port.node_port, port.protocol): port.host_port for port in settings.ports
     }
+    # VMs need a size. For other nodes, 0 means no limit.
     memory, cpus = spec.vm.size(key) if spec.kind.virtual else (0, 0)
     api_node = BALANCER if spec.control_planes > 1 else "control-plane-1"
     if key == api_node and api_port is not None:
@@ -115,7 +140,7 @@ def containerd_proxy(
     """Return the systemd settings that make containerd pull images through this host's HTTP proxy.
 
     Args:
-        docker: the proxy of Docker, which counts if this process's environment names none.
+        docker: Docker's proxy settings, the fallback if the environment sets no proxy.
 
     Returns:
         The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback
@@ -135,18 +160,18 @@ def containerd_proxy(
 
 
 def closed_services(spec: ClusterSpec) -> File:
-    """Return a drop-in for the kubelet's unit that makes a node refuse unknown Service addresses.
+    """Return a systemd drop-in for the kubelet that rejects traffic to unknown Service IPs.
 
-    Until kube-proxy knows a Service, its address belongs to the network around the nodes, where a
-    proxy or another machine may answer. The API server would keep such a connection, and never
-    reach metrics-server or a webhook.
+    Until kube-proxy has rules for a Service, packets to its IP leave the node, and a proxy or
+    another machine may accept the connection. The API server would keep using that connection, and
+    never reach metrics-server or a webhook.
     """
     families = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
     commands = []
     for iptables, subnet in families:
         for chain in _CHAINS:
-            # Packets that kube-proxy has sent on have another address here. IPVS takes them from
-            # lo.
+            # Packets for known Services do not match: kube-proxy has already rewritten their
+            # destination or, in IPVS mode, they go through lo.
             rule = f"{chain} -d {subnet} ! -o lo -j REJECT"
             commands.append(f"{iptables} -w -C {rule} || {iptables} -w -I {rule}")
     script = "; ".join(commands)
@@ -154,10 +179,7 @@ def closed_services(spec: ClusterSpec) -> File:
 
 
 def require_ipv6(node: Node) -> None:
-    """Raise if a new node lacks what pods and Services need for IPv6.
-
-    kube-proxy would not report that.
-    """
+    """Raise if a new node has no IPv6 address or no IPv6 NAT. kube-proxy would fail silently."""
     scripts_by_problem = {
         "it got no IPv6 address": f"ip -6 address show | grep -F {ipv6.address(node.address)}",
         "the kernel lacks NAT for IPv6": (
@@ -204,10 +226,11 @@ def of_containers(
 
 @old_parameters(made="images")
 def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
-    """Return the images with the store of a Kubernetes version, if existing nodes have that store.
+    """Return `images` with the image store of `version`, if the existing nodes have one.
 
     Args:
-        stores: those of existing nodes. After an upgrade, none of them has the cluster's version.
+        stores: the stores of the existing nodes, by version. After an upgrade they lack the
+            cluster's current version, and `images` is returned unchanged.
     """
     return replace(images, stores={version: stores[version]}) if version in stores else images
 
@@ -222,9 +245,11 @@ def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto"
 
     is_virtualbox = driver == "virtualbox"
     kind: vagrant_box.Kind = "virtualbox" if is_virtualbox else "libvirt"
+    # The release of the Linux distribution on which the box is based.
     suite = rootfs.choose(extra=lambda base: vagrant_box.packages(base, platform.machine()))
     box = vagrant_box.ensure(suite, components.go_version(), console.say, kind)
     store = built.store
+    # libvirt must rescan its storage pool to see a new disk.
     refresh = (lambda: None) if is_virtualbox else Virsh().refresh
     disk = store_disk.ensure(store, docker.volume_folder, refresh, console.say, is_virtualbox)
     if is_virtualbox:
@@ -234,7 +259,7 @@ def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto"
         stores={store.kubernetes: str(disk)},
         flannel_image=store.flannel_image,
         # The box has its own kernel, with cgroup v2.
-        machine=kubeadm_config.NodeFacts(2, store.etcd_tag, store.dns_tag),
+        machine=kubeadm_config.NodeFacts(cgroup=2, etcd_tag=store.etcd_tag, dns_tag=store.dns_tag),
         nameservers=tuple(facts.upstream_nameservers()),
         source=built.source,
         parts=sources.in_box(store.parts, suite),
@@ -252,12 +277,15 @@ def of_pods(built: Built, image: str) -> NodeImages:
         from kubedrill.images.nodes import pod_image
 
         image = pod_image.name(built.node_image, built.store.volume, components.go_version())
-    images = of_containers(built, ())
+    images = of_containers(built, missing=())
     return replace(images, image=image, stores={built.store.kubernetes: "in the image"})
 
 
 def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm_config.NodeFacts:
-    """Add to the facts about nodes that are pods the cgroups and capabilities of their host."""
+    """Update `machine` with the cgroup version and capabilities that a running node reports.
+
+    This is for nodes that are pods, whose host cannot be inspected in advance.
+    """
     script = (
         "stat --file-system --format=%T /sys/fs/cgroup; "
         "awk '/^CapBnd/ { print $2 }' /proc/self/status"
@@ -270,10 +298,10 @@ def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm
     )
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 Made = NodeImages
 
-# A released name that has moved to another module.
+# Keep `for_more_nodes` importable from this module, where earlier releases defined it.
 _MOVED = {"for_more_nodes": "kubedrill._compat.images"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)

@@ -1,7 +1,11 @@
-"""Settings of Kubernetes for nodes that are slower than real hardware. Pure.
+"""Timeouts and flags that keep Kubernetes working on nodes that are slower than real hardware.
 
-The usual time limits would end components that only need more time. `slow` tells how many times
-slower nodes are. If it is 1, the defaults stay, except for readiness probes.
+Emulated VMs can be over 20 times slower, and Kubernetes' default timeouts would kill components
+that only need more time. These functions return the overrides that kubedrill merges into kubeadm's
+configuration. Each is named after the component or setting that it configures.
+
+`slow` is the measured slowdown factor. At 1 (real hardware) the defaults stay, except for the
+periods of readiness probes.
 """
 
 from __future__ import annotations
@@ -34,9 +38,9 @@ def kubeadm_timeouts(slow: float) -> dict[str, str]:
 
 
 def of_timeout(api_call: str) -> float:
-    """Return the `slow` that led to kubeadm's timeout `kubernetesAPICall`, such as '1020s'.
+    """Return the `slow` that led to a `kubernetesAPICall` timeout, such as 17 for '1020s'.
 
-    25 means 25 or more.
+    This reverses `kubeadm_timeouts`. Because of the cap there, a result of 25 means 25 or more.
     """
     return round(float(api_call.removesuffix("s")) / _API_CALL, 1)
 
@@ -49,12 +53,12 @@ def etcd(slow: float, members: int) -> dict[str, str]:
     """
     if slow == 1:
         return {}
-    # etcd warns of everything that takes longer than 100 ms, twice. On slow nodes that is
-    # everything: 2,600 lines in ten minutes. The flags for a longer limit have other names in etcd
-    # 3.5 than in 3.6.
+    # Hide warnings: etcd logs two for each operation over 100 ms, which made 2,600 lines in ten
+    # minutes. Raising that threshold would need different flags for etcd 3.5 and 3.6.
     quiet_flags = {"log-level": "error"}
     if members == 1:
         return quiet_flags
+    # Scale etcd's defaults: a heartbeat of 100 ms, and an election timeout of ten heartbeats.
     heartbeat = min(1000, round(100 * slow))
     return {
         **quiet_flags,
@@ -71,6 +75,7 @@ def apiserver(slow: float) -> dict[str, str]:
     """
     if slow == 1:
         return {}
+    # The default of both timeouts is 2 s.
     seconds = f"{min(30, math.ceil(2 * slow))}s"
     return {
         "etcd-healthcheck-timeout": seconds,
@@ -82,15 +87,15 @@ def apiserver(slow: float) -> dict[str, str]:
 def elections(slow: float, control_planes: int) -> dict[str, str]:
     """Return the leader election flags of the controller manager and the scheduler.
 
-    A single control plane has no competitors, so it needs no election. With one, a lease that is
-    not renewed in time would end the process, and the next process would have to wait until the
-    lease expires.
+    With a single control plane, election is turned off: there is no competitor, and a late renewal
+    would make the process exit and its successor wait for the Lease to expire. With several, the
+    default durations are stretched.
     """
     if slow == 1:
         return {}
     if control_planes == 1:
         return {"leader-elect": "false"}
-    factor = speed.patience(slow)
+    factor = speed.patience(slow)  # `slow`, but at most 6
     return {
         "leader-elect-lease-duration": f"{round(15 * factor)}s",
         "leader-elect-renew-deadline": f"{round(10 * factor)}s",
@@ -107,30 +112,27 @@ def grace(slow: float) -> dict[str, str]:
 
 
 def kubelet(slow: float) -> dict[str, Any]:
-    """Return fields of the kubelet's configuration.
+    """Return fields for the KubeletConfiguration.
 
-    Heartbeats keep their interval: a drill or a user may set a short grace period.
+    The interval of heartbeats is left alone, because a failure test or the user may have set a
+    short node grace period.
     """
     if slow == 1:
         return {}
     return {
         "runtimeRequestTimeout": "15m0s",
-        # Nothing is evicted here, so nobody needs the disk usage of each container every ten
-        # seconds.
+        # Skip measuring each container's disk usage every ten seconds. Disk eviction is off anyway.
         "localStorageCapacityIsolation": False,
         "nodeStatusUpdateFrequency": "30s",
         "volumeStatsAggPeriod": "10m0s",
-        # The controller manager ends if the API is not ready within 10 s, which happens several
-        # times. When the API is ready at last, the controller manager should not have to wait long
-        # for its next start.
+        # Cap the restart back-off. The controller manager exits whenever the API is not ready
+        # within 10 s, which happens several times, and it should start soon once the API is ready.
         "crashLoopBackOff": {"maxContainerRestartPeriod": "20s"},
     }
 
 
 def kubelet_gates(slow: float, kubernetes: str) -> dict[str, bool]:
-    """Return the feature gates without which a kubelet refuses the fields of `kubelet`.
-
-    Kubernetes 1.35 needs none.
+    """Return the feature gate that the `crashLoopBackOff` field above needs before Kubernetes 1.35.
 
     https://kubernetes.io/docs/reference/command-line-tools-reference/feature-gates/
     """
@@ -144,13 +146,13 @@ def kubelet_flags(slow: float) -> dict[str, str]:
 
 
 def patches(slow: float) -> dict[str, dict[str, Any]]:
-    """Return kubeadm's patches of static pods: {target: patch}.
+    """Return kubeadm patches for the static pods: {component: strategic merge patch}.
 
-    kubeadm lets the kubelet ask three components each second whether they are ready. No traffic
-    depends on the answer, and the questions take a sixth of the processor time of an idle cluster.
-    A start is seen at once all the same, since the kubelet also asks whenever a container starts.
-    On slow nodes the patches also keep the kubelet from killing components that only need more
-    time.
+    On real hardware, readiness is probed every 10 s instead of every second. No traffic depends on
+    these probes, and they took a sixth of an idle cluster's CPU time. Startup is not delayed, since
+    the kubelet also probes whenever a container starts.
+
+    On slow nodes, the probes are made so tolerant that the kubelet does not kill slow components.
     """
     if slow == 1:
         rare_probe = {"readinessProbe": {"periodSeconds": 10}}
@@ -174,16 +176,16 @@ def patches(slow: float) -> dict[str, dict[str, Any]]:
         if name == "kube-apiserver":
             container |= readiness
         else:
-            # With one thread for Go code, no idle thread looks for work.
+            # With a single thread for Go code, no idle thread wastes CPU by spinning.
             env.append({"name": "GOMAXPROCS", "value": "1"})
         pod_patches[name] = {"spec": {"containers": [container]}}
     return pod_patches
 
 
 def apply(slow: float) -> list[str]:
-    """Return kubectl's arguments for `apply`. On slow nodes it skips the check of fields.
+    """Return the arguments for `kubectl apply`, which skip validation on slow nodes.
 
-    For that check, the API server would have to render the schema of all resources that it knows.
+    For validation, the API server would have to render the OpenAPI schema of all its resources.
     """
     return ["apply"] if slow == 1 else ["apply", "--validate=false"]
 

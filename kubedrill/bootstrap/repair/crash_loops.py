@@ -1,4 +1,9 @@
-"""Find control plane components that keep crashing or cannot start, and why."""
+"""Detect control plane components that crash repeatedly or cannot start, and find the reason.
+
+While `invoke up` waits for the first control plane, it calls `require_no_crash_loop` periodically.
+A mistake such as a wrong flag then fails quickly, with the component's own error message, instead
+of after a long timeout. The API may be down, so everything is read from logs on the node.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +14,16 @@ from dataclasses import dataclass
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 
-# A component that ends because another one is missing, such as an API server without etcd, takes 20
-# s for that. If a component has restarted this often while something is still awaited, the cause is
-# the component itself.
+# The number of restarts that counts as a crash loop. A component that exits only because it waits
+# for another one, such as an API server without etcd, takes 20 s per attempt. So it does not reach
+# this number during a normal start.
 TIMES = 3
-# The same on slow nodes, where a component may give up on another one several times.
+# The same limit for slow (emulated) nodes, where such harmless restarts are more frequent.
 SLOW_TIMES = 15
 _LINES = 60
-# Prints, for the kubelet and for each container of the node's own pods, a line that begins with '#'
-# and has the number of restarts, and then the end of the log. The name of a container's log file is
-# the number of the restart.
+# Prints a block for the kubelet and for each kube-system container on the node: the line "# NAME
+# RESTARTS", and then the end of the log. A container's log files are named after the restart count:
+# 0.log, 1.log, and so on.
 LOOK = [
     "sh",
     "-c",
@@ -36,7 +41,7 @@ _REASON = re.compile(
     r"^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} "
     r'|"level":"(fatal|panic)"|command failed'
 )
-# What a kubelet logs about a static pod whose container it does not even create.
+# Matches the kubelet's errors about a static pod whose container cannot even be created.
 _OBSTACLE = re.compile(
     r"hostPath type check failed: "
     r'[^"]*|(Could not process manifest file|CreateContainerConfigError).*'
@@ -51,7 +56,9 @@ class Crash:
     """A component that has restarted.
 
     Args:
-        words: the line of its log that tells why it ended, or else the last lines.
+        part: the component's name, such as 'etcd' or 'kubelet'.
+        times: the number of restarts.
+        words: the log line that tells why it exited, or else the last lines of the log.
     """
 
     part: str
@@ -89,7 +96,10 @@ def find_crashes(node: Node) -> list[Crash]:
 
 
 def find_obstacle(kubelet_log: str, node: str) -> tuple[str, str] | None:
-    """Return a static pod that the kubelet has failed to start again and again, and the reason."""
+    """Return (component, error) for a static pod that the kubelet cannot start; else None.
+
+    An error counts only if the log has it twice, since a single one may be transient.
+    """
     seen = set()
     for line in kubelet_log.splitlines():
         reason = _OBSTACLE.search(line)
@@ -133,6 +143,6 @@ def _explain_crash_loop(node: Node, crash: Crash) -> KubedrillError:
     )
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 need_none = require_no_crash_loop
 seen = find_crashes

@@ -1,4 +1,9 @@
-"""Register nodes again after `kubectl delete node`. A kubelet registers only when it starts."""
+"""Register nodes again whose Node object was removed with `kubectl delete node`.
+
+`invoke up` does this when it runs on an existing cluster. A kubelet registers its node only at its
+start, so the kubelet is restarted. The new Node object gets a new pod subnet, so the pods are
+restarted too, and a control plane needs its labels and taints again.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +21,10 @@ from kubedrill.providers.metadata import has_file
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Steps
 
-# A new Node object gets another subnet for pods. Without these files, no pod starts until flannel
-# has written them for that subnet.
+# Removes flannel's files about the old pod subnet. No pod can then start until flannel has written
+# them for the new subnet.
 FORGET_SUBNET = "rm -f /run/flannel/subnet.env /etc/cni/net.d/10-flannel.conflist"
-# The kubelet starts these pods again, with new addresses. Pods in the node's network run on.
+# Stops all pods except those with hostNetwork. The kubelet restarts them with new IPs.
 _STOP_PODS = """for pod in $(crictl pods --quiet --state ready); do
     network=$(crictl inspectp --output go-template \\
         --template '{{.status.linux.namespaces.options.network}}' $pod)
@@ -29,11 +34,10 @@ _CONTROL_PLANE_LABELS = (
     "node-role.kubernetes.io/control-plane=",
     "node.kubernetes.io/exclude-from-external-load-balancers=",
 )
-# Older versions of `kubeadm upgrade` read the runtime's socket from the Node object.
+# Before the version below, `kubeadm upgrade` reads the CRI socket from this Node annotation.
 _SOCKET = f"kubeadm.alpha.kubernetes.io/cri-socket={kubeadm_config.CRI_SOCKET}"
 _SOCKET_IN_FILE_SINCE = "1.34"
-# Seconds. A limit, not an expectation.
-_SECONDS = 300
+_TIMEOUT_SECONDS = 300
 
 
 def register_again(
@@ -43,17 +47,25 @@ def register_again(
     console: Steps,
     slow: float,
 ) -> None:
-    """Register nodes whose Node objects were deleted, and mark control planes as such again."""
-    within = speed.limit(_SECONDS, slow)
-    node_objects = _await_nodes(api, [], within)
+    """Register nodes whose Node objects were deleted, and restore control plane labels.
+
+    Args:
+        nodes: the machines that have joined the cluster.
+        slow: how many times slower than real hardware they are. It stretches the timeouts.
+    """
+    within = speed.limit(_TIMEOUT_SECONDS, slow)
+    node_objects = _await_nodes(api, names=[], within=within)  # only waits for the API
     known_names = {node.name for node in node_objects}
+    # KUBERNETES holds the roles that have a Node object: control-plane and worker.
     unknown_nodes = [
         node for node in nodes if node.role in KUBERNETES and node.name not in known_names
     ]
+    # A kubelet that has lost its kubeconfig cannot register, so a restart would not help.
     deleted_nodes = [
         node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)
     ]
-    # A control plane that registered at its boot lacks what kubeadm gave its first Node object.
+    # A control plane may have registered again by itself, at a reboot. Its new Node object also
+    # lacks kubeadm's labels and taints.
     unlabelled_names = {node.name for node in node_objects if not node.control_plane}
     control_planes = [node for node in nodes if node.role == "control-plane"]
     unmarked_nodes = [
@@ -61,6 +73,7 @@ def register_again(
     ]
     if not deleted_nodes and not unmarked_nodes:
         return
+    # Any control plane with an admin.conf can run kubectl.
     leader = next(node for node in control_planes if has_file(node, "/etc/kubernetes/admin.conf"))
 
     def kubectl(*words: str) -> None:
@@ -86,7 +99,10 @@ def _restart_kubelet_and_pods(spec: ClusterSpec, leader: Node, node: Node, withi
 
 
 def _mark_as_control_plane(spec: ClusterSpec, name: str, kubectl: Callable[..., None]) -> None:
-    """Give a control plane its taints, and then its labels, which say that this is done."""
+    """Restore a control plane's taints and labels.
+
+    The labels come last, because the next run takes them as the sign that the node is complete.
+    """
     if taints := kubeadm_config.list_taints(spec, name.removeprefix(f"{spec.name}-")):
         kubectl("taint", "--overwrite", "node", name, *taints)
     kubectl("label", "--overwrite", "node", name, *_CONTROL_PLANE_LABELS)

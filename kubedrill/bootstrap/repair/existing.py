@@ -1,4 +1,12 @@
-"""Find the nodes that have joined already, and remove what an interrupted bring-up left."""
+"""Find out what already exists of a cluster when `invoke up` starts, and clean up broken parts.
+
+There are three outcomes. Nothing exists, and `up` creates the cluster. Or an interrupted `up` left
+"remains" that never became a working cluster; they are removed, and `up` starts from scratch. Or a
+cluster exists; its joined nodes are kept, and `up` adds the missing ones.
+
+The `provider` manages the nodes (containers, VMs or pods). The cluster's settings and its
+unfinished operations are stored in the metadata of the provider's network.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +26,22 @@ from kubedrill.providers.record import Task, require_finished
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
+# Called with nodes that are about to be removed with their disks. It raises to prevent that.
 Guard = Callable[[Sequence[Node]], None]
 
 
 @dataclass(frozen=True)
 class ExistingNodes:
-    """The nodes that `up` finds of a cluster. Dictionaries have host names as keys.
+    """The result of examining a cluster's nodes. Dictionaries have host names as keys.
 
     Args:
         is_new: the cluster must be created from scratch.
         has_remains: an interrupted run left parts that never became a cluster.
-        was_cluster: users could have stored something in the cluster.
-        vanished: nodes that only their provider still knows.
+        was_cluster: the cluster worked once, so it may hold the user's data.
+        joined: nodes that are part of the cluster.
+        reset: nodes on which `kubeadm reset` has run since they joined.
+        unjoined: nodes whose join was interrupted.
+        vanished: nodes that the provider still lists, but whose VM somebody else has removed.
     """
 
     is_new: bool = True
@@ -67,6 +79,7 @@ def find_existing(
 def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNodes:
     """Return what exists of a cluster. Raise as `find_existing` does, and remove nothing."""
     network = provider.network(spec.name)
+    # Without a network, the cluster either does not exist, or only leftovers of it do.
     if network is None:
         if spec.name not in provider.clusters():
             return ExistingNodes()
@@ -91,8 +104,8 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
     if was_cluster:
         losses.require_quorum(provider, spec, joined_nodes, reset)
     elif lacks_first or any(node.role in ("control-plane", "etcd") for node in unjoined_nodes):
-        # A control plane that joined halfway may hold half of etcd's votes. While there is nothing
-        # to lose, a new start is safer.
+        # Start from scratch. A control plane that joined halfway may hold half of etcd's votes, and
+        # the cluster has no data to lose yet.
         guard(nodes)
         return ExistingNodes(has_remains=True)
 
@@ -112,6 +125,7 @@ def remove_remains(
 ) -> None:
     """Remove the nodes of an interrupted run, if they never became a cluster."""
     if existing.has_remains:
+        # With --dry-run, this ends the command and reports what it would do.
         dry_run.stop_before_change(f"remove what an interrupted run left of {name}")
         console.say(f"removing what an interrupted run left of {name}")
         provider.remove_cluster(name)
@@ -123,26 +137,28 @@ def prepare_repair(
     existing: ExistingNodes,
     console: Reporter,
 ) -> None:
-    """Clear the way for the nodes that an existing cluster lacks."""
+    """Remove half-joined and vanished nodes, so that `up` can create them again."""
     if existing.is_new:
         return
     if existing.was_cluster:
-        losses.mark_cluster(existing.joined)
+        losses.mark_cluster(existing.joined)  # so that no later `up` mistakes it for remains
     _remove_unjoined(spec, existing.unjoined, existing.joined.values(), console)
     for node in existing.vanished:
-        node.remove()  # removes what its provider still has on record
-    losses.keep_disks(provider, spec.name, console)
+        node.remove()  # the VM is gone; this deletes the provider's record of it
+    losses.keep_disks(provider, spec.name, console)  # new nodes must not reuse the old disks
 
 
 def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> None:
-    """Raise if an interrupted command must go on before `up` may repair the cluster."""
+    """Raise if an interrupted command, such as an upgrade, must be finished before `up` runs."""
     harmless_tasks: list[Task] = []
-    if joined_count == stored.spec.count_nodes():  # a new node could match neither version
+    # An unfinished upgrade matters only if nodes are missing: which version would a new one get?
+    if joined_count == stored.spec.count_nodes():
         harmless_tasks.append("upgrade")
-    # A load balancer that is only half built is no part of the settings yet.
+    # `up` can finish an interrupted add-node if the stored settings already include the new node.
+    # They do not yet while add-node is still building the load balancer.
     if stored.unfinished.get("add-node") in stored.spec.node_keys():
         harmless_tasks.append("add-node")
-    require_finished(stored.spec.name, stored.unfinished, harmless_tasks)
+    require_finished(stored.spec.name, stored.unfinished, but=harmless_tasks)
 
 
 def _require_same_settings(spec: ClusterSpec, stored_spec: ClusterSpec) -> None:
@@ -197,6 +213,8 @@ def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> 
             commands.append(
                 f"for one more, as often as needed: invoke add-node{flag} --name {stored_spec.name}"
             )
+    # ABOUT is a prefix that marks a version as approximate. Names, which begin with a letter,
+    # cannot be compared.
     version = requested_spec.wanted_kubernetes().removeprefix(versions.ABOUT)
     if version[0].isdigit() and versions.number(version) > versions.number(stored_spec.version()):
         next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
@@ -215,7 +233,8 @@ def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> 
 def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:
     """Return the nodes that are part of their cluster, by host name.
 
-    A node whose join was interrupted is not, nor is a node that was reset since.
+    A node gets the marker file JOINED at the end of its join. The load balancer never joins, and
+    always counts. Nodes that were reset afterwards are left out.
     """
     once_joined_nodes = [
         node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)
@@ -224,14 +243,14 @@ def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:
 
 
 def find_reset(nodes: Sequence[Node], joined_names: Collection[str]) -> dict[str, Node]:
-    """Return the nodes that were reset, by host name.
+    """Return the nodes on which `kubeadm reset` has run, by host name.
 
-    Those named in `joined_names` are not asked.
+    The nodes in `joined_names` are known to be intact, and are skipped.
     """
     other_nodes = [node for node in nodes if node.name not in joined_names]
     return {node.name: node for node in other_nodes if reset_nodes.was_reset(node)}
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 found = find_existing
 joined = find_joined

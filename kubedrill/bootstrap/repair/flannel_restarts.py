@@ -1,11 +1,11 @@
-"""Restart flannel on nodes where it has given up.
+"""Restart flannel's pod on nodes where it is stuck, while `invoke up` waits for the cluster.
 
-In its last step, flannel tells the API that its node has a pod network. If that single request
-fails, as it may while an API server restarts, flannel neither repeats it nor ends, and the node
-stays without a network.
+There are two known causes. First, flannel reports its node's pod network to the API with a single
+request. If that request fails, for example while an API server restarts, flannel neither retries
+nor exits, and the node stays marked as having no network.
 
-A pod of flannel may also stay unready on a node that has its network, for example after the node
-was not Ready for a moment: https://github.com/kubernetes/kubernetes/issues/120256
+Second, flannel's pod may stay unready although the network works, for example after the node was
+briefly NotReady: https://github.com/kubernetes/kubernetes/issues/120256
 """
 
 from __future__ import annotations
@@ -20,15 +20,21 @@ from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import Node
 
 # Seconds after which flannel counts as stuck. It usually needs 2.
-_STUCK = 30
+_STUCK_SECONDS = 30
 
 
 @dataclass
 class FlannelRestarts:
-    """Restarts flannel's pod on each Ready node that lacks a working flannel for too long."""
+    """Restarts flannel's pod on each Ready node that lacks a working flannel for too long.
+
+    Args:
+        leader: a control plane on which kubectl runs.
+        patience: factor for the allowed time, for slow nodes.
+    """
 
     leader: Node
     patience: float = 1
+    # {node name: monotonic time from which its flannel counts as not working}
     _stuck_since: dict[str, float] = field(default_factory=dict)
 
     def restart_where_stuck(
@@ -39,21 +45,22 @@ class FlannelRestarts:
         Called with each new state of the nodes and of flannel's pods.
         """
         now = time.monotonic()
-        allowed_seconds = _STUCK * self.patience
+        allowed_seconds = _STUCK_SECONDS * self.patience
         nodes_with_unready_pod = {pod.node for pod in pods if not pod.ready}
         for node in nodes:
+            # `routed` means that the Node reports its pod network as set up.
             has_flannel = node.routed and node.name not in nodes_with_unready_pod
             if has_flannel or not node.ready:
                 self._stuck_since.pop(node.name, None)
                 continue
             stuck_since = self._stuck_since.setdefault(node.name, now)
             if now - stuck_since > allowed_seconds:
-                # The new pod may meet the same busy API server. It gets twice the time, and is then
-                # restarted, too.
+                # Move the start time into the future, so that the new pod gets twice as long before
+                # the next restart. The API server may still be busy.
                 self._stuck_since[node.name] = now + allowed_seconds
                 kubectl = ["kubectl", "--namespace", FLANNEL_NAMESPACE]
                 on_node = f"--field-selector=spec.nodeName={node.name}"
                 self.leader.run([*kubectl, "delete", "pod", "--wait=false", on_node])
 
-    # Name of earlier releases.
+    # Alias under the name that earlier releases used.
     look = OldName("restart_where_stuck")

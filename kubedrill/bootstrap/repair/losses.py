@@ -1,4 +1,14 @@
-"""Decide whether a cluster that lost nodes can be repaired, and clear the way for new nodes."""
+"""Decide whether `invoke up` can repair a cluster that has lost nodes, and prepare the repair.
+
+A node is "lost" if its container or VM was removed. `up` replaces it, provided that a control plane
+and a quorum of etcd are left. The rule throughout is never to delete anything that may hold the
+user's data.
+
+The `provider` manages the nodes. Some providers keep the disk of a lost node (`DiskKeeper`), or
+store checkpoints, which are saved copies of a whole cluster (`CheckpointStore`). `joined` maps host
+names to the nodes that are still part of the cluster. A `leader` is any control plane on which
+kubectl can run.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +27,22 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
 # Seconds for members of etcd to elect a leader after their start.
-_QUORUM = 30
+_QUORUM_SECONDS = 30
 
 
 def was_cluster(
     provider: Provider, spec: ClusterSpec, nodes: Sequence[Node], joined: Mapping[str, Node]
 ) -> bool:
-    """Return whether there was once a cluster in which users could have stored something.
+    """Return whether the cluster ever worked, so that it may hold the user's data.
 
-    `up` may remove nodes only if there never was one.
+    `up` may delete the nodes and start from scratch only if it never did.
     """
     network = provider.network(spec.name)
+    # A successful `up` leaves a mark on the control planes and in the network's metadata.
     if was_ready(list(joined.values())) or (network and WAS_READY in network.metadata):
         return True
-    # Nodes join the first control plane, which `up` creates before all others. So if it is missing,
-    # it was lost.
+    # If other nodes have joined but the first control plane is missing, it was lost: `up` creates
+    # it before all others, and they could not have joined without it.
     first_name = kubeadm_config.node_name(spec, "control-plane-1")
     has_first = any(node.name == first_name for node in nodes)
     if not has_first and any(node.role in KUBERNETES for node in joined.values()):
@@ -40,15 +51,12 @@ def was_cluster(
 
 
 def was_ready(nodes: Sequence[Node]) -> bool:
-    """Return whether one of these nodes has the mark that its cluster was ready once."""
+    """Return whether a control plane has the marker file READY, left by a successful `up`."""
     return any(has_file(node, READY) for node in nodes if node.role == "control-plane")
 
 
 def mark_cluster(joined: Mapping[str, Node]) -> None:
-    """Mark on every control plane that the cluster was ready once.
-
-    A single marked one might be lost.
-    """
+    """Write the marker file READY to every control plane, since any one of them may be lost."""
     for node in joined.values():
         if node.role == "control-plane" and not has_file(node, READY):
             with contextlib.suppress(NotFound):  # no files can be written to a VM that is off
@@ -75,9 +83,12 @@ def require_quorum(
 ) -> None:
     """Raise if a cluster cannot replace the nodes that it lost, and join those that were reset.
 
+    Args:
+        reset: names of the nodes on which `kubeadm reset` has run.
+
     Raises:
-        KubedrillError: no majority of etcd's members is left, or no control plane, which has the
-            keys of all CAs.
+        KubedrillError: etcd has lost its quorum, or no control plane is left. Only control planes
+            have the keys of the cluster's CAs.
     """
     control_plane_keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
     member_keys = spec.etcd_keys() or control_plane_keys
@@ -87,8 +98,9 @@ def require_quorum(
     )
     if joined_control_planes and len(joined_members) > len(member_keys) // 2:
         return
-    # If `add-node` was interrupted, one of them may never have become a member. Only etcd knows.
-    # And `kubeadm reset` removes a node's member, if it can.
+    # etcd may have fewer members than the settings say, and so still have a quorum: an interrupted
+    # `add-node` may never have added its member, and `kubeadm reset` removes the node's member if
+    # it can. If the survivors could be a quorum of the smallest possible size, ask etcd.
     smallest_size = max(1, len(member_keys) - 1 - len(set(missing_members) & set(reset)))
     if (
         joined_control_planes
@@ -96,6 +108,7 @@ def require_quorum(
         and _have_quorum([joined[name] for name in joined_members])
     ):
         return
+    # The cluster cannot be repaired. Explain what is left, and what the user can do.
     reason = "etcd has lost its quorum" if joined_control_planes else "no control plane is left"
     lost_nodes = sorted({*missing_members, *missing_control_planes})
     reset_notes = [f"{name} was reset by `kubeadm reset`" for name in lost_nodes if name in reset]
@@ -170,10 +183,11 @@ def keep_disks(provider: Provider, name: str, console: Reporter) -> None:
 def forget_node(leader: Node, name: str) -> None:
     """Delete the Node object of a lost node and its system pods, if the node was registered.
 
-    A new node of the same name would inherit these pods. They would count as ready before they run,
-    and the controller of DaemonSets does not count again for a new node that has its pod already.
-    Users' pods are left to Kubernetes.
+    Otherwise the replacement, which has the same name, would inherit the old pods. They would
+    appear ready before they run, and the DaemonSet controller would not update its counts. The
+    user's pods are left to Kubernetes.
     """
+    # kubectl prints nothing if there was no such Node.
     if not leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60).stdout:
         return
     delete_pods(leader, name)
@@ -195,14 +209,12 @@ def _suggest_restore(provider: Provider, name: str) -> list[str]:
     checkpoints = list_checkpoints(provider, name)
     if not checkpoints:
         return []
-    return [f"restore a checkpoint: invoke restore {checkpoints[-1]} --name {name}"]
+    newest_checkpoint = checkpoints[-1]
+    return [f"restore a checkpoint: invoke restore {newest_checkpoint} --name {name}"]
 
 
 def _have_quorum(members: Sequence[Node]) -> bool:
-    """Return whether these members of etcd are a majority.
-
-    Stopped ones are started, because only etcd knows.
-    """
+    """Ask etcd whether these members form a quorum. Stopped or paused nodes are started first."""
     for node in members:
         if (state := node.state()) != "running":
             dry_run.stop_before_change(f"start {node.name}, and go on if etcd has its quorum then")
@@ -215,7 +227,7 @@ def _have_quorum(members: Sequence[Node]) -> bool:
         until(
             lambda: members[0].run(["sh", "-c", health], check=False, show=False, timeout=30),
             lambda result: (result.status == 0, result.output[-200:]),
-            within=_QUORUM,
+            within=_QUORUM_SECONDS,
             every=1,
             what="etcd's quorum",
         )
@@ -241,7 +253,7 @@ def _read_state(node: Node) -> str:
         return "gone"
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 checkpoints = list_checkpoints
 remains = list_remains
 require_majority = require_quorum

@@ -1,7 +1,8 @@
-"""Find the nodes on which `kubeadm reset` ran, and prepare them to join again.
+"""Detect nodes on which the user has run `kubeadm reset`, so that `invoke up` joins them again.
 
-Such a node joins as it is, so it keeps its disk, and its Node object keeps labels and taints.
-Nothing here resets a node or deletes data of etcd.
+Such a node is reused, not recreated: it keeps its disk, and its Node object keeps its labels and
+taints. Nothing here resets a node or deletes etcd's data. JOINED is the marker file that kubedrill
+writes into a node at the end of its join; `kubeadm reset` leaves it in place.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import JOINED, has_file
 
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
-# `kubeadm reset` removes all of these. A node that still has one of them is only damaged.
+# `kubeadm reset` removes all of these files. A node that still has any of them was not reset.
 KUBEADM_FILES = (
     "/var/lib/kubelet/config.yaml",
     KUBELET_KUBECONFIG,
@@ -23,11 +24,11 @@ KUBEADM_FILES = (
     "/etc/kubernetes/manifests/kube-apiserver.yaml",
     "/etc/kubernetes/manifests/etcd.yaml",
 )
-_SECONDS = 120
+_COMMAND_SECONDS = 120
 
 
 def was_reset(node: Node) -> bool:
-    """Return whether a node had joined, and has none of kubeadm's files now. It need not run.
+    """Return whether a node had joined but has lost all of kubeadm's files. It may be stopped.
 
     Raises:
         NoAnswer: the node is running but does not respond.
@@ -42,7 +43,9 @@ def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
     for node in nodes:
         if node.role == "worker" or node.state() != "running":
             continue
-        result = node.run(["sh", "-c", "pgrep -x etcd || true"], show=False, timeout=_SECONDS)
+        result = node.run(
+            ["sh", "-c", "pgrep -x etcd || true"], show=False, timeout=_COMMAND_SECONDS
+        )
         if result.stdout.strip():
             raise KubedrillError(
                 f"{node.name} looks reset, but its etcd still runs; nothing was changed",
@@ -54,13 +57,16 @@ def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
 
 
 def report_not_ready(leader: Node, name: str) -> None:
-    """Tell the API that a node's kubelet is gone, if the node has a Node object.
+    """Set the Ready condition of the reset node `name` to Unknown, if it has a Node object.
 
-    The node controller notices that only after its grace period. Until then, kubeadm refuses to
-    join a node of that name, and the cluster looks healthy.
+    The node controller would do so only after its grace period. Until then, kubeadm refuses to join
+    a node of that name, and the cluster looks healthy.
+
+    Args:
+        leader: a control plane on which kubectl runs.
     """
     get = ["kubectl", "get", "node", name, "--ignore-not-found", "--output=name"]
-    if not leader.run(get, show=False, timeout=_SECONDS).stdout:
+    if not leader.run(get, show=False, timeout=_COMMAND_SECONDS).stdout:
         return
     condition = {
         "type": "Ready",
@@ -70,9 +76,9 @@ def report_not_ready(leader: Node, name: str) -> None:
     }
     patch = json.dumps({"status": {"conditions": [condition]}})
     command = ["kubectl", "patch", "node", name, "--subresource=status", "--patch", patch]
-    leader.run(command, timeout=_SECONDS)
+    leader.run(command, timeout=_COMMAND_SECONDS)
 
 
 def mark_unfinished(node: Node) -> None:
-    """Let a node count as not joined. If its join is interrupted, `up` then creates it again."""
-    node.run(["sh", "-c", f"rm -f {JOINED}"], show=False, timeout=_SECONDS)
+    """Remove the marker JOINED, so that `up` recreates the node if its new join is interrupted."""
+    node.run(["sh", "-c", f"rm -f {JOINED}"], show=False, timeout=_COMMAND_SECONDS)

@@ -1,11 +1,18 @@
-"""Steps before any node joins: start an external etcd, and prepare an existing cluster."""
+"""Steps of `invoke up` before any node joins: start an external etcd, prepare an existing cluster.
+
+`leader` is the control plane on which kubeadm and kubectl run. A node's `key` is its name without
+the cluster's prefix, such as 'etcd-1'. `context.has_joined(node)` tells whether the node was part
+of the cluster before this run, and `context.reset` names the nodes on which the user has run
+`kubeadm reset`. Each `context.step` is shown to the user as a line of progress.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
 from kubedrill.bootstrap import external_etcd, kubeadm_config
-from kubedrill.bootstrap.context import API, BringUpContext
+from kubedrill.bootstrap.context import API as _API_SECONDS
+from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.bootstrap.repair import losses, reset_nodes
 from kubedrill.bootstrap.steps.first_control_plane import FirstControlPlane
 from kubedrill.kube.components.etcd import forget_member
@@ -15,9 +22,10 @@ from kubedrill.system.wait import CheckResult
 
 
 def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], leader: Node) -> None:
-    """Start external etcd before a control plane needs it, if the spec has one.
+    """Start the external etcd of a new cluster, or replace the lost members of an existing one.
 
-    Replace lost members.
+    Args:
+        nodes: the etcd nodes by key; empty if etcd runs on the control planes.
     """
     new_keys = [key for key, node in nodes.items() if not context.has_joined(node)]
     if not nodes or (context.has_joined(leader) and not new_keys):
@@ -26,12 +34,13 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
     members = external_etcd.Members(context.spec, context.addresses, facts, nodes)
 
     def wait(read: Callable[[], Result], check: Callable[[Result], CheckResult]) -> None:
-        context.wait(read, check, within=API, every=0.3, what="etcd")
+        context.wait(read, check, within=_API_SECONDS, every=0.3, what="etcd")
 
-    if context.has_joined(leader):
+    if context.has_joined(leader):  # an existing cluster
         for key in new_keys:
             with context.step(f"{nodes[key].name}: etcd member added"):
                 if nodes[key].name in context.reset:
+                    # If the replacement is interrupted, the next `up` must recreate this node.
                     reset_nodes.mark_unfinished(nodes[key])
                 members.replace(key, wait)
         return
@@ -45,7 +54,10 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
 def prepare_for_new_nodes(
     context: BringUpContext, first_control_plane: FirstControlPlane, leader: Node
 ) -> None:
-    """Make an existing cluster forget its missing nodes, and renew the secrets for joining."""
+    """Prepare an existing cluster for the joins of the nodes that it lacks.
+
+    Remove what is left of earlier nodes with the same names, and create a new bootstrap token.
+    """
     names = {key: kubeadm_config.node_name(context.spec, key) for key in context.spec.node_keys()}
     new_nodes = {key: name for key, name in names.items() if name not in context.existing}
     if not new_nodes:
@@ -54,12 +66,13 @@ def prepare_for_new_nodes(
     with context.step(f"{', '.join(new_nodes.values())}: cleared any earlier registration"):
         for key, name in new_nodes.items():
             if key.startswith("control-plane") and context.spec.etcd == "stacked":
-                forget_member(leader, context.addresses.node(key))
+                forget_member(leader, context.addresses.node(key))  # etcdctl member remove
             if name in context.reset:
+                # Keep the Node object with its labels and taints; only its system pods go.
                 reset_nodes.report_not_ready(leader, name)
                 losses.delete_pods(leader, name)
             else:
-                losses.forget_node(leader, name)
+                losses.forget_node(leader, name)  # deletes the Node object and its system pods
     with context.step("token and certificate key renewed"):
         token = context.secrets.token
         leader.run(["kubeadm", "token", "create", token, "--ttl", kubeadm_config.TOKEN_TTL])
@@ -68,6 +81,7 @@ def prepare_for_new_nodes(
 
 
 def _upload_certificates(context: BringUpContext, leader: Node) -> None:
+    """Upload the cluster's certificates, which joining control planes download."""
     # Without a configuration, kubeadm would spend 10 s asking the internet for the newest version.
     key = leader.name.removeprefix(f"{context.spec.name}-")
     facts = context.read_node_facts()

@@ -1,4 +1,12 @@
-"""Run `kubeadm init` in parts, and apply flannel as soon as the API answers."""
+"""The step of `invoke up` that runs `kubeadm init` on the first control plane, the `leader`.
+
+To save time, `kubeadm init` runs as several commands that overlap; `init_phases` defines them. They
+run in the background, and `FirstControlPlane.begin` returns as soon as the API responds and flannel
+is applied. "Slow nodes" (emulated machines) run the phases one after another instead. The
+"controllers" are the controller manager and the scheduler.
+
+`context.wait(read, check, ...)` polls `read` until `check` returns (True, description).
+"""
 
 from __future__ import annotations
 
@@ -12,7 +20,8 @@ from typing import TypeVar
 
 from kubedrill._renamed import MovedMember, OldName, old_parameters, old_signature
 from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.context import API, BringUpContext
+from kubedrill.bootstrap.context import API as _API_SECONDS
+from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.bootstrap.repair import crash_loops
 from kubedrill.bootstrap.steps import user_settings
 from kubedrill.config.parts import VOLUMES, Parts, find
@@ -36,7 +45,10 @@ _CRASH_CHECK_SECONDS = 10
 
 @dataclass(frozen=True)
 class StartingCluster:
-    """A new cluster whose API answers, while `kubeadm init` may still run its last phases."""
+    """A new cluster whose API responds, while `kubeadm init` may still run its last phases.
+
+    `init` completes when kubeadm is done. `ca` is the cluster's CA certificate in PEM.
+    """
 
     init: Future[None]
     api: Kube
@@ -61,14 +73,14 @@ def _add_logs_to_timeout(node: Node, *components: str) -> Iterator[None]:
         yield
     except TimedOut as error:
         logs = " and ".join(f"{node.name}/pods/kube-system_{name}-*" for name in components)
-        last_words: list[str] = []
+        crash_messages: list[str] = []
         with contextlib.suppress(KubedrillError):  # the node may be gone
             for crash in crash_loops.find_crashes(node):
                 speaker = f"{crash.part}, started again {crash.times} times,"
-                last_words += [f"{speaker} said: {line}" for line in crash.words]
+                crash_messages += [f"{speaker} said: {line}" for line in crash.words]
         raise TimedOut(
             error.what,
-            evidence=[*error.evidence, *last_words],
+            evidence=[*error.evidence, *crash_messages],
             todo=[f"read why in the logs that are kept: {logs}"],
         ) from error
 
@@ -89,16 +101,23 @@ def _write_on_error(node: Node) -> Iterator[list[File]]:
 
 
 def _names_a_source(arguments: Sequence[object]) -> bool:
-    """Return whether a call has the name of a source, as released, in place of `parts`."""
+    """Detect a call in an earlier release's form, which had a string in the position of `parts`."""
     position_of_parts = 6  # `self` is at 0
     return any(isinstance(argument, str) for argument in arguments[position_of_parts:])
 
 
+# The first two decorators keep calls in the forms of earlier releases working.
 @old_signature("kubedrill._compat.old_forms:init_with_source", is_old_call=_names_a_source)
 @old_parameters(up="context")
 @dataclass(frozen=True)
 class FirstControlPlane:
-    """The first control plane of a cluster, and the steps that create it."""
+    """The first control plane of a cluster, and the steps that create it.
+
+    Args:
+        api_host: the address at which this machine reaches the API.
+        proxy: URL of the HTTP proxy that leads there; '' for none.
+        parts: the components that the nodes' images contain.
+    """
 
     context: BringUpContext
     flannel_image: str
@@ -114,10 +133,12 @@ class FirstControlPlane:
         """Start `kubeadm init`. Return once the API server answers and flannel is applied.
 
         Args:
-            kubelet_started: set once the node's kubelet runs, unless nodes are slow.
+            kubelet_started: this method sets the event once the node's kubelet runs, unless nodes
+                are slow.
+            balancer: the load balancer's node; None if there is only one control plane.
         """
         api_and_ca: Future[tuple[Kube, str]] = Future()
-        # The pool of `up` would let many booting nodes go first.
+        # Use a separate pool. In the shared pool, this work could queue behind booting nodes.
         pool = ThreadPoolExecutor(max_workers=3, thread_name_prefix="init")
         init = pool.submit(self._run_init, leader, api_and_ca, pool, kubelet_started, balancer)
 
@@ -137,9 +158,11 @@ class FirstControlPlane:
             return StartingCluster(init, api, ca)
 
     def await_api(self, leader: Node, path: str, *ignored_checks: str) -> tuple[Kube, str]:
-        """Wait until the API is ready.
+        """Wait until the API is ready, and return a client and the cluster's CA.
 
-        Return a client with the kubeconfig at `path`, and the cluster's CA.
+        Args:
+            path: the kubeconfig on the node that the client uses.
+            ignored_checks: checks of /readyz that need not pass.
         """
         api, ca = self._connect(leader, path)
         self.await_ready_api(leader, api, *ignored_checks)
@@ -153,14 +176,15 @@ class FirstControlPlane:
         text = self.context.wait(
             lambda: leader.run(["cat", path], check=False, show=False),
             lambda result: (result.status == 0, f"{path} is not there yet"),
-            within=API,
+            within=_API_SECONDS,
             every=0.2,
             what=f"kubeadm on {leader.name}",
         ).stdout
         name = self.context.spec.name
         server = f"https://{self.api_host}:{self.api_port}"
         standalone = kubeconfig.standalone(name, text, server, self.proxy)
-        return Kube(standalone, timeout=self.context.limit(5)), kubeconfig.authority(name, text)
+        timeout = self.context.limit(seconds=5)  # stretched for slow nodes
+        return Kube(standalone, timeout=timeout), kubeconfig.authority(name, text)
 
     def await_ready_api(
         self, leader: Node, api: Kube, *ignored_checks: str, every: float = 0.1
@@ -202,7 +226,7 @@ class FirstControlPlane:
         if self.context.has_slow_nodes():
             self._run_phases_in_turn(node, api_and_ca)
         else:
-            self._run_phases_at_once(node, api_and_ca, pool, kubelet_started, balancer)
+            self._run_phases_overlapping(node, api_and_ca, pool, kubelet_started, balancer)
 
     def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
         """Run `kubeadm init` on a slow node: first etcd and the API server, then all the rest."""
@@ -219,7 +243,7 @@ class FirstControlPlane:
                 node, [*phases, *upload_flags], files_on_success=[File(JOINED, "")]
             )
 
-    def _run_phases_at_once(
+    def _run_phases_overlapping(
         self,
         node: Node,
         api_and_ca: Future[tuple[Kube, str]],
@@ -227,7 +251,10 @@ class FirstControlPlane:
         kubelet_started: threading.Event,
         balancer: Node | None,
     ) -> None:
-        """Run `kubeadm init` in parts that overlap, each as soon as what it needs is there."""
+        """Run `kubeadm init` as overlapping commands, each as soon as its preconditions hold.
+
+        The commands' logs are collected in `logs`, and written to the node together at the end.
+        """
 
         def run_part(argv: list[str], part: str) -> None:
             self.context.run_kubeadm(
@@ -239,14 +266,17 @@ class FirstControlPlane:
             run_part(init_phases.BEGIN, "-begin")
             kubelet_started.set()
             if balancer is not None:
+                # Let HAProxy forward to this API server before its health check passes.
                 balancer.run(loadbalancer.trust(node.name))
+            # Write the controllers' manifests, but where the kubelet does not see them yet.
             run_part(init_phases.HOLD, "-controllers")
             self._await_static_pods(node)
-            run_part(init_phases.FINALIZE, "-kubelet")
+            run_part(init_phases.FINALIZE, "-kubelet")  # kubeadm's phase kubelet-finalize
             api, ca = self._connect(node, init_phases.SUPER_ADMIN_CONF)
             self._await_system_namespace(node, api)
 
-            # The API server serves, but is not ready yet.
+            # The API server responds. Wait for /readyz, except for its checks of the built-in roles
+            # and PriorityClasses, which super-admin.conf does not need.
             controllers_start = pool.submit(self._start_controllers, node, api)
             self.await_ready_api(node, api, client.ROLES, client.PRIORITIES)
             api_and_ca.set_result((api, ca))
@@ -264,17 +294,15 @@ class FirstControlPlane:
             self.await_controllers(node, api)
             self._await_users_scheduler(node)
             if balancer is not None:
-                balancer.run(loadbalancer.check(node.name))
+                balancer.run(loadbalancer.check(node.name))  # turn HAProxy's health check back on
             last_phases = init_phases.last_phases(
                 has_further_control_planes=has_further_control_planes
             )
+            # JOINED is the marker file by which later runs know that this node is complete.
             self.context.run_kubeadm(node, last_phases, files_on_success=[*logs, File(JOINED, "")])
 
     def await_controllers(self, leader: Node, api: Kube) -> None:
-        """Wait until the controller manager works.
-
-        The sign is the CA that it publishes for pods.
-        """
+        """Wait until the controller manager works, as shown by the ConfigMap kube-root-ca.crt."""
         with _add_logs_to_timeout(leader, "kube-controller-manager"):
             self._wait_unless_crashing(
                 leader,
@@ -286,9 +314,9 @@ class FirstControlPlane:
             )
 
     def _await_users_scheduler(self, node: Node) -> None:
-        """Wait until a scheduler with the user's settings runs.
+        """If the user's settings may affect the scheduler, wait until it is healthy.
 
-        kubeadm would wait for four minutes.
+        This notices a crash loop quickly, whereas kubeadm would wait four minutes before it fails.
         """
         spec = self.context.spec
         if not (spec.imported.files or "scheduler" in {*spec.extra_args, *spec.extra_volumes}):
@@ -312,10 +340,11 @@ class FirstControlPlane:
         what: str,
         transient: tuple[type[Exception], ...] = (),
     ) -> T:
-        """Wait for something that the node's own pods do. Stop if one of them is in a crash loop.
+        """Poll like `context.wait`, but fail early if a static pod of the node is in a crash loop.
 
-        On slow nodes, a pod may end a few times and still succeed (see init_phases). Crash loops
-        are ignored in an existing cluster, whose pods have ended with each restart of the cluster.
+        Slow nodes are allowed more restarts, because their components time out on each other. An
+        existing node is not checked at all, because every restart of the cluster has raised its
+        restart counts.
         """
         is_new_node = not self.context.has_joined(node)
         are_slow = self.context.has_slow_nodes()
@@ -329,7 +358,12 @@ class FirstControlPlane:
             return read()
 
         return self.context.wait(
-            read_unless_crashing, check, within=API, every=every, what=what, transient=transient
+            read_unless_crashing,
+            check,
+            within=_API_SECONDS,
+            every=every,
+            what=what,
+            transient=transient,
         )
 
     def _await_static_pods(self, node: Node) -> None:
@@ -350,13 +384,14 @@ class FirstControlPlane:
     def _await_system_namespace(self, node: Node, api: Kube) -> None:
         """Wait for the namespace kube-system, which the API server creates as soon as it serves.
 
-        Meanwhile, create the priority classes of the API server, unless the user has changed what
-        it creates.
+        First create the built-in PriorityClasses, which the mirror pods need, a second earlier than
+        the API server would. Skip that if the user's flags may change the built-in objects.
         """
         has_usual_roles = init_phases.makes_usual_roles(self.context.spec)
         missing_classes = list(init_phases.PRIORITY_CLASSES) if has_usual_roles else []
 
         def has_namespace() -> bool:
+            # A request raises while the API is down. The next poll continues with the same class.
             while missing_classes:
                 api.make_priority_class(missing_classes[0])
                 del missing_classes[0]
@@ -373,15 +408,21 @@ class FirstControlPlane:
             )
 
     def _start_controllers(self, node: Node, api: Kube) -> None:
-        """Start the controllers once their RBAC roles exist, and the API will not delay them."""
+        """Start the controllers as soon as their RBAC roles exist.
+
+        The fast way is to create the roles with the script BOOTSTRAP. If that is not possible, wait
+        until the API server has created them itself.
+        """
         if init_phases.makes_usual_roles(self.context.spec):
+            # The script takes a command to run afterwards; `true` does nothing.
             result = node.run([*init_phases.BOOTSTRAP, "true"], check=False)
             if result.status == 0:
-                # The API server has yet to check its roles. It is done, and healthy, before the
+                # Do not wait for the API server's own check of the roles. It finishes before the
                 # controllers' pods have started.
                 self.await_ready_api(node, api, client.ROLES, every=0.05)
                 node.run(init_phases.START_CONTROLLERS)
                 return
+            # NO_LIST means that this node image does not support the script, which is expected.
             if result.status != init_phases.NO_LIST and not self.context.failed.is_set():
                 output = " ".join(result.output.split())
                 self.context.console.say(
@@ -392,7 +433,7 @@ class FirstControlPlane:
             self.context.wait(
                 lambda: api.has_cluster_role(init_phases.MARKER_ROLE),
                 lambda is_done: (is_done, "still waiting"),
-                within=API,
+                within=_API_SECONDS,
                 every=0.1,
                 what=f"the roles of the API server on {node.name}",
                 transient=(client.ApiUnavailable,),
@@ -400,19 +441,18 @@ class FirstControlPlane:
         node.run(init_phases.START_CONTROLLERS)
 
     def _apply_flannel(self, leader: Node) -> None:
-        """Apply flannel, which need not wait for the end of `kubeadm init`.
+        """Apply flannel's manifest, without waiting for the end of `kubeadm init`.
 
-        The provisioner of volumes is applied with it: another kubectl after `up` would delay the
-        first application.
+        The volume provisioner, if the nodes have its image, is applied in the same call. A separate
+        kubectl call after `up` would delay the user's first application.
         """
         spec = self.context.spec
         endpoint = self.context.addresses.endpoint(spec)
         manifest = network.flannel_manifest(spec, self.flannel_image, endpoint)
         if find(self.parts, VOLUMES):
             manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
-        # The manifest is our own, so kubectl need not validate it. For that, the API server would
-        # have to describe all resources that it knows: a third of a second of a core, when cores
-        # are scarcest.
+        # Skip validation, since the manifest is kubedrill's own. Rendering the OpenAPI schema would
+        # cost the API server a third of a CPU second, just when CPU is scarcest.
         kubectl = ["kubectl", "--kubeconfig", init_phases.SUPER_ADMIN_CONF]
         command = [*kubectl, "apply", "--validate=false", "-f", "-"]
         with self.context.step("flannel applied"):
@@ -422,7 +462,7 @@ class FirstControlPlane:
                 patience=speed.patience(self.context.slowdown()),
             )
 
-    # Names of earlier releases.
+    # Aliases under the names that earlier releases used.
     api_answers = OldName("await_api")
     controllers_work = OldName("await_controllers")
     is_ready = OldName("await_ready_api")
@@ -430,7 +470,7 @@ class FirstControlPlane:
     source = MovedMember("kubedrill._compat.old_forms:source")
 
 
-# Names of earlier releases.
+# Aliases under the names that earlier releases used.
 FirstPlane = FirstControlPlane
 Start = StartingCluster
 why = prefer_init_error

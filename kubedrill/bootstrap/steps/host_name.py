@@ -1,4 +1,8 @@
-"""Let pods and nodes reach the host by name, with entries in CoreDNS and in /etc/hosts."""
+"""Let pods and nodes reach the user's machine (the "host") as host.kubedrill.internal.
+
+`invoke up` adds this name to CoreDNS's Corefile for pods, and to /etc/hosts of each node. In the
+functions, the argument `host` is the IP address to which the name resolves.
+"""
 
 from __future__ import annotations
 
@@ -7,28 +11,30 @@ import re
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address
 
-from kubedrill.bootstrap.context import KUBEADM, BringUpContext
+from kubedrill.bootstrap.context import KUBEADM as _KUBEADM_SECONDS
+from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.config import ipv6
 from kubedrill.errors import CommandFailed, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import Node
 
 NAME = "host.kubedrill.internal"
-# If Docker runs in a VM, the nodes' gateway is that VM. Docker Desktop and its peers have this name
-# for the real host.
+# If Docker runs in a VM, the nodes' gateway is that VM, not the user's machine. Docker Desktop and
+# similar products provide the name host.docker.internal for the real host.
 _RESOLVE_DESKTOP_HOST = ["timeout", "2", "getent", "ahostsv4", "host.docker.internal"]
 _CONFIG_MAP = ("kube-system", "coredns")
 # Seconds in which an existing cluster must accept the new Corefile.
 _UPDATE_SECONDS = 60
-# Docker writes /etc/hosts anew at each start of a container, so systemd appends the line at each
-# boot.
+# Docker rewrites /etc/hosts whenever a container starts. A rule in this tmpfiles.d file makes
+# systemd append the line again at each boot.
 _AT_BOOT = "/etc/tmpfiles.d/kubedrill-host.conf"
 
 
 def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
-    """Return the address at which nodes reach the host.
+    """Return the IP address at which nodes reach the host.
 
-    A remote Docker runs in a VM or on another host.
+    That is the nodes' gateway, unless Docker runs in a VM or on another machine
+    (`is_docker_remote`) and resolves host.docker.internal.
     """
     if not is_docker_remote:
         return gateway
@@ -40,10 +46,11 @@ def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
 
 
 def with_name(corefile: str, host: str) -> str:
-    """Return a Corefile that resolves the host's name to an address. All other text stays as it is.
+    """Return a Corefile with an added server block that resolves NAME to the address `host`.
 
-    The block is separate, because CoreDNS allows the plugin `hosts` only once in each. A Corefile
-    is returned unchanged if it has the name already, or if CoreDNS may not listen on port 53 of all
+    A separate block is needed, because CoreDNS allows the plugin `hosts` only once per block. The
+    Corefile is returned unchanged if it has the name already. It is also left alone if it has no
+    root zone on port 53 or uses `bind`, because the new block would listen on port 53 of all
     addresses.
     """
     has_root_zone = re.search(r"^\s*\.(:53)?\s*\{", corefile, re.MULTILINE)
@@ -74,9 +81,9 @@ def add_to_coredns(api: Kube, host: str) -> bool:
 
 
 def add_to_node(node: Node, host: str, *, virtual: bool) -> None:
-    """Add the host's name to /etc/hosts of a node, unless it is there.
+    """Add the host's name to /etc/hosts of a node, unless it is there already.
 
-    A container gets it again at each boot.
+    `virtual` is True for a VM. A container also needs the rule that restores the line at boot.
     """
     line = f"{host} {NAME}"
     append = f"echo '{line}' >>/etc/hosts"
@@ -88,16 +95,19 @@ def add_to_node(node: Node, host: str, *, virtual: bool) -> None:
 class HostName:
     """Lets a cluster's nodes and pods resolve the host's name.
 
-    Nodes that are pods have no way to the host.
+    If the nodes are pods in another cluster, they cannot reach the host. The address is then '',
+    and the methods do nothing.
     """
 
     def __init__(self, context: BringUpContext, node: Node, *, is_docker_remote: bool) -> None:
         self._context = context
         gateway = context.addresses.gateway
         self._address = ""
-        if not context.spec.kind.elsewhere:
+        if not context.spec.kind.elsewhere:  # `elsewhere`: the nodes are pods
             self._address = find_address(node, gateway, is_docker_remote=is_docker_remote)
-        # Pods that have IPv6 alone reach the host at the first address of the nodes' subnet.
+        # `in_families` lists the addresses of the cluster's IP families, IPv4 first. So only pods
+        # in an IPv6-only cluster get the IPv6 gateway, which is the first address of the nodes'
+        # subnet.
         ipv6_gateway = str(ipv6.subnet(gateway)[1])
         self._address_for_pods = context.spec.in_families(self._address, ipv6_gateway)[0]
 
@@ -105,6 +115,7 @@ class HostName:
         """Add the name as soon as the Corefile exists, so that CoreDNS starts with it."""
 
         def try_to_add() -> bool:
+            # Read this before the attempt, so that one attempt always follows kubeadm's end.
             is_last_try = has_kubeadm_ended()
             with contextlib.suppress(ApiUnavailable):
                 if not self._address or add_to_coredns(api, self._address_for_pods):
@@ -114,7 +125,7 @@ class HostName:
         self._context.wait(
             try_to_add,
             lambda is_done: (is_done, "there is no Corefile yet"),
-            within=KUBEADM,
+            within=_KUBEADM_SECONDS,
             every=0.1,
             what="the configuration of CoreDNS",
         )
@@ -142,7 +153,7 @@ class HostName:
         try:
             is_added = self._context.wait(
                 lambda: bool(self._address) and add_to_coredns(api, self._address_for_pods),
-                lambda _: (True, ""),
+                lambda _: (True, ""),  # any result will do; only API errors are retried
                 within=_UPDATE_SECONDS,
                 every=0.5,
                 what="the configuration of CoreDNS",

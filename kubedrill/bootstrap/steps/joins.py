@@ -1,4 +1,15 @@
-"""Join control planes and workers to a cluster."""
+"""The steps of `invoke up` that join control planes and workers with `kubeadm join`.
+
+Joins run in parallel threads, and nodes that have joined before are skipped. Common arguments:
+
+- boot: a future that yields the node once it has booted.
+- key: the node's name without the cluster's prefix, such as 'worker-1'.
+- discovery: the content of kubeadm's discovery file, with the API's address and CA.
+- leader: a control plane that is already part of the cluster.
+
+"Slow nodes" are emulated machines. `context.wait(read, check, ...)` polls `read` until `check`
+returns (True, description).
+"""
 
 from __future__ import annotations
 
@@ -9,7 +20,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 from kubedrill._renamed import MovedMember, OldName, old_parameters
 from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.context import API, KUBEADM, BringUpContext
+from kubedrill.bootstrap.context import API as _API_SECONDS
+from kubedrill.bootstrap.context import KUBEADM as _KUBEADM_SECONDS
+from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
 from kubedrill.errors import TimedOut
 from kubedrill.kube import network
@@ -23,6 +36,7 @@ from kubedrill.system.wait import CheckResult
 class Joins:
     """The steps by which nodes join a cluster during one bring-up."""
 
+    # `old_parameters` keeps the keyword names of earlier releases working.
     @old_parameters(up="context")
     def __init__(self, context: BringUpContext) -> None:
         self._context = context
@@ -34,13 +48,15 @@ class Joins:
         """Join a worker once it has booted, unless it has joined before.
 
         Args:
-            api_ready: only the kubelet's request for a certificate waits for this event.
+            api_ready: set once the API can issue certificates. The join starts earlier; only the
+                kubelet's certificate request waits for this event.
         """
         node = boot.result()
         if self._context.has_joined(node):
             return
-        # A kubelet that gets its certificate first is started once more. On slow nodes this takes
-        # more time than it saves.
+        # Marker files control a script that runs before the kubelet starts. CERTIFICATE_FIRST makes
+        # it fetch the certificate in advance, and HELD makes it wait until it is released. The
+        # first costs an extra start of the kubelet, which on slow nodes takes longer than it saves.
         markers = [] if self._context.has_slow_nodes() else [join_phases.CERTIFICATE_FIRST]
         if markers and not api_ready.is_set():
             self._write_join_config(node, key, discovery, *markers, join_phases.HELD)
@@ -56,11 +72,13 @@ class Joins:
         discovery: str,
         second_member_joined: threading.Event,
     ) -> None:
-        """Join further control planes.
+        """Join all control planes except the first. `boots` has their futures by key.
 
-        Their members of etcd follow one another, and everything else runs at once.
+        Their etcd members must join one after another. Everything else runs in parallel.
+        `second_member_joined` is set once the first of these nodes is past that point.
         """
-        # The pool of `up` would let many joining workers go first.
+        # Use a separate pool, so that this work cannot queue behind joining workers. Each control
+        # plane submits up to four tasks.
         pool = ThreadPoolExecutor(max_workers=4 * len(boots), thread_name_prefix="up_planes")
         work: list[Future[None]] = []
         try:
@@ -71,7 +89,7 @@ class Joins:
             for key, boot in boots.items():
                 node = boot.result()
                 preparations[key].result()
-                if self._context.spec.etcd == "stacked":
+                if self._context.spec.etcd == "stacked":  # etcd runs on the control planes
                     member_start = pool.submit(self.start_etcd_member, node)
                     work.append(member_start)
                     self.await_etcd_vote(leader, node, member_start)
@@ -85,7 +103,7 @@ class Joins:
 
     @old_parameters(made="boot")
     def prepare_control_plane(self, boot: Future[Node], key: str, discovery: str) -> None:
-        """Run the first phases of `kubeadm join`, which all control planes can do at once.
+        """Run the first phases of `kubeadm join`, which all control planes can run in parallel.
 
         These phases check the node, create its certificates and start its kubelet.
         """
@@ -94,7 +112,9 @@ class Joins:
             return
         self._write_join_config(node, key, discovery)
         if node.name in self._context.reset:
-            # If something of the user's is in the way, such as data of etcd, the node stays.
+            # The user has run `kubeadm reset` on this node. Run the preflight checks while it is
+            # still marked as joined: if they fail, say on leftover etcd data, the next `up` must
+            # not delete the node.
             with self._context.step(f"{node.name}: kubeadm join: nothing is in the way"):
                 self._context.run_kubeadm(
                     node, join_phases.only_phases("preflight"), part="-preflight"
@@ -110,34 +130,37 @@ class Joins:
                 self._context.run_kubeadm(node, join_phases.ETCD, part="-etcd")
 
     def await_etcd_vote(self, leader: Node, node: Node, join: Future[None]) -> None:
-        """Wait until a new member of etcd votes. Only then may the next member join.
+        """Wait until a node's new etcd member is a voting member. Only then may the next one join.
 
-        Other nodes need not wait for the rest of this node's join. If etcd logs its successes, the
-        log of the new member is read, which costs less than etcdctl.
+        Normally this reads the promotion from the member's log, which is cheaper than etcdctl. If
+        the log level may hide that line, it asks for the member list on `leader` instead.
+
+        Args:
+            join: the running `start_etcd_member`. The wait also ends when that has finished.
         """
         if self._context.has_joined(node):
             return
         has_own_log_level = "log-level" in self._context.spec.extra_args.get("etcd", {})
-        logs_successes = not self._context.has_slow_nodes() and not has_own_log_level
-        source = node if logs_successes else leader
-        command = etcd.LOG if logs_successes else etcd.LIST
+        can_read_log = not self._context.has_slow_nodes() and not has_own_log_level
+        source = node if can_read_log else leader
+        command = etcd.LOG if can_read_log else etcd.LIST
 
         def check_vote(result: Result) -> CheckResult:
             if join.done():
-                join.result()
+                join.result()  # raises if kubeadm failed
                 return True, f"{node.name} has joined"
-            if logs_successes:
+            if can_read_log:
                 is_voting = etcd.votes(result.stdout)
             else:
                 is_voting = etcd.started(result.stdout, node.name)
             return is_voting, f"etcd says: {result.output[-300:] or 'nothing'}"
 
-        # kubeadm's own time limit is shorter, and its error has the output.
+        # Wait longer than kubeadm may run, so that its error, which has its output, comes first.
         self._context.wait(
             lambda: source.run(["sh", "-c", command], check=False, show=False),
             check_vote,
-            within=2 * KUBEADM,
-            every=0.2 if logs_successes else 0.3,
+            within=2 * _KUBEADM_SECONDS,
+            every=0.2 if can_read_log else 0.3,
             what=f"etcd's member on {node.name}",
         )
 
@@ -147,20 +170,24 @@ class Joins:
             self._run_last_phases(node, join_phases.AT_LAST)
 
     def wake_kubelet(self, node: Node, join: Future[None]) -> None:
-        """Restart a joining control plane's kubelet once its own API server accepts its token.
+        """Restart a joining control plane's kubelet as soon as the node's API server accepts it.
 
-        Since Kubernetes 1.35, the kubelet bootstraps against that API server, which cannot serve
-        before the node's member of etcd does: 10 s after the kubelet's start. By then the kubelet's
-        retries are up to 7 s apart, and those of its watches more. The API server takes 2 s more to
-        be ready as a whole, but the kubelet need not wait for that.
+        This only saves time. Since Kubernetes 1.35, the kubelet bootstraps against the API server
+        on its own node, which first responds about 10 s after the kubelet has started. By then the
+        kubelet has backed off to 7 s between retries, and its watches even further. A restart
+        resets the back-off. There is no need to wait the further 2 s until the API server is fully
+        ready.
+
+        Args:
+            join: the running `finish_control_plane`.
         """
         if self._context.has_joined(node):
             return
         url = f"https://{node.address}:{network.API_PORT}/version"
         ping = f"curl --silent --insecure --fail --max-time 5 --output /dev/null {url}"
-        # If the kubelet happened to retry just then, it has its certificate already. It is
-        # restarted all the same: its watch of Services, without which it starts no pod, might retry
-        # only 25 s later.
+        # Log in as the kubelet would: with the bootstrap token, or with its certificate if it
+        # already has one. Restart it even then, because its watch of Services, without which it
+        # starts no pod, might retry only 25 s later.
         use_certificate = (
             f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && "
             f"config={kubeadm_config.KUBELET_KUBECONFIG}"
@@ -179,7 +206,7 @@ class Joins:
                     join.done() or result.status == 0,
                     result.output[-200:] or "no response",
                 ),
-                within=API,
+                within=_API_SECONDS,
                 every=0.2,
                 what=f"the API of {node.name}",
             )
@@ -187,7 +214,7 @@ class Joins:
                 node.run(["systemctl", "restart", "kubelet"])
 
     def _join_with_held_kubelet(self, node: Node, api_ready: threading.Event) -> None:
-        """Run `kubeadm join` at once, but hold the kubelet back until the API is ready."""
+        """Start `kubeadm join` immediately, but release the kubelet only when the API is ready."""
         pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
         join = pool.submit(self._run_last_phases, node, join_phases.WHOLE)
         pool.shutdown(wait=False)
@@ -195,12 +222,12 @@ class Joins:
             self._context.wait(
                 lambda: api_ready.is_set() or join.done(),
                 lambda is_done: (is_done, "still waiting"),
-                within=API,
+                within=_API_SECONDS,
                 every=0.05,
                 what="an API server that reports ready",
             )
         finally:
-            # This is needed after an error, too: nothing else would end the wait in the node.
+            # Release the kubelet after an error, too. It would otherwise be blocked forever.
             node.run(join_phases.RELEASE_KUBELET, check=False)
         join.result()
 
@@ -228,11 +255,12 @@ class Joins:
         if key.startswith("control-plane"):
             files += context.list_patches(node)
         if node.name in context.reset and spec.has_flannel:
+            # A reset node still has flannel's files about its old pod subnet.
             node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
         node.write(files)
         context.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)
 
-    # Names of earlier releases.
+    # Aliases under the names that earlier releases used.
     member = OldName("start_etcd_member")
     plane = OldName("finish_control_plane")
     prepare = OldName("prepare_control_plane")

@@ -1,4 +1,8 @@
-"""Create or start one node, and wait until its containerd or HAProxy runs."""
+"""The step of `invoke up` that creates or starts one node, before kubeadm runs on it.
+
+A node counts as booted once its main service runs: HAProxy on the load balancer, and containerd on
+every other node.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +13,19 @@ from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
 from kubedrill.providers.base import Node
 
-# A limit in seconds, not an expectation: five times what a slow machine with two cores took.
-_BOOT = 60
+# Timeout for a boot: five times what a slow machine with two cores needed.
+_BOOT_SECONDS = 60
 
 
 def create_node(
     context: BringUpContext, key: str, images: NodeImages, published_port: int | None
 ) -> Node:
-    """Create a node with the settings of its service, and with its own kubelet if it has one."""
+    """Create a node, configure its main service, and wait until that service runs.
+
+    Args:
+        key: the node's name without the cluster's prefix, such as 'worker-1'.
+        published_port: the host port on which to publish the API; None to publish none.
+    """
     spec = context.spec
     addresses = context.addresses
     with context.step(f"{kubeadm_config.node_name(spec, key)}: started"):
@@ -24,8 +33,8 @@ def create_node(
         node = context.provider.create_node(spec.name, node_spec)
         if key == BALANCER:
             node.write([node_specs.haproxy(spec, addresses)])
-            # The boot may have started HAProxy already, with the distribution's file, which opens
-            # no port.
+            # Restart, because the boot may already have started HAProxy with the distribution's
+            # default configuration, which opens no port.
             _await_service(context, node, ["systemctl", "restart", "haproxy"])
         elif proxy_settings := node_specs.containerd_proxy(spec, addresses, images.proxy):
             node.write([proxy_settings])
@@ -35,8 +44,10 @@ def create_node(
         else:
             _await_service(context, node, ["systemctl", "start", "containerd"])
 
+        # All nodes are alike in this respect, so checking one is enough.
         if spec.ip_family != "ipv4" and key == "control-plane-1":
             node_specs.require_ipv6(node)
+        # A worker may be configured to run another kubelet version than the cluster's.
         if bundle := images.kubelets.get(key):
             bundle.install(node, "kubelet")
     return node
@@ -55,20 +66,19 @@ def start_node(context: BringUpContext, node: Node) -> Node:
 
 
 def _await_service(context: BringUpContext, node: Node, command: list[str]) -> None:
-    """Repeat the command that starts a node's service until it succeeds.
+    """Run a `systemctl start` or `restart` command, and retry it until it succeeds.
 
-    It fails as long as systemd does not listen.
-
-    `systemctl start` waits for the start that the boot has already begun. Polling would cost a
-    process for each look.
+    The command fails until systemd is up. After that it blocks until the service runs, which is
+    cheaper than polling the service's state.
     """
+    # With another network plugin, first disable the units that write flannel's CNI configuration.
     if not context.spec.has_flannel and node.role != "load-balancer":
         command = ["sh", "-c", f"{node_specs.NO_CNI} && {shlex.join(command)}"]
-    timeout = context.limit(_BOOT)
+    timeout = context.limit(_BOOT_SECONDS)
     context.wait(
         lambda: node.run(command, check=False, show=False, timeout=timeout),
         lambda result: (result.status == 0, f"{shlex.join(command)}: {result.output.strip()}"),
-        within=_BOOT,
+        within=_BOOT_SECONDS,
         every=0.1,
         what=f"{_choose_service(node)} on {node.name}",
     )

@@ -1,4 +1,8 @@
-"""Wait for a network plugin of the user's, and keep the pods of CoreDNS apart on it."""
+"""Steps of `invoke up` for clusters that use the user's network plugin instead of flannel.
+
+They wait for the plugin's "agents", which are the DaemonSets that set up each node's pod network,
+explain why the plugin fails, and spread CoreDNS over several nodes afterwards.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +19,17 @@ from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import CheckResult
 
-# A limit in seconds. Nodes download large images, and each agent of Cilium compiles its programs.
+# Timeout for the plugin. It is long because nodes download large images, and Cilium compiles its
+# eBPF programs on each node.
 PLUGIN_SECONDS = 900
 _DNS_SECONDS = 120
 
 
 def await_agents(context: BringUpContext, api: Kube) -> None:
-    """Wait until the plugin's agents and all nodes are ready. Its other pods may need CoreDNS."""
+    """Wait until the plugin's agents and all nodes are ready.
+
+    The plugin's other pods are not awaited: they may need CoreDNS, which is installed later.
+    """
     nodes = [node_name(context.spec, key) for key in context.spec.node_keys()]
     reported_progress: set[str] = set()
 
@@ -29,6 +37,7 @@ def await_agents(context: BringUpContext, api: Kube) -> None:
         if cluster.plugin and cluster.plugin.agents:
             are_ready, progress = checks.workloads_ready(cluster.plugin.agents)
             if not are_ready:
+                # A new DaemonSet desires 0 pods at first. Report progress only with real numbers.
                 is_counted = all(agent.desired for agent in cluster.plugin.agents)
                 if is_counted and progress not in reported_progress:
                     reported_progress.add(progress)
@@ -53,14 +62,20 @@ def explain_failure(context: BringUpContext, api: Kube) -> Callable[[], Kubedril
     failing_plugin = FailingPlugin(api)
     spec = context.spec
     nodes = [node_name(spec, key) for key in spec.node_keys()]
+    # `spec.network` has a namespace only if it is a Helm chart.
     namespace = getattr(spec.network, "namespace", "") or "kube-system"
+    # `starting` is the grace period before a pending pod makes the wait give up.
     missing_pods = MissingPods(api, spec.name, nodes, [namespace], starting=_DNS_SECONDS)
     return lambda: failing_plugin.why() or missing_pods.why()
 
 
 def spread_dns(context: BringUpContext, api: Kube, leader: Node) -> None:
-    """Move CoreDNS apart if all its pods went to the node on which a hand-made plugin ran first."""
-    if not init_phases.must_spread_dns(context.spec):
+    """Delete one CoreDNS pod if all of them run on the same node, so that it is rescheduled.
+
+    This happens when the user installs a plugin by hand: all pods land on the first node that
+    becomes Ready. `leader` is the control plane on which kubectl runs.
+    """
+    if not init_phases.must_spread_dns(context.spec):  # the cluster is not highly available anyway
         return
     pods = api.pods("kube-system", "k8s-app=kube-dns")
     nodes = {pod.node for pod in pods}

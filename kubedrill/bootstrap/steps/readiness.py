@@ -1,4 +1,8 @@
-"""Wait until the nodes and system pods of a cluster that is coming up are ready."""
+"""The final waits of `invoke up`: until the nodes and system pods are ready.
+
+Each check returns a pair of (passed, explanation), and `context.wait` polls it until it passes. If
+a wait drags on, its `because` function looks for the cause to show in the error.
+"""
 
 from __future__ import annotations
 
@@ -18,20 +22,19 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import CheckResult
 
-# A limit in seconds, not an expectation: five times what a slow machine with two cores took.
-_READY = 300
-# Seconds after the last join in which only the last components to appear are checked. They usually
-# take 3 s.
-_SOON = 60
+# Timeout for readiness: five times what a slow machine with two cores needed.
+_READY_SECONDS = 300
+# For this long, a cheap check runs before the full one. The cluster is usually ready after 3 s.
+_QUICK_CHECK_SECONDS = 60
 
 
 def await_ready_workers(context: BringUpContext, api: Kube, keys: Sequence[str]) -> None:
-    """Wait until the workers with these keys are Ready."""
+    """Wait until some workers are Ready. `keys` are their short names, such as 'worker-1'."""
     workers = [node_name(context.spec, key) for key in keys]
     context.wait(
         api.cluster,
         lambda cluster: checks.nodes_ready(cluster.nodes, workers),
-        within=_READY,
+        within=_READY_SECONDS,
         every=0.3,
         what="workers to run CoreDNS",
         transient=(ApiUnavailable,),
@@ -44,29 +47,33 @@ def await_ready_cluster(
     leader: Node,
     find_known_cause: Callable[[], KubedrillError | None],
 ) -> None:
-    """Wait until all nodes and system pods are ready.
+    """Wait until all nodes and system pods are ready, and restart flannel where it is stuck.
 
-    Meanwhile, restart flannel where it is stuck.
+    Args:
+        leader: the control plane on which kubectl runs.
+        find_known_cause: returns the cause of a failure if the caller knows one; else None.
     """
     spec = context.spec
     nodes = [node_name(spec, key) for key in spec.node_keys()]
     has_flannel = spec.has_flannel
-    check_nodes = checks.nodes_able(nodes)
+    check_nodes = checks.nodes_able(nodes)  # Ready, and with a pod network
     check_all = checks.cluster_ready(nodes, flannel=has_flannel)
     namespaces = ("kube-system", FLANNEL_NAMESPACE)
+    # `starting` is a grace period for pending pods. A new cluster needs it for its scheduler.
     missing_pods = MissingPods(
-        api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY
+        api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY_SECONDS
     )
     flannel = FlannelRestarts(leader, speed.patience(context.slowdown()))
-    quick_checks_end = time.monotonic() + (context.limit(_SOON) if has_flannel else 0)
+    quick_checks_end = time.monotonic() + (
+        context.limit(_QUICK_CHECK_SECONDS) if has_flannel else 0
+    )
 
     def check_cluster() -> CheckResult:
-        # At first, check only what comes last: CoreDNS, whose pods wait for flannel, and nodes,
-        # which wait for flannel's lease. Each check is a single request. A check of the whole
-        # cluster takes three more, while no core is idle. If the cluster is not ready soon,
-        # something else may be missing, which only that check finds.
+        # At first, check only what becomes ready last: CoreDNS, and the nodes' pod network. That
+        # takes one request each, whereas the full check takes three more while CPU is scarce.
+        # Later, always run the full check, because something else may be missing.
         if time.monotonic() < quick_checks_end:
-            is_ready, reason = checks.available(api.coredns(), "CoreDNS", 1)
+            is_ready, reason = checks.available(api.coredns(), "CoreDNS", at_least=1)
             if is_ready:
                 is_ready, reason = check_nodes(api.nodes())
             if not is_ready:
@@ -92,7 +99,7 @@ def await_ready_cluster(
         context.wait(
             check_cluster,
             lambda result: result,
-            within=_READY if has_flannel else plugin_readiness.PLUGIN_SECONDS,
+            within=_READY_SECONDS if has_flannel else plugin_readiness.PLUGIN_SECONDS,
             every=0.1 if has_flannel else 1,
             what="a cluster that is ready",
             transient=(ApiUnavailable,),

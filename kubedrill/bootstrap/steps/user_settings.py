@@ -1,4 +1,10 @@
-"""The steps of a bring-up that only a cluster with the user's own settings needs."""
+"""Steps of `invoke up` for clusters in which the user has customized Kubernetes components.
+
+The user can set flags and fields (`spec.extra_args`), or import a kubeadm, kind or similar
+configuration (`spec.imported`). An imported configuration may refer to files, such as an audit
+policy, that each control plane needs. These steps supply the files, validate the settings, and
+check that the kubelets are still reachable with them.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +22,8 @@ from kubedrill.providers.base import File, Node
 _UNKNOWN_FIELD = re.compile(r'unknown field \\?"([^"\\]+)')
 # The beginning of a warning, as klog writes it.
 _WARNING = re.compile(r"^W\d{4} .*?\] (.*)", re.MULTILINE)
-_REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-_SERVING = "spec.signerName=kubernetes.io/kubelet-serving"
+_SIGNING_REQUESTS_PATH = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
+_KUBELET_SERVING_SELECTOR = "spec.signerName=kubernetes.io/kubelet-serving"
 _KUBELET_SECONDS = 60
 
 
@@ -27,9 +33,13 @@ def has_any(spec: ClusterSpec) -> bool:
 
 
 def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
-    """Return the user's files for new control planes.
+    """Return the user's files to write into each new control plane.
 
-    Those of an existing one win: it may have rotated keys.
+    If a control plane exists already, its copies are used instead of the configuration's, because
+    keys in them may have been rotated. Log files are not copied, and start empty.
+
+    Args:
+        existing: the nodes that have joined already, by host name.
 
     Raises:
         KubedrillError: neither the configuration nor a control plane has their content.
@@ -50,13 +60,16 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
 
 
 def add_lines(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterSpec:
-    """Add the line numbers of the user's file to a stored spec, so that errors can name them."""
+    """Copy the source locations of the user's settings into a stored spec, for error messages."""
     imported = stored_spec.imported.model_copy(update={"lines": requested_spec.imported.lines})
     return stored_spec.model_copy(update={"imported": imported}) if imported.lines else stored_spec
 
 
 def validate(context: BringUpContext, node: Node) -> None:
-    """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning."""
+    """Run `kubeadm config validate` on a node, and raise InvalidSpec for unknown fields.
+
+    `kubeadm init` would merely warn about a misspelled field, and ignore it.
+    """
     has_fields = bool({"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys())
     if not has_fields and not context.spec.imported.is_kubeadms:
         return
@@ -65,6 +78,7 @@ def validate(context: BringUpContext, node: Node) -> None:
     output = context.console.redacted(result.output)
     problems = []
     for field in dict.fromkeys(_UNKNOWN_FIELD.findall(output)):
+        # Locations are known for top-level fields only: 'logging' for 'logging.verbosity'.
         top_field = re.split(r"[.\[]", field)[0]
         location = context.spec.imported.lines.get(top_field, "extraArgs")
         problems.append(f"{location}: Kubernetes {context.spec.version()} has no field {field}")
@@ -79,9 +93,10 @@ def validate(context: BringUpContext, node: Node) -> None:
 
 
 def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
-    """Wait until `kubectl logs` works on each node.
+    """Wait until the API server reaches every kubelet, so that `kubectl logs` works.
 
-    Approve the kubelets' requests for serving certificates.
+    With serverTLSBootstrap, kubelets first need their serving certificates. Their requests are
+    approved here, with kubectl on the control plane `leader`.
     """
     if not has_any(context.spec):
         return
@@ -95,6 +110,7 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
                 "approving the serving certificates that kubelets have requested: "
                 f"{' '.join(requests)}"
             )
+        # `kubelet_health` raises for an unreachable kubelet. The next poll resumes at that node.
         while unreached_nodes and api.kubelet_health(unreached_nodes[0]):
             del unreached_nodes[0]
         return unreached_nodes
@@ -121,9 +137,9 @@ def _are_all_reached(unreached: list[str]) -> tuple[bool, str]:
 
 
 def _list_pending(api: Kube, nodes: list[str]) -> list[str]:
-    """Return the names of the open requests for serving certificates by these nodes' kubelets."""
+    """Return the names of these nodes' pending CertificateSigningRequests for serving."""
     users = {f"system:node:{node}" for node in nodes}
-    requests = api.items(_REQUESTS, fieldSelector=_SERVING)
+    requests = api.items(_SIGNING_REQUESTS_PATH, fieldSelector=_KUBELET_SERVING_SELECTOR)
     return [
         item["metadata"]["name"]
         for item in requests

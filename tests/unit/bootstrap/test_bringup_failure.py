@@ -137,7 +137,7 @@ class TestFailure:
     def test_an_api_that_never_answers_is_told_with_where_to_look(
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(first_control_plane, "API", 0.05)
+        monkeypatch.setattr(first_control_plane, "_API_SECONDS", 0.05)
 
         def readyz(*_without: str) -> str:
             raise client.ApiUnavailable("connection refused")
@@ -156,7 +156,7 @@ class TestFailure:
         """On slow nodes it may end a few times, and come all the same."""
         endless = slow == 1 or times > 3
         monkeypatch.setattr(first_control_plane, "_CRASH_CHECK_SECONDS", 0.1)
-        monkeypatch.setattr(first_control_plane, "API", 30 if endless else 0.05)
+        monkeypatch.setattr(first_control_plane, "_API_SECONDS", 30 if endless else 0.05)
         run.provider.slow = slow
 
         def readyz(*_without: str) -> str:
@@ -211,7 +211,7 @@ class TestFailure:
     def test_what_never_comes_is_told_with_where_to_look(
         self, run: Run, monkeypatch: pytest.MonkeyPatch, missing: str, where: str
     ) -> None:
-        monkeypatch.setattr(first_control_plane, "API", 0.05)
+        monkeypatch.setattr(first_control_plane, "_API_SECONDS", 0.05)
         run.kubernetes.static_pods = 0 if missing == "static pods" else 2
         if missing != "static pods":
             (run.roles if missing == "roles" else run.controllers).clear()
@@ -284,7 +284,7 @@ class TestFailure:
     def test_a_cluster_that_does_not_become_ready(
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(readiness, "_READY", 0.05)
+        monkeypatch.setattr(readiness, "_READY_SECONDS", 0.05)
 
         def answer(node: FakeNode, call: Call) -> Result | None:
             return (

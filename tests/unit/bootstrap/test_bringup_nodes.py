@@ -277,8 +277,8 @@ def test_coredns_waits_until_workers_are_ready(run: Run) -> None:
 def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(readiness, "_SOON", 0)
-    monkeypatch.setattr(readiness, "_READY", 0.05)
+    monkeypatch.setattr(readiness, "_QUICK_CHECK_SECONDS", 0)
+    monkeypatch.setattr(readiness, "_READY_SECONDS", 0.05)
 
     def answer(node: FakeNode, call: Call) -> Result | None:
         if "addon all" in call.line:

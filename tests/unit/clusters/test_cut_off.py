@@ -26,7 +26,7 @@ class TestFailure:
     def test_nodes_are_removed_and_logs_kept(
         self, world: World, command: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(node_boot, "_BOOT", 0.05)
+        monkeypatch.setattr(node_boot, "_BOOT_SECONDS", 0.05)
         world.breaks(command)
         with pytest.raises(KubedrillError, match=r"it broke|not within"):
             world.up()

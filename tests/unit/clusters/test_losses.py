@@ -137,7 +137,7 @@ class TestNoMajority:
         """Alone the first one is no majority;
         only etcd can tell that from a second one that never joined.
         """
-        monkeypatch.setattr(losses, "_QUORUM", 0.05)
+        monkeypatch.setattr(losses, "_QUORUM_SECONDS", 0.05)
         world.up()
         two = ClusterSpec.from_json(
             ClusterSpec().model_copy(update={"control_planes": 2}).to_json()

@@ -173,7 +173,7 @@ class TestDeleted:
         world.mended()
         world.kubernetes.api.clear()
         monkeypatch.setattr(FakeApi, "nodes", lambda api: api.readyz())
-        monkeypatch.setattr(deleted_nodes, "_SECONDS", 0.05)
+        monkeypatch.setattr(deleted_nodes, "_TIMEOUT_SECONDS", 0.05)
         api: Any = FakeApi(world.kubernetes, world.provider)
         with pytest.raises(TimedOut):
             deleted_nodes.register_again(there.spec, there.nodes, api, Console(), 1)
