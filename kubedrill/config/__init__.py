@@ -1,4 +1,4 @@
-"""The configuration of a cluster: its keys, its files, and the files of other tools.
+"""Read and validate the settings of a cluster, from kubedrill's files or those of other tools.
 
-Start with `spec.py`, which has the keys, and `spec_loader.py`, which reads them.
+Start with `spec.py`, which defines the settings, and `spec_loader.py`, which reads them.
 """

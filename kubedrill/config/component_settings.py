@@ -1,4 +1,13 @@
-"""Settings of the control plane beyond its flags: volumes, and what came from the user's files."""
+"""Two parts of a cluster's settings: extra volumes of components, and imported data.
+
+`Imported` holds what kubedrill derived from the user's files while loading the settings. Those may
+be a kubeadm configuration, or a "twin": settings read from a running "source" cluster, to create a
+test cluster like it. A twin's "hand edits" are settings of single nodes that are not in kubeadm's
+ConfigMaps.
+
+Both are immutable pydantic models. `Truth` and `OneOrMore` make them accept YAML as people write
+it.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +24,7 @@ from kubedrill.config.edits import Edits
 from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import OneOrMore, Truth
 
+# Keys of `Imported` that are serialized even if they are empty.
 _ALWAYS_WRITTEN = ("kubeadm", "is_kubeadms", "files", "changes")
 _Path = Annotated[str, Field(pattern=r"^/[^\x00\n]*$")]
 
@@ -33,22 +43,23 @@ ExtraVolumes = dict[str, Annotated[tuple[ExtraVolume, ...], OneOrMore, Field(str
 
 
 class Imported(Frozen):
-    """The result of adapting the user's files. The content of files is never stored or reported.
+    """What kubedrill derived from the user's files. The last three fields are never serialized.
 
     Args:
-        is_kubeadms: whether the configuration is a file of kubeadm, and so that of a real cluster.
+        is_kubeadms: whether the settings come from a kubeadm file, and thus from a real cluster.
         files: the digest of each copied file, by its path on control planes.
-        changes: what was left out or changed.
-        like: the context of the cluster of which this one is a twin.
-        kubernetes: the version in the file, unless the user chose another. The cluster may have a
-            substitute.
-        edits: a twin's hand edits, by the key of their node.
-        untried: in words, the hand edits that the twin lacks.
-        unread: in words, the parts of the other cluster that could not be read.
-        corefile: a twin's configuration of CoreDNS; '' for that of kubeadm.
-        missing_plugin: the network plugin of a twin's source, if the twin has flannel instead.
-        addresses: for each address of a twin's source, the placeholder that stands for it.
-        lines: where the file has each field of the kubelet and of kube-proxy, for kubeadm's errors.
+        changes: messages for the user about settings that were removed or changed.
+        like: for a twin, the kubeconfig context of its source.
+        kubernetes: the version that the file names, unless the user chose another. The cluster may
+            run a different one if that version is not available.
+        edits: a twin's hand edits, by node key such as 'worker-1'.
+        untried: descriptions of the source's hand edits that the twin lacks.
+        unread: descriptions of the parts of the source that could not be read.
+        corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
+        missing_plugin: the source's network plugin, if the twin has flannel instead.
+        addresses: {address in the source: the placeholder that replaces it}.
+        contents: the text of each copied file, by its path on control planes.
+        lines: the file and line of each kubelet and kube-proxy field, for error messages.
     """
 
     is_kubeadms: bool = Field(default=False, alias="kubeadm")
@@ -67,7 +78,7 @@ class Imported(Frozen):
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Leave out newer keys that are not used, because earlier releases refuse them."""
+        """Omit empty newer keys, so that earlier releases of kubedrill can read the result."""
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
     def list_digests(self) -> dict[str, Any]:
@@ -98,6 +109,7 @@ def find_on_node(volumes: Sequence[ExtraVolume], path: str) -> str:
     kubeadm's own volumes have the same path on both sides.
     """
     container_path = PurePosixPath(node_paths.normal(path))
+    # Try the longest mountPath first, because mounts may be nested.
     for volume in sorted(volumes, key=lambda volume: -len(volume.mount_path)):
         if node_paths.is_within(path, volume.mount_path):
             relative_path = container_path.relative_to(node_paths.normal(volume.mount_path))

@@ -1,4 +1,12 @@
-"""Read a YAML configuration in any Unicode encoding. Values stay text, as the user wrote them."""
+"""Parse a cluster's configuration file, and remember the line of each key for error messages.
+
+This is the first step of `invoke up --config FILE`; the values are validated later. The parser
+forgives what copying and pasting does to a file: other Unicode encodings, unusual spaces, and
+Markdown fences.
+
+In most files, all scalars stay strings. A kubeadm file is different: it has several documents with
+typed values, which are combined into one mapping {kind: document}.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +22,12 @@ import yaml
 from kubedrill.config import file_kinds
 from kubedrill.errors import InvalidSpec
 
-# Spaces that word processors, web pages and Chinese keyboards insert. YAML takes them for letters.
+# Unicode spaces that word processors, web pages and Chinese keyboards insert. YAML does not treat
+# them as whitespace.
 _ODD_SPACES = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
 _QUOTED = r'"(?:\\.|[^"\\\n])*"' + r"|'[^'\n]*'"
-# The three places where YAML wants real spaces. PyYAML also refuses tabs at the last two, though
-# YAML allows them.
+# The three places in which `_parse` replaces such characters with plain spaces. In the last two it
+# also replaces tabs, which YAML allows there but PyYAML refuses. Quoted text is left alone.
 _ODD_INDENT = rf"^[ {_ODD_SPACES}]*[{_ODD_SPACES}][ {_ODD_SPACES}]*"
 _AFTER_SEPARATOR = rf"(?<=[-:,{{\[])[ \t{_ODD_SPACES}]+"
 _AT_LINE_END = rf"(?<![ \t{_ODD_SPACES}])[ \t{_ODD_SPACES}]+(?=[#\r]|$)"
@@ -29,11 +38,12 @@ _SPACING = re.compile(
 _NO_SPACE = re.compile(r"\s*([A-Za-z][\w-]*)(?::|\s*：\s*)([^\s/].*)")
 # The lines that enclose a block of code in Markdown, which people copy along.
 _FENCES = re.compile(r"\A```\w*|^```\s*\Z", re.MULTILINE)
-# A document of kubeadm, also inside a ConfigMap. Files of kind hold such documents, too.
+# Recognizes a kubeadm document, also inside a ConfigMap. A configuration of the tool kind may embed
+# such documents as patches, so it is recognized separately.
 _KUBEADM = re.compile(
     r"""apiVersion["']?\s*:\s*["']?(kubeadm|kubelet\.config|kubeproxy\.config)\.k8s\.io/"""
 )
-_KIND = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
+_KIND_TOOL = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
 # The keys of a ConfigMap in which kubeadm keeps its documents.
 _IN_CONFIG_MAPS = ("ClusterConfiguration", "kubelet", "config.conf")
 _NULL_TAG = "tag:yaml.org,2002:null"
@@ -43,9 +53,9 @@ _MERGE_TAG = "tag:yaml.org,2002:merge"
 class _Loader(yaml.SafeLoader):
     """YAML loader that returns scalars as text, and rejects a mapping with the same key twice.
 
-    YAML takes 1.40 for the number 1.4, and `on` for true. The configuration knows the type of each
-    key, so it converts the text itself. PyYAML would silently use one of two values with the same
-    key, which the specification forbids.
+    Plain YAML reads 1.40 as the number 1.4, and `on` as true. The later validation knows each key's
+    type, and converts the text itself. Duplicate keys are invalid YAML, but PyYAML would silently
+    keep the last value.
     """
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
@@ -59,7 +69,7 @@ class _Loader(yaml.SafeLoader):
         return super().construct_mapping(node, deep)
 
     def construct_scalar(self, node: yaml.ScalarNode | yaml.MappingNode) -> Any:
-        """Return the text. Without quotes, an odd space around it does not belong to it."""
+        """Return a scalar's text. Unicode spaces around an unquoted scalar are stripped."""
         text = super().construct_scalar(node)
         return text.strip() if isinstance(node, yaml.ScalarNode) and node.style is None else text
 
@@ -85,9 +95,13 @@ _TypedLoader.yaml_implicit_resolvers = _select_resolvers(
 
 
 class ConfigFile:
-    """Keys and values of a configuration file, and their lines.
+    """The parsed content of a configuration file, with a lookup of line numbers.
 
-    kubeadm's documents are under their kinds.
+    A `path` is the sequence of keys and list indexes that leads to a value.
+
+    Args:
+        root: the tree of YAML nodes, which knows the lines.
+        is_kubeadms: whether it is a kubeadm file. `content` is then {kind: document}.
     """
 
     def __init__(
@@ -103,15 +117,19 @@ class ConfigFile:
         self.is_kubeadms = is_kubeadms
         self._root = root
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
-        # kubedrill has written the file of a twin, and the user may never see it.
+        # True if kubedrill generated the file from a running cluster (a "twin"). The user may never
+        # have seen such a file, so messages do not cite its lines.
         self.is_twins = False
 
     def translated(
         self, content: dict[str, Any], origins: Mapping[tuple[object, ...], tuple[object, ...]]
     ) -> ConfigFile:
-        """Return other content with the lines of this file.
+        """Return a file with translated content, whose line numbers still refer to this file.
 
-        `origins` has the path of a new key in this file.
+        This is for the files of other tools, whose keys are translated to kubedrill's.
+
+        Args:
+            origins: {path in the new content: path in this file}.
         """
         file = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
         file._origins = origins
@@ -119,11 +137,11 @@ class ConfigFile:
         return file
 
     def locate(self, path: Sequence[object]) -> str:
-        """Return 'FILE, line N' for a key. Reports keep it, so it lacks the file's directory."""
+        """Return 'FILE, line N' for a key. The directory is omitted, since reports keep this."""
         return f"{Path(self.name).name}, line {self.line(path) or 1}"
 
     def remark(self, path: Sequence[object], text: str) -> str:
-        """Return a remark about a key, after its place in a file that the user wrote."""
+        """Return a message about a key, prefixed with its location unless the file is generated."""
         return text if self.is_twins else f"{self.locate(path)}: {text}"
 
     def line(self, path: Sequence[object]) -> int | None:
@@ -145,6 +163,7 @@ class ConfigFile:
 
     def _find_original_path(self, path: Sequence[object]) -> Sequence[object]:
         """Return the path that a key had before the file was translated."""
+        # Find the longest prefix of the path whose origin is known.
         for length in range(len(path), 0, -1):
             origin = self._origins.get(tuple(path[:length]))
             if origin is not None:
@@ -156,7 +175,8 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     """Read a file, or standard input if its name is '-'.
 
     Args:
-        prepared: returns the text that is parsed, given that of the file. It has the same lines.
+        prepared: transforms the text before it is parsed, for example to expand variables. It must
+            keep the line numbers. The default changes nothing.
     """
     is_stdin = str(config) == "-"
     name = "standard input" if is_stdin else str(config)
@@ -167,11 +187,12 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     text = decoded(data, name)
     text = prepared(_FENCES.sub("", text))
     file_kinds.require_no_cluster_api(name, text)
-    is_kubeadms = bool(_KUBEADM.search(text)) and not _KIND.search(text)
+    is_kubeadms = bool(_KUBEADM.search(text)) and not _KIND_TOOL.search(text)
     try:
         root, content = _parse(text, is_kubeadms=is_kubeadms)
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         # `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
+        # Raise a more helpful error if the file is a template or a set of manifests.
         file_kinds.require_no_template(name, text)
         if not is_kubeadms:
             file_kinds.require_no_manifests(name, text)
@@ -228,7 +249,7 @@ def _unpack(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
         elif kind == "ConfigMap":
             for key, line, value in _list_children(fields.get("data")):
                 if key in _IN_CONFIG_MAPS:
-                    # The empty lines give each field its line in the file.
+                    # Pad with empty lines, so that line numbers refer to the outer file.
                     text = "\n" * line + str(value.value)
                     yield from _unpack(yaml.compose_all(text, _TypedLoader))
         elif document.tag != _NULL_TAG:
@@ -236,11 +257,11 @@ def _unpack(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
 
 
 def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
-    """Return the only document of a file. Others may be empty, as after a last line '---'.
+    """Return the root node of the only non-empty YAML document; None if there is none.
 
     Raises:
-        yaml.YAMLError: the text is not YAML, or has two documents; then `problem` says what the
-            second one is.
+        yaml.YAMLError: the text is not YAML, or has a second document. `problem` is the message for
+            the latter.
     """
     documents = []
     while loader.check_node():
@@ -254,8 +275,8 @@ def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
 
 def decoded(data: bytes, name: str) -> str:
     """Return the text of a YAML or JSON file. Raise InvalidSpec if it is in no Unicode encoding."""
-    # The first bytes tell which Unicode encoding it is, in YAML (section 5.2 of its specification)
-    # as in JSON.
+    # YAML (section 5.2 of its specification) detects the encoding from the first bytes in the same
+    # way as JSON.
     encoding = json.detect_encoding(data)
     try:
         return data.decode(encoding)
@@ -310,7 +331,7 @@ def _list_children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.N
     elif isinstance(node, yaml.SequenceNode):
         for index, item in enumerate(node.value):
             yield index, item.start_mark.line + 1, item
-            # kubeadm's flags are a list, whose items can also be found by their names.
+            # Also yield an item under its `name`, so that a path can name one of kubeadm's flags.
             for field, line, field_value in _list_children(item):
                 if field == "name":
                     yield field_value.value, line, item

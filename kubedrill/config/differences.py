@@ -1,4 +1,8 @@
-"""Name the settings in which two configurations differ. Pure."""
+"""Describe how the requested settings of a cluster differ from its current ones.
+
+`invoke up` shows these lines if a cluster of the same name already exists with other settings. The
+settings are nested dicts, and `path` is the dotted key of the values being compared.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,10 @@ def _format_value(value: object, path: str) -> str:
     """Return a value as a configuration file has it."""
     if value in (None, (), []):
         return "not set"
+    # Memory is stored in MiB.
     if isinstance(value, int) and path.endswith(".memory"):
         return f"{value}Mi" if value % 1024 else f"{value // 1024}Gi"
     if isinstance(value, str):
         return value or "empty"
-    text = yaml.safe_dump(value, default_flow_style=True, width=1 << 20)
-    return text.splitlines()[0]
+    text = yaml.safe_dump(value, default_flow_style=True, width=1 << 20)  # never wrap
+    return text.splitlines()[0]  # PyYAML may add a line with "..."

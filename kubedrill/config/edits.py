@@ -1,4 +1,13 @@
-"""Hand edits: settings that a node has, and that kubeadm's ConfigMaps do not explain. Pure."""
+"""The data model of "hand edits": settings of a node that kubeadm's ConfigMaps do not specify.
+
+An example is a flag that somebody added to a static pod manifest. `kubeadm upgrade` drops such
+edits. kubedrill finds them when it reads a running cluster, and applies them to its "twin", a test
+cluster with the same settings. A twin can be saved as files, which the user may edit, so `Edit`
+validates its input.
+
+The value `production.WITHHELD` is a placeholder for a value that was not copied from the real
+cluster, such as a secret.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +32,7 @@ ARGUMENT_KEYS = {
     "etcd": "etcd",
     KUBELET: "kubeletConfig",
 }
+# A caveat for the user, shown with a list of hand edits.
 LIKE_A_PATCH = (
     "a patch of kubeadm or a flag of a kubelet looks the same in the API, but survives; "
     "mark it `survives: true` in a saved twin"
@@ -51,7 +61,7 @@ class Edit(Frozen):
             kubelet, with dots between its levels.
         value: None if the node lacks the setting. A repeated flag has a list.
         survives: the user has declared that an upgrade keeps the setting.
-        is_default: the node has the default, although the ConfigMaps have another value.
+        is_default: the node runs with the default, although the ConfigMaps specify another value.
     """
 
     component: Literal[
@@ -101,12 +111,14 @@ class Edit(Frozen):
         return [str(as_text(self.value))]
 
     def why_left_out(self) -> str:
-        """Return why no twin can have this edit; '' if it can."""
+        """Return why this edit is unsafe or impossible in a twin; '' if it can be applied."""
         if self.type in ("volume", "resource"):
             is_withheld = self.value == production.WITHHELD
             return "only volumes with a hostPath are read" if is_withheld else ""
         component = ARGUMENT_KEYS[self.component]
+        # The rules know only top-level fields: 'logging' for 'logging.verbosity'.
         name = self.name.partition(".")[0] if self.type == "field" else self.name
+        # A removed setting has no value, but its name must still be checked.
         for text in self.list_texts() or [""]:
             if reason := production.why_left_out(component, name, text):
                 return reason
@@ -145,6 +157,7 @@ def describe_all(edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[st
 
 
 def _name_nodes(edited_nodes: Sequence[str], nodes: Sequence[str]) -> str:
+    """Name some nodes: as a group, such as 'all workers', if possible, and otherwise one by one."""
     groups = {
         "all nodes": list(nodes),
         "all control planes": [node for node in nodes if node.startswith("control-plane")],

@@ -1,4 +1,8 @@
-"""Refuse files that people mistake for a cluster's configuration, and say what they are. Pure."""
+"""Recognize files that are passed to `--config` by mistake, and raise a helpful error for each.
+
+These are unrendered templates, Cluster API files, and ordinary Kubernetes manifests. `name` is the
+file's name for the message, and `text` its content.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +10,10 @@ import re
 
 from kubedrill.errors import InvalidSpec
 
+# Advice that several errors end with.
 USE_LIKE = "or read the settings from the running cluster: --like CONTEXT"
-# Jinja, Go and Helm; envsubst and Terraform; ERB.
+# Placeholders of Jinja, Go templates and Helm ({{ }}, {%), envsubst and Terraform (${ }, %{), and
+# ERB (<%).
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%|\$\{\w[^}]*\}|%\{ ?(if|for)\b|<%")
 _COMMENT = re.compile(r"(^|\s)#.*")
 _CLUSTER_API = re.compile(
@@ -50,6 +56,7 @@ def require_no_cluster_api(name: str, text: str) -> None:
 def require_no_manifests(name: str, text: str) -> None:
     """Raise InvalidSpec for a file with several objects of Kubernetes."""
     kinds = _KIND.findall(text)
+    # A k3d configuration has `kind: Simple` and may embed manifests.
     is_for_k3d = "Simple" in kinds
     if len(kinds) > 1 and _METADATA.search(text) and not is_for_k3d:
         distinct_kinds = list(dict.fromkeys(kinds))

@@ -1,16 +1,18 @@
-"""IPv6 addresses of a cluster.
+"""IPv6 addresses and subnets for dual-stack and IPv6-only clusters.
 
-Those of nodes follow from their IPv4 addresses, so that nothing more is stored.
+A node's IPv6 address is computed from its IPv4 address, so it need not be stored. The node
+172.28.0.101 gets fd6b:6472:ac1c::1:101, in which ac1c is 172.28 in hexadecimal.
 """
 
 from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
-# The defaults of kind, which manifests may rely on.
+# Default subnets for pods and Services. They are the same as in kind, for manifests that rely on
+# it.
 PODS = "fd00:10:244::/56"
 SERVICES = "fd00:10:96::/112"
-# Unique local addresses (RFC 4193) that spell 'kdr'.
+# The first 32 bits of every node's address: a unique local prefix (RFC 4193), and 'kdr' in ASCII.
 _PREFIX = 0xFD6B6472
 
 
@@ -23,12 +25,12 @@ def subnet(ipv4: str) -> IPv6Network:
 
 
 def address(ipv4: str) -> str:
-    """Return the IPv6 address of a node: one that ends with ::1:101 for 172.28.0.101.
+    """Return the IPv6 address of the node with an IPv4 address.
 
-    Docker gives other containers the first addresses of the subnet.
+    Nodes start at ::1:0, because Docker gives the subnet's first addresses to other containers.
     """
     network = int(subnet(ipv4).network_address)
-    # Read as a hexadecimal number, the last part has the same digits in both addresses.
+    # Parse the last octet as hexadecimal, so that both addresses end in the same digits.
     host = int(ipv4.rpartition(".")[2], 16)
     return str(IPv6Address(network | 1 << 16 | host))
 
@@ -38,6 +40,7 @@ def valid_subnet(text: str, shortest: int, longest: int, example: str) -> str:
 
     Args:
         shortest, longest: the allowed lengths of the prefix.
+        example: a valid subnet, for the error message.
     """
     try:
         network = IPv6Network(text.strip())

@@ -1,4 +1,9 @@
-"""The setting `network`: flannel, nothing, or the user's plugin as a Helm chart or as manifests."""
+"""The model of the cluster setting `network`, which selects the network plugin (CNI).
+
+The value is 'flannel' (the default), 'none', or a mapping that describes the user's own plugin as a
+Helm chart or as manifests. `invoke up` installs that plugin. When the settings are loaded,
+`anchor_paths` makes its paths absolute, and `with_digest` checks its files.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,8 @@ from kubedrill.config.value_types import Text, Word
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import redaction
 
-# pydantic puts these into the path of an error, where the user has written no such key.
+# Tags for the two forms of `network`. pydantic includes them in an error's location, from which
+# callers strip them, since the user wrote no such key.
 _NAME_TAG = "<name>"
 _PLUGIN_TAG = "<plugin>"
 TAGS = (_NAME_TAG, _PLUGIN_TAG)
@@ -64,9 +70,11 @@ class NetworkPlugin(Frozen):
     """A network plugin that `up` installs.
 
     Args:
-        chart: a directory, a .tgz file, an oci:// reference, or a name in a repository.
-        release: the name of Helm's release; '' for that of the chart.
-        digest: of the content of `values` and `manifests`. `with_digest` sets it.
+        chart: a directory, a .tgz file, an oci:// reference, or a chart name in `repository`.
+        values: paths of Helm values files.
+        release: the name of the Helm release; '' to use the chart's name.
+        manifests: files or directories to apply instead of a chart.
+        digest: a hash of the content of these files. `with_digest` sets it.
     """
 
     chart: _Source = ""
@@ -91,11 +99,11 @@ class NetworkPlugin(Frozen):
 
     @property
     def is_chart_local(self) -> bool:
-        """Whether the chart is on this machine. `anchor_paths` has made its path absolute then."""
+        """Whether the chart is a local path, which `anchor_paths` has made absolute."""
         return self.chart.startswith("/")
 
     def without_places(self) -> NetworkPlugin:
-        """Return a copy for reports: the names of the chart and the files, without their places."""
+        """Return a copy for reports, with file names only: no directories and no repository."""
         names = {
             "chart": Path(self.chart).name,
             "repository": "",
@@ -118,7 +126,10 @@ Network = Annotated[
 
 
 def anchor_paths(given: object, directory: Path) -> object:
-    """Return the value of `network` with absolute paths. Relative ones begin in a directory."""
+    """Return the raw value of `network`, with relative paths resolved against `directory`.
+
+    This runs before validation, so values of the wrong type are passed through unchanged.
+    """
     if not isinstance(given, Mapping):
         return given
 
@@ -136,6 +147,7 @@ def anchor_paths(given: object, directory: Path) -> object:
             anchored[key] = anchor(paths)
     chart = given.get("chart")
     if isinstance(chart, str) and chart and not given.get("repository"):
+        # 'cilium/cilium' may be a chart in a Helm repository. It is a path only if it exists.
         is_path = chart.startswith((".", "~")) or chart.endswith(".tgz") or "/" not in chart
         if is_path or (directory / chart).exists():
             anchored["chart"] = anchor(chart)
@@ -177,7 +189,7 @@ def _list_files(plugin: NetworkPlugin) -> Iterator[Path]:
             yield from sorted(filter(Path.is_file, path.rglob("*.*")))
         else:
             raise InvalidSpec(f"network: there is no file {name}", todo=[_HOW_TO_CORRECT])
-    # A chart that wraps the plugin's own has the user's values inside.
+    # Include a local chart's own values, since users often wrap the plugin's chart in their own.
     chart_values = Path(plugin.chart, "values.yaml")
     if plugin.is_chart_local and chart_values.is_file():
         yield chart_values

@@ -1,6 +1,7 @@
-"""What the nodes of each provider are, and in what they differ.
+"""The capabilities of the three kinds of nodes: containers, VMs and pods.
 
-No other module compares names of providers.
+A cluster's setting `provider` decides what its nodes are. Other modules ask the `NodeKind` for a
+capability, and never compare the provider's name.
 """
 
 from __future__ import annotations
@@ -24,11 +25,11 @@ class NodeKind:
             reached at their own addresses.
         shares_kernel: they use this host's kernel, and so its clock, processor counters and
             inotify limits.
-        virtual: they have memory, a disk and processors of their own, and boot slowly.
-        elsewhere: they run on other hosts, which may take a node away with its disk.
-        external_etcd: they can run etcd apart from control planes.
+        virtual: they are VMs, with their own memory, disk and CPUs, and boot slowly.
+        elsewhere: they run on the hosts of another cluster, which may evict a node with its disk.
+        external_etcd: they support dedicated etcd nodes.
         upgrades: they can be upgraded to another Kubernetes version.
-        checkpoints: they can be saved and restored.
+        checkpoints: the whole cluster can be saved, and restored later.
         sizes: they take the settings `cpus` and `memory`.
         ipv6: they can have IPv6 addresses.
     """
@@ -61,5 +62,5 @@ KINDS: Mapping[str, NodeKind] = {
 }
 
 
-# Name of earlier releases.
+# Alias under the name that earlier releases used.
 Kind = NodeKind

@@ -1,4 +1,9 @@
-"""Paths that a node needs for itself, and that a mount must therefore not hide."""
+"""Well-known paths inside a node, and the rules for where a user may mount host directories.
+
+A cluster's settings can mount files and directories of the host into nodes. `clash` rejects a mount
+that would hide something the node needs, and `mismatch` rejects a file mounted over a directory, or
+the reverse.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +19,8 @@ LOADED_IMAGES = "/opt/kubedrill/loaded"
 PATCHES = "/etc/kubernetes/patches"
 
 _SYSTEM = "the node's operating system"
-# A mount at one of these paths, or above it, hides what the node needs. The node would also write
-# its own files into the user's directory, and remove files there.
+# {path: description of its content}. Nothing may be mounted at these paths or at their parents: the
+# mount would hide the content, and the node would write and delete files in the user's directory.
 _NEEDED = {
     "/usr/bin": _SYSTEM,
     "/usr/sbin": _SYSTEM,
@@ -39,8 +44,8 @@ _NEEDED = {
     "/var/lib/kubelet/config.yaml": "the kubelet's configuration",
     "/var/lib/kubelet/pki": "the kubelet's certificates",
 }
-# The same, and nothing may be mounted below these either.
-_CLOSED = {
+# Like _NEEDED, but mounts below these paths are forbidden, too.
+_NEEDED_WITH_SUBPATHS = {
     "/proc": _SYSTEM,
     "/var/lib/containerd": "containerd's images",
     "/var/lib/etcd": "etcd's data",
@@ -52,7 +57,7 @@ _CLOSED = {
 _NEEDED_BY_FLANNEL = dict.fromkeys(
     ("/opt/cni/bin", "/etc/cni/net.d", "/run/flannel"), "flannel's files"
 )
-# Paths that may be mounted over, but only by the same kind of thing.
+# Paths at which a mount is allowed, but must be a directory (_DIRECTORIES) or a file (_FILES).
 _DIRECTORIES = {
     "/boot",
     "/dev",
@@ -83,7 +88,7 @@ _FILES = {
 
 
 def normal(path: str) -> str:
-    """Return a path in a node without '..', repeated slashes, and the link /var/run."""
+    """Normalize a node's path: resolve '..', repeated slashes, and the symlink /var/run."""
     normalized = PurePosixPath(posixpath.normpath(f"/{path.lstrip('/')}"))
     if normalized.is_relative_to("/var/run"):
         normalized = "/run" / normalized.relative_to("/var/run")
@@ -101,14 +106,17 @@ def is_file_of_node(path: str) -> bool:
 
 
 def clash(path: str, *, flannel: bool = True) -> str:
-    """Return why nothing can be mounted at a path in a node; '' if something can."""
-    needed_paths = _NEEDED | _CLOSED
+    """Return why nothing may be mounted at a path in a node; '' if a mount is allowed.
+
+    `flannel` tells whether the cluster runs kubedrill's flannel, whose paths are then protected.
+    """
+    needed_paths = _NEEDED | _NEEDED_WITH_SUBPATHS
     if flannel:
         needed_paths |= _NEEDED_BY_FLANNEL
     for needed, content in needed_paths.items():
         is_hidden = is_within(needed, path)
-        is_entered = needed in _CLOSED and is_within(path, needed)
-        if is_hidden or is_entered:
+        is_inside = needed in _NEEDED_WITH_SUBPATHS and is_within(path, needed)
+        if is_hidden or is_inside:
             return f"a mount at {path} would hide {content} ({needed})"
     return ""
 

@@ -1,4 +1,13 @@
-"""Settings of single nodes: labels, taints, ports, mounts, sizes, versions."""
+"""Models and validation for the `nodes` section of a cluster's settings, and for VMs and pods.
+
+`nodes` maps a key to labels, taints, ports, mounts, sizes and a kubelet version. The key is either
+a role ('worker') or a single node ('worker-2'), whose settings are applied on top of its role's.
+The functions at the end check rules that span several nodes; their argument `keys` lists all nodes
+of the cluster.
+
+The module also has `Frozen`, the base class of all settings models. The field types `Number`,
+`Truth`, `Word` and so on convert the strings of a YAML file.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +41,7 @@ SIZES: Mapping[str, tuple[int, int]] = {
     "worker": (1536, 1),
     "load-balancer": (512, 1),
 }
-# The least memory (MiB) and cores of a container: what its own pods use and request, and a little
-# for others.
+# The minimum memory (MiB) and cores of a node: enough for its system pods, and a little more.
 SMALLEST: Mapping[str, tuple[int, float]] = {"control-plane": (1024, 1), "worker": (384, 0.5)}
 ZONE = "topology.kubernetes.io/zone"
 REGION = "topology.kubernetes.io/region"
@@ -43,7 +51,7 @@ SKEW = 3
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # The taint that control planes have if there are workers.
 CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane:NoSchedule"
-# A mistake below `nodes`: the key of a role or a node, and the message.
+# A validation error: (the key under `nodes` that it concerns, message).
 Problem = tuple[str, str]
 
 
@@ -57,12 +65,10 @@ def _check_taint(text: str) -> str:
 
 
 def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
-    """Return one taint for each key and effect, the last given one.
-
-    Kubernetes refuses nodes with two.
+    """Keep only the last taint for each key and effect, since Kubernetes refuses duplicates.
 
     Args:
-        taints: KEY=VALUE:EFFECT, or with a minus sign at the end if earlier ones do not apply.
+        taints: each as KEY=VALUE:EFFECT. A trailing "-" marks a removal, and is kept.
     """
     latest = {}
     for taint in taints:
@@ -72,8 +78,8 @@ def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
     return tuple(latest.values())
 
 
-# A kubelet may set only some of the labels in Kubernetes' own domains on its node. With any other,
-# it exits at once.
+# In the domains kubernetes.io and k8s.io, a kubelet may set only the following labels on its node.
+# With any other, it exits immediately.
 # Source: k8s.io/kubelet/pkg/apis/well_known_labels.go, cmd/kubelet/app/options/options.go
 _KUBERNETES_DOMAIN = re.compile(r"(.*\.)?(kubernetes|k8s)\.io")
 _KUBELET_DOMAIN = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io")
@@ -89,6 +95,7 @@ _WELL_KNOWN = {
     "failure-domain.beta.kubernetes.io/zone",
     "failure-domain.beta.kubernetes.io/region",
 }
+# Keys of `NodeSettings` that are serialized even if they are empty.
 _ALWAYS_WRITTEN = ("labels", "taints", "ports", "mounts")
 _LABEL = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
@@ -136,7 +143,7 @@ def _check_port(port: int) -> int:
 
 
 def _parse_kubelet_version(version: str) -> str:
-    # How old it may be depends on the cluster: see `skew_problems`.
+    # Accept any age here. The real limit depends on the cluster's version: see `skew_problems`.
     return version and versions.parse_wanted(version, oldest="1.0")
 
 
@@ -148,7 +155,7 @@ _Taints = Annotated[tuple[_Taint, ...], OneOrMore, AfterValidator(unique_taints)
 
 
 class Frozen(BaseModel):
-    """Immutable part of a configuration that rejects unknown keys."""
+    """Base class of the settings models: immutable, and strict about unknown keys."""
 
     model_config = ConfigDict(
         frozen=True,
@@ -162,7 +169,7 @@ class Frozen(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _without_empty_keys(cls, given: Any) -> Any:
-        """Ignore keys with nothing below them."""
+        """Treat a YAML key without a value as if it were missing."""
         if isinstance(given, Mapping):
             return {key: value for key, value in given.items() if value is not None}
         return {} if given is None else given
@@ -172,9 +179,9 @@ class PortMapping(Frozen):
     """Port of a node that is published on Docker's host.
 
     Args:
-        listen_address: 127.0.0.1 keeps the port there, even if this machine then cannot reach it.
-            The provider stores this, because released versions refuse a cluster whose spec has an
-            unknown key.
+        listen_address: 127.0.0.1 binds the port to the loopback address even if Docker's host is
+            another machine. It is not serialized with the other settings, because earlier releases
+            refuse unknown keys; the provider stores it separately.
     """
 
     node_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="nodePort")
@@ -221,9 +228,10 @@ class NodeSettings(Frozen):
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Leave out newer keys that are not used.
+        """Omit newer keys that are empty.
 
-        Earlier releases refuse them, and trends hash all keys.
+        Earlier releases would refuse them. They would also change the hash of the settings, by
+        which measurements of different runs are grouped.
         """
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
@@ -247,11 +255,11 @@ def _merge_value(base: Any, override: Any) -> Any:
 
 
 class HostSettings(Frozen):
-    """The host cluster, which runs the nodes as pods.
+    """Settings for nodes that run as pods in another cluster, the host cluster.
 
     Args:
-        image: the image of nodes, as the cluster pulls it; '' for the name that `invoke build
-            --pod-image` gives it.
+        context: the host cluster's kubeconfig context.
+        image: the node image to pull; '' for the name that `invoke build --pod-image` gives it.
     """
 
     context: Text = ""
@@ -310,8 +318,10 @@ def mount_problems(
             if reason := node_paths.clash(mount.node_path, flannel=flannel):
                 advice = "choose another nodePath, such as /mnt/data"
                 problems.append((key, f"{key}: mounts: {reason}; {advice}"))
+    # Check for two mounts at one path, with role and node settings combined.
     for key in keys:
         has_own_mounts = key in nodes and nodes[key].mounts
+        # Report the error under the key where the user wrote the mounts.
         key_in_file = key if has_own_mounts else key.rpartition("-")[0]
         host_paths: dict[str, str] = {}
         for mount in settings_of(nodes, key).mounts:
@@ -348,7 +358,7 @@ def _check_size(settings: NodeSettings, role: str, kind: NodeKind | None) -> Ite
 
 
 def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
-    """Return an error for each kubelet that a cluster of this version does not support."""
+    """Return an error for each kubelet that is too old or too new for the version `cluster`."""
     newest = _minor_number(cluster)
     oldest = max(newest - SKEW, _minor_number(versions.OLDEST_MINOR))
     problems = []
@@ -364,12 +374,13 @@ def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
 
 def _minor_number(version: str) -> int:
     """Return 34 for '1.34.3'."""
+    # FIXED resolves the version names 'default' and 'previous'.
     minor = versions.minor_of(versions.FIXED.get(version, version))
     return versions.number(minor)[1]
 
 
 def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
-    """Return an error for each setting that only containers support."""
+    """Return an error for each port or mount, if the provider's nodes are not containers."""
     if provider not in KINDS or KINDS[provider].publishes_ports:
         return []
     kind = KINDS[provider].plural
@@ -384,7 +395,7 @@ def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[Proble
     return problems
 
 
-# A released name that has moved to another module.
+# Keep `NODES_ARE` importable from this module, where earlier releases defined it.
 _MOVED = {"NODES_ARE": "kubedrill._compat.clusters"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)

@@ -1,4 +1,9 @@
-"""The parts that nodes are made of, as image stores, clusters and runs record them."""
+"""The bill of materials of a node image: each component with its version and origin.
+
+A "part" is one piece of software in the nodes, such as containerd or etcd. The list of parts is
+stored with the images, with each cluster and with each test result, so that a report can say
+exactly what was measured.
+"""
 
 from __future__ import annotations
 
@@ -22,26 +27,25 @@ KUBERNETES = "kubernetes"
 CONTAINERD = "containerd"
 CRI_TOOLS = "cri-tools"
 CNI = "cni-plugins"
-PROXY = "entrance"
+PROXY = "entrance"  # kubedrill's own proxy program
 ETCD = "etcd"
 COREDNS = "coredns"
 FLANNEL = "flannel"
-OWN = "kubedrill"  # hello, the probe and the add-on manager
+OWN = "kubedrill"  # the sample application `hello`, the downtime probe, and the add-on manager
 VOLUMES = "local-path-provisioner"
 POLICIES = "network-policies"
 
 
 @dataclass(frozen=True)
 class NodePart:
-    """One part of a node.
+    """One component of a node.
 
     Args:
-        version: upstream's version without 'v'. Empty for kubedrill's own code, and if it is not
-            known.
-        digest: 'sha256:...' of a pinned package, or the content address of the part's inputs. Empty
-            if the version alone names the part.
-        changed: Go modules of which kubedrill leaves out or replaces files when it compiles the
-            part.
+        version: upstream's version without 'v'. Empty if unknown, and for kubedrill's own code.
+        origin: one of the origins above, such as OFFICIAL.
+        digest: 'sha256:...' of a pinned package, or a hash of the build's inputs. Empty if the
+            version alone identifies the part.
+        changed: the Go modules in which kubedrill removes or replaces files before compiling.
     """
 
     name: str
@@ -75,9 +79,10 @@ def origin(parts: Iterable[NodePart], name: str) -> str:
 
 
 def fingerprint(parts: Iterable[NodePart]) -> str:
-    """Return eight hexadecimal digits for the versions and origins of parts; '' if there are none.
+    """Return a short hash of the parts' versions and origins; '' if there are no parts.
 
-    Digests do not count, so that an edit of kubedrill's own Go code does not start a new trend.
+    Results with the same fingerprint are compared over time. Digests are excluded, so that an edit
+    of kubedrill's own Go code does not break up such a series.
     """
     descriptions = sorted(part.words() for part in parts)
     return hashlib.sha256("\n".join(descriptions).encode()).hexdigest()[:8] if descriptions else ""

@@ -1,4 +1,10 @@
-"""Find what in a real cluster's settings would reach its servers, or break in a container. Pure."""
+"""Rules for which settings of a production cluster must not be copied into a test cluster.
+
+kubedrill can create a cluster from a real cluster's kubeadm configuration, or from settings read
+through its API (a "twin"). A setting is left out if it would contact the real servers, holds a
+secret, or cannot work in a container. `why_left_out` judges one flag or field. `prune` removes such
+values from a whole file, such as a webhook configuration or a patch.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +17,18 @@ import yaml
 
 from kubedrill.system import redaction
 
+# Reasons that the user is shown for a setting that is left out.
 SERVERS = "it names a server outside the cluster"
 ADDRESSES = "kubedrill chooses addresses and ports"
 IMAGES = "nodes run kubedrill's own images"
 CERTIFICATES = "the cluster gets its own keys and certificates"
 SECRET = "it holds a secret"
 USUAL_PATHS = "nodes keep kubeadm's usual paths"
-# A saved twin has this in place of each value that must not leave the user's cluster.
+# The placeholder that a saved twin has in place of a value that must not leave the real cluster.
 WITHHELD = "<left out>"
 _PRIVATE = "it names a server outside the cluster, or holds a secret"
 _SHARED_HOST = "nodes share the host's kernel, memory and disk"
-# Why a flag or a field is left out, by a pattern for its name in lower case and without dashes.
+# {pattern of a flag's or field's name, in lower case and without dashes: reason to leave it out}
 _REASONS = {
     "cloud.*|externalcloud.*|providerid|.*credentialprovider.*": "there is no cloud provider",
     "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": SERVERS,
@@ -49,9 +56,10 @@ _SERVER = re.compile(
     r"|(^|[=,@])([\w-]+(\.[\w-]+)*|\[[\w:]+\]):\d+(,|$)"
 )
 _ONLY_LOCAL = re.compile(r"(http://)?(0\.0\.0\.0|127\.0\.0\.1)(:\d+)?")
-# Components may serve their metrics and health on all of their node's addresses.
+# Names of the addresses on which a component serves metrics and health. They are harmless if they
+# are local.
 _LISTENING = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
-# The issuer of tokens looks like a URL, but every cluster has this name for its own API.
+# The default issuer of service account tokens. It looks like a URL, but names no outside server.
 _OWN_ISSUER = re.compile(r"https://kubernetes\.default\b[\w.-]*")
 # In these flags, a word with a dot is the name of a host.
 _LISTS_OF_NAMES = (
@@ -60,16 +68,16 @@ _LISTS_OF_NAMES = (
     "corsallowedorigins",
     "requestheaderallowednames",
 )
-# Why an item is taken out of a list in the API server's flags.
+# {API server flag: {item to remove from its comma-separated value: reason}}
 UNWANTED_ITEMS = {
     "authorization-mode": {"Webhook": SERVERS},
     "enable-admission-plugins": {"ImagePolicyWebhook": SERVERS, "AlwaysPullImages": IMAGES},
 }
 # A document is invalid if one of these lists loses all its items.
 _NEEDED_LISTS = ("providers", "resources", "authorizers", "clusters", "egressSelections")
-# `_prune` returns this in place of a value that must go. None is a valid value.
+# Sentinel that `_prune` returns for a value to delete. None is a valid YAML value.
 _REMOVED: Any = object()
-# Says whether a value of a document, given with its key, must go.
+# A function (key, value) that returns whether a string in a file must be removed.
 IsUnwanted = Callable[[str, str], bool]
 
 
@@ -79,7 +87,7 @@ def is_created_by_kubeadm(path: str) -> bool:
 
 
 def why_left_out(component: str, name: str, value: str) -> str:
-    """Return why a component does not get a flag or a field; '' if it does."""
+    """Return why a flag or configuration field must be left out; '' if it is safe to copy."""
     plain_name = name.replace("-", "").lower()
     value = value.strip('"')
     is_listen_address = component != "apiserver" and _LISTENING.fullmatch(plain_name)
@@ -92,6 +100,7 @@ def why_left_out(component: str, name: str, value: str) -> str:
         return _PRIVATE
     if redaction.holds_secret(name, value):
         return SECRET
+    # The kubelet's `authentication` field, as JSON, may name a CA file that nodes lack.
     if plain_name == "authentication":
         files = re.findall(r'"(/[^"]*)"', value)
         if not all(is_created_by_kubeadm(file) for file in files):
@@ -107,23 +116,24 @@ def names_server(text: str) -> bool:
 
 
 def points_outside(key: str, value: str) -> bool:
-    """Return whether a value in a component's file, or in a patch, leads out of the cluster."""
+    """Return whether a value in a file or patch names an outside server, an image or a secret."""
     if flag := re.fullmatch(r"--([\w-]+)=(.*)", value):
-        return bool(why_left_out("", flag[1], flag[2]))
+        flag_name, flag_value = flag.groups()
+        return bool(why_left_out(component="", name=flag_name, value=flag_value))
     if key.lower().startswith("kubeconfig"):
         return bool(value) and not is_created_by_kubeadm(value)
-    is_image = key == "path" and value.endswith("/image")
+    is_image = key == "path" and value.endswith("/image")  # a JSON patch that replaces an image
     is_server = names_server(value) and not _ONLY_LOCAL.fullmatch(value)
     return is_image or is_server or redaction.holds_secret(key, value)
 
 
 def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
-    """Remove each unwanted value from a file, with the smallest item of a list that holds it.
+    """Remove each unwanted value from a YAML file, together with the list item that contains it.
 
     Such an item is one webhook, one issuer, one extender or one operation of a patch.
 
     Returns:
-        The new text, or None if nothing usable is left, and the places of the removed items.
+        The new text, or None if nothing usable is left; and the dotted paths of the removed items.
     """
     try:
         documents = list(yaml.safe_load_all(text))
@@ -156,7 +166,7 @@ def _prune(value: Any, path: tuple[str, ...], is_unwanted: IsUnwanted, removed: 
 def _prune_mapping(
     mapping: dict[Any, Any], path: tuple[str, ...], is_unwanted: IsUnwanted, removed: list[str]
 ) -> Any:
-    """Remove the key `image` alone. Any other unwanted value takes the whole mapping with it."""
+    """Return a mapping without `image`, or _REMOVED if any other value in it is unwanted."""
     kept = {}
     for key, value in mapping.items():
         place = (*path, str(key))

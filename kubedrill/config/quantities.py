@@ -1,6 +1,7 @@
-"""Parse Kubernetes' quantities, such as 500m and 2Gi, and Go's durations, such as 1m30s.
+"""Parse Kubernetes quantities, such as 500m and 2Gi, and Go durations, such as 1m30s.
 
-The grammar is in k8s.io/apimachinery/pkg/api/resource/quantity.go.
+kubedrill needs the numbers to compare settings and resource requests that are spelled differently.
+The grammar of quantities is in k8s.io/apimachinery/pkg/api/resource/quantity.go.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _FACTORS = {
 _NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)"
 _WITH_SUFFIX = re.compile(rf"(?P<number>{_NUMBER})(?P<suffix>{'|'.join(_FACTORS)})")
 _WITHOUT_SUFFIX = re.compile(rf"{_NUMBER}(?:[eE][-+]?\d+)?")
-_SECONDS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+_SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 _PART_OF_DURATION = r"(\d+\.?\d*|\.\d+)(ms|[hms])"
 
 
@@ -55,5 +56,6 @@ def is_duration(value: object) -> bool:
 
 def parse_duration(text: str, unit: str = "s") -> float:
     """Return the seconds of '1m30s'; 0 for a text without numbers. A bare number is in `unit`."""
+    # The appended "?" makes the unit, the pattern's last group, optional.
     parts = re.findall(f"{_PART_OF_DURATION}?", text)
-    return sum(float(number) * _SECONDS[own_unit or unit] for number, own_unit in parts)
+    return sum(float(number) * _SECONDS_PER_UNIT[own_unit or unit] for number, own_unit in parts)

@@ -1,6 +1,11 @@
-"""The configuration of a cluster (`ClusterSpec`), and its validation.
+"""`ClusterSpec`, the validated settings of a cluster, which most of kubedrill receives as `spec`.
 
-All mistakes are reported at once. `spec_loader.py` reads a configuration from a file and flags.
+`spec_loader.py` builds it from a configuration file and command-line flags. It is stored as JSON
+with the cluster, so that later commands can read it. Validation reports all mistakes together.
+
+A node's "key" is its name without the cluster's prefix, such as 'worker-1'. "Hollow" nodes are
+simulated Node objects without a machine, for tests of scale. The field types `Number`, `Truth` and
+`Word` convert strings such as '2', 'yes' and 'IPTABLES'.
 """
 
 from __future__ import annotations
@@ -57,8 +62,8 @@ from kubedrill.config.value_types import nearest as nearest
 from kubedrill.config.value_types import valid_name as valid_name
 from kubedrill.errors import InvalidSpec
 
-# The addresses of nodes come from one /24 (kube/network.py). A single machine runs out of cores
-# long before.
+# All node addresses must fit into one /24 (kube/network.py). In practice, the host runs out of
+# cores much earlier.
 MAX_WORKERS = 99
 # Each node needs a /24 for its pods. A subnet of the private 10.0.0.0/8 has room for this many
 # hollow nodes and the real ones.
@@ -75,10 +80,12 @@ _IPV6_FIELDS = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
 _NEWER_FIELDS = ("network", "zones", *_IPV6_FIELDS, "extra_volumes", "imported", "reboot_seconds")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
-# Validation context of a cluster that exists already.
+# The pydantic validation context for the stored settings of an existing cluster. Some checks are
+# relaxed for it, so that a cluster from an earlier release can still be used.
 _EXISTING_CLUSTER = "an existing cluster"
-# Such a cluster can be opened even if kubedrill no longer builds its version.
+# A lower bound that accepts every Kubernetes version, even one that kubedrill no longer builds.
 _ANY_VERSION = "1.0"
+# The valid keys of `extraArgs`.
 COMPONENTS = (
     "apiserver",
     "controllerManager",
@@ -114,7 +121,7 @@ def _check_control_planes(count: int, info: ValidationInfo) -> int:
     # A cluster that is growing or shrinking has every number in between for a while.
     if info.context == _EXISTING_CLUSTER and 0 < count < max(CONTROL_PLANE_COUNTS):
         return count
-    if 0 < count < 6:
+    if 0 < count <= max(CONTROL_PLANE_COUNTS):  # 2 or 4
         raise ValueError(
             f"{count} control planes: use 1, 3 or 5. "
             f"etcd needs a quorum, so {count} members tolerate no more "
@@ -158,6 +165,7 @@ class ClusterSpec(Frozen):
     """Configuration of a cluster, as the user asked for it.
 
     The keys of a configuration file are the aliases of the fields, in camel case as in Kubernetes.
+    docs/configuration.md explains them.
     """
 
     name: Annotated[str, AfterValidator(valid_name)] = "lab"
@@ -186,6 +194,7 @@ class ClusterSpec(Frozen):
     flannel_backend: Annotated[Literal["vxlan", "host-gw"], Word] = Field(
         default="vxlan", alias="flannelBackend"
     )
+    # Whether to install MetalLB for Services. This is not the load balancer of the API.
     load_balancer: Truth = Field(default=False, alias="loadBalancer")
     feature_gates: Gates = Field(default_factory=dict, alias="featureGates")
     extra_args: dict[str, Arguments] = Field(default_factory=dict, alias="extraArgs")
@@ -195,14 +204,16 @@ class ClusterSpec(Frozen):
     )
     pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
     service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
-    # The default exposes a missing wait, and is so short that the node stays Ready.
+    # How long a node stays down in a simulated reboot. The default is long enough to expose a
+    # script that fails to wait, and short enough for the node to stay Ready.
     reboot_seconds: Annotated[Number, AfterValidator(_at_most(MAX_REBOOT_SECONDS, "seconds"))] = (
         Field(default=20, alias="rebootSeconds")
     )
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
     extra_volumes: ExtraVolumes = Field(default_factory=dict, alias="extraVolumes")
-    # A directory of kubeadm's patches beside the file. `load` puts their content into `imported`.
+    # A directory of kubeadm patches. The loader reads its files into `imported`.
     patches: str = Field(default="", exclude=True)
+    # Not set by users: what the loader derived from a kubeadm file or from a running cluster.
     imported: Imported = Field(default_factory=Imported)
 
     @model_validator(mode="before")
@@ -221,9 +232,9 @@ class ClusterSpec(Frozen):
                     settings[key_of_family] = subnet.strip()
         return settings
 
-    # Each field has its own validator. A validator of the whole model would run only if every field
-    # is valid by itself, and so hide its own findings. A field that was refused is missing in
-    # info.data.
+    # Rules that involve several fields are field validators, too: a model validator would run only
+    # if all fields were valid, so the user would not see all mistakes together. `info.data` has the
+    # fields that are declared earlier and have passed validation.
     @field_validator("host_cluster")
     @classmethod
     def _check_host_cluster(cls, host: HostSettings, info: ValidationInfo) -> HostSettings:
@@ -286,8 +297,8 @@ class ClusterSpec(Frozen):
     def _check_ipv6_subnet(cls, text: str, info: ValidationInfo) -> str:
         is_for_pods = info.field_name == "pod_subnet_v6"
         has_ipv6 = info.data.get("ip_family") != "ipv4"
-        # The limits are Kubernetes' own: each node gets a /64 of at most 65536, and Services have
-        # at most 20 bits.
+        # The limits are Kubernetes' own: a pod subnet holds at most 65536 /64 subnets, one for each
+        # node, and a Service subnet has at most 20 host bits.
         if is_for_pods:
             default = ipv6.PODS
             valid_text = ipv6.valid_subnet(text, shortest=48, longest=63, example=default)
@@ -304,6 +315,7 @@ class ClusterSpec(Frozen):
                 raise ValueError(
                     f"{subnet} has room for {room} nodes (a /64 each), not {node_count}"
                 )
+        # This key is present only while the Service subnet is being validated.
         pod_subnet = info.data.get("pod_subnet_v6")
         if pod_subnet and subnet.overlaps(ipaddress.IPv6Network(pod_subnet)):
             raise ValueError(f"{subnet} and podSubnetV6 {pod_subnet} overlap")
@@ -385,7 +397,7 @@ class ClusterSpec(Frozen):
         return str(domain).strip("\"'.")
 
     def as_settings(self) -> dict[str, Any]:
-        """Return the settings that the user gave, with the content of their files, for `load`."""
+        """Return the explicitly set settings, with their files' content, in the loader's form."""
         settings = self.model_dump(by_alias=True, exclude_unset=True)
         if "imported" in settings:
             unstored = ("contents", "lines", "addresses")
@@ -416,8 +428,8 @@ class ClusterSpec(Frozen):
         number = key.rpartition("-")[2]
         if not self.zones or not number.isdecimal():
             return settings
-        # Nodes are numbered without gaps, so taking the zones in turn keeps each role balanced as
-        # it grows and shrinks.
+        # Assign zones round-robin by node number. This keeps each role balanced over the zones when
+        # nodes are added or removed.
         zone = ZONES[(int(number) - 1) % self.zones]
         return settings.over(NodeSettings(labels={REGION: "kubedrill", ZONE: zone}))
 
@@ -428,7 +440,7 @@ class ClusterSpec(Frozen):
         return self.settings(key).labels.get(ZONE, "")
 
     def in_families(self, ipv4: str, of_ipv6: str) -> tuple[str, ...]:
-        """Return the value for each IP family of the cluster, the primary family first."""
+        """Select from an IPv4 and an IPv6 value those that the cluster uses, IPv4 first."""
         return {"ipv4": (ipv4,), "dual": (ipv4, of_ipv6), "ipv6": (of_ipv6,)}[self.ip_family]
 
     def pod_subnets(self) -> tuple[str, ...]:
@@ -457,7 +469,7 @@ class ClusterSpec(Frozen):
 
     def to_json(self) -> str:
         """Return the configuration as one line that `from_json` can read."""
-        # The cluster itself tells whether it has a load balancer for Services.
+        # MetalLB's presence is read from the cluster itself, so it is not stored.
         omitted = {"load_balancer"}
         if not self.kind.elsewhere:
             omitted.add("host_cluster")
@@ -485,7 +497,7 @@ class ClusterSpec(Frozen):
 
     @classmethod
     def of_metadata(cls, metadata: Mapping[str, str]) -> ClusterSpec:
-        """Return the configuration of an existing cluster, from the metadata of its network."""
+        """Return an existing cluster's settings, which are stored with its nodes' network."""
         spec = cls.from_json(metadata["spec"])
         version = metadata.get("version")
         return spec.with_version(version) if version else spec
@@ -494,7 +506,7 @@ class ClusterSpec(Frozen):
         """Compare with the configuration of an existing cluster: 'workers: 2 now, 3 requested'."""
         requested = self.model_dump(by_alias=True)
         existing = other.model_dump(by_alias=True)
-        # Copy from the existing cluster each value that is no difference to the user.
+        # Hide differences that do not matter to the user, by copying the existing value.
         if self._accepts_version_of(other):
             requested["kubernetes"] = existing["kubernetes"]
         for key in self.nodes.keys() & other.nodes.keys():
@@ -515,9 +527,10 @@ class ClusterSpec(Frozen):
 
     def _accepts_version_of(self, existing: ClusterSpec) -> bool:
         wanted = self.wanted_kubernetes()
-        if wanted in versions.FIXED:
+        if wanted in versions.FIXED:  # 'default' or 'previous': the user named no version
             return True
-        # The cluster may run a substitute for the version in a file of kubeadm.
+        # The same kubeadm file was used before. The cluster may run another version if the file's
+        # version was not available.
         if self.imported.kubernetes and self.imported.kubernetes == existing.imported.kubernetes:
             return True
         return versions.covers(wanted, existing.version())
@@ -528,21 +541,22 @@ class ClusterSpec(Frozen):
         return len(zones - {None}) > 1
 
     def open_subnets(self) -> dict[str, str]:
-        """Return the subnets that the user has not chosen, by key.
+        """Return the pod and Service subnets that the user has not chosen, by setting name.
 
-        `up` replaces them if this host uses them.
+        `invoke up` may replace these if they clash with the host's networks.
         """
         subnets = {"podSubnet": self.pod_subnet, "serviceSubnet": self.service_subnet}
         if self.imported.is_kubeadms:  # the subnets in such a file were chosen for another network
             return subnets
         chosen_keys = {key_of(field) for field in self.model_fields_set}
+        # MANY_PODS counts as not chosen, because `load_mapping` sets it automatically.
         return {
             key: subnet
             for key, subnet in subnets.items()
             if key not in chosen_keys or subnet == MANY_PODS
         }
 
-    # Name of earlier releases.
+    # Alias under the name that earlier releases used.
     computers = count_nodes
 
 
@@ -553,13 +567,14 @@ def load_mapping(
     context: str = "",
     line: Callable[[Sequence[object]], int | None] = lambda _: None,
 ) -> ClusterSpec:
-    """Create a configuration from keys and values.
+    """Validate raw settings and return a `ClusterSpec`, or raise InvalidSpec with all mistakes.
 
     Args:
         source: where the settings come from, for the error.
         context: _EXISTING_CLUSTER skips the checks that only a new cluster must pass.
         line: returns the line of a key in the user's file.
     """
+    # Many hollow nodes need a larger default pod subnet, since each node takes a /24.
     hollow = as_number(given.get("hollow"))
     if isinstance(hollow, int) and hollow > 100 and given.get("podSubnet") is None:
         given = {**given, "podSubnet": MANY_PODS}
@@ -595,7 +610,8 @@ def key_of(name: str) -> str:
 
 
 def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
-    """Yield the messages for one error of pydantic, each after the path of its key."""
+    """Yield (path of the key, message) for each mistake in one pydantic error."""
+    # TAGS are pydantic's labels for the forms of `network`, not keys that the user wrote.
     first, *rest = [part for part in problem["loc"] if part not in network_plugin.TAGS] or [""]
     path = (key_of(str(first)), *rest)
     location = ".".join(str(part) for part in path)

@@ -1,4 +1,9 @@
-"""Make the configuration of a cluster from a file and from flags."""
+"""Build a cluster's settings (`ClusterSpec`) from the `--config` file and command-line flags.
+
+The file may be kubedrill's own, or one of kubeadm, kind, k3d or minikube, which is translated. It
+may also be the directory of a "twin": settings that kubedrill has saved from a running cluster.
+Flags override the file.
+"""
 
 from __future__ import annotations
 
@@ -20,20 +25,22 @@ def load(
     """Read a configuration, and let flags override it.
 
     Args:
-        config: a saved twin, or a file of kubedrill, kubeadm, kind, k3d or minikube.
-        flags: values by alias or by name of the field. None means that the flag was not given.
+        config: the path of the file or the twin's directory; None for flags alone.
+        flags: values by setting or field name. None means that the flag was not given.
+        say: shows a message to the user, such as a setting that was left out.
     """
     from_flags = {key_of(key): value for key, value in flags.items() if value is not None}
     file = None if config is None else _read(config, from_flags, say)
     from_file = {key_of(key): value for key, value in file.content.items()} if file else {}
     if "kubernetes" in from_flags and file and file.is_kubeadms:
-        # A version that the user chose is no substitute for the one in the file.
+        # The user overrides the version, so forget which one the kubeadm file names.
         from_file["imported"].pop("kubernetes", None)
     directory = _find_directory(config, file)
     _anchor_plugin_paths(from_file, directory)
     _anchor_plugin_paths(from_flags, Path())
 
     def find_line(path: Sequence[object]) -> int | None:
+        # A value that came from a flag has no line in the file.
         return file.line(path) if file and path[0] not in from_flags else None
 
     source = _name_sources(config, file, has_flags=bool(from_flags))
@@ -78,8 +85,8 @@ def _name_sources(config: Path | None, file: ConfigFile | None, *, has_flags: bo
 def _adapt_component_settings(
     spec: ClusterSpec, file: ConfigFile | None, directory: Path, say: Callable[[str], None]
 ) -> ClusterSpec:
-    """Make the settings of Kubernetes' components fit for the nodes, and say what was changed."""
-    # Few configurations need these modules.
+    """Load the files that flags refer to, adapt unsafe settings, and report the changes."""
+    # Imported late to save time, since few configurations need these modules.
     from kubedrill.config.adapting import anonymous_health, cautions, component_files, twin_edits
 
     if file:
@@ -98,7 +105,8 @@ def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) ->
         from kubedrill.config.twins import twin_settings
 
         return twin_settings.read(config.expanduser(), flags)
-    file = config_file.read(config, foreign.expanded)
+    file = config_file.read(config, prepared=foreign.expanded)  # expands variables in k3d files
+    # These two keys identify the twin.yaml in a twin's directory.
     if {"format", "source"} <= file.content.keys():
         todo = [f"name its directory: --config {config.parent}"]
         raise InvalidSpec(f"{file.name} is only one file of a saved twin", todo=todo)

@@ -1,4 +1,9 @@
-"""Types of a configuration's values, which accept what people type: '2', yes, IPTABLES, --v."""
+"""Pydantic field types and converters that accept settings the way people type them.
+
+kubedrill reads every scalar of a configuration file as a string. The types at the end of this
+module convert '2' to a number, 'yes' to True, and so on. Most `as_*` functions return a value that
+they cannot convert unchanged, so that pydantic reports the error.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,8 @@ from typing import Annotated
 
 from pydantic import BeforeValidator
 
-# The host name of a node, such as NAME-control-plane-1, has 63 characters at most (RFC 1123).
+# The longest cluster name. It leaves room for a suffix such as -control-plane-1 in a host name,
+# which may have 63 characters (RFC 1123).
 MAX_NAME = 40
 _DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 _TRUTHS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
@@ -29,7 +35,7 @@ def valid_name(name: str) -> str:
 
 
 def valid_subnet(text: str) -> str:
-    """Return a subnet for pods or Services."""
+    """Return a normalized IPv4 subnet for pods or Services, or raise ValueError."""
     try:
         network = ipaddress.IPv4Network(text)
     except ValueError as error:
@@ -40,7 +46,7 @@ def valid_subnet(text: str) -> str:
 
 
 def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
-    """Return '; did you mean X?', or the list of known words if none is similar."""
+    """Return the end of an error message: '; did you mean X?', or else all known words."""
     similar_words = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
     return (
         f"; did you mean '{similar_words[0]}'?" if similar_words else f"; known: {', '.join(known)}"
@@ -48,7 +54,7 @@ def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
 
 
 def _normalize(text: str) -> str:
-    """Strip a text, and make the wide letters and digits of Chinese keyboards plain."""
+    """Strip a text, and convert full-width letters and digits (Chinese keyboards) to ASCII."""
     return unicodedata.normalize("NFKC", text).strip()
 
 
@@ -102,9 +108,9 @@ def _as_list(value: object) -> object:
 
 
 def _as_argument(value: object) -> object:
-    """Return a flag's value as a text, or a list of texts.
+    """Return a flag's value as a string, or as a list of strings.
 
-    This raises one error for an invalid value. pydantic would raise one for each of the two types.
+    An invalid value raises a single error here, whereas pydantic would report one for each type.
     """
     items = value if isinstance(value, list) else [value]
     texts = [as_text(item) for item in items]
@@ -114,9 +120,9 @@ def _as_argument(value: object) -> object:
 
 
 def as_arguments(given: object) -> object:
-    """Return flags by name, without dashes.
+    """Return a component's flags as {name without dashes: value, or list of values}.
 
-    Accept lists, too: of '--v=4', or of kubeadm's {name: v, value: "4"}.
+    The input is a mapping, a list such as ['--v=4'], or kubeadm's list of {name: v, value: "4"}.
     """
     if isinstance(given, Mapping):
         return {str(name).lstrip("-"): value for name, value in given.items()}
@@ -146,12 +152,14 @@ def _as_gates(given: object) -> object:
     return {gate.strip(): value if equals else None for gate, equals, value in pairs}
 
 
-# Types of values as people type them. A configuration file has texts alone: '2', 'yes', 'IPTABLES'.
+# Field types for the settings models.
 Number = Annotated[int, BeforeValidator(as_number)]
 Mebibytes = Annotated[int, BeforeValidator(as_mebibytes)]
 Cores = Annotated[float, BeforeValidator(as_cores)]
 Truth = Annotated[bool, BeforeValidator(_as_truth)]
 Text = Annotated[str, BeforeValidator(as_text)]
+# These two are annotations: `Word` lower-cases a choice, and `OneOrMore` accepts a single item in
+# place of a list.
 Word = BeforeValidator(_as_word)
 OneOrMore = BeforeValidator(_as_list)
 Gates = Annotated[dict[str, Truth], BeforeValidator(_as_gates)]

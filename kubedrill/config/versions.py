@@ -1,12 +1,15 @@
-"""Versions of Kubernetes and of all components.
+"""Parse, compare and resolve Kubernetes versions, and look up the versions of other components.
 
-A Kubernetes version is written in one of these forms:
+kubedrill gets Kubernetes from a "source": it downloads prebuilt binaries, or compiles them from the
+Go modules that the directory images/components pins. The result is a "build". A version is written
+in one of these forms:
 
-- '1.37': a minor version. A user who asks for it gets any patch version. As the version of a
-  cluster or a build, it stands for the patch version in the go.mod of images/components.
+- '1.37': a minor version. In a user's request, it means any patch version. For a cluster or a
+  build, it means the patch version that images/components pins.
 - '1.34.3': an exact version.
-- '~1.34.3': the same, or another patch version of 1.34 if no source has it.
-- DEFAULT and PREVIOUS: the user named no version, or wants one to upgrade from.
+- '~1.34.3': that version, or another patch version of 1.34 if no source has it.
+- DEFAULT: the user named no version.
+- PREVIOUS: the user wants an older version, from which an upgrade is possible.
 """
 
 from __future__ import annotations
@@ -19,8 +22,8 @@ from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.system.paths import repository
 
-# Hosts of the official programs and images: Kubernetes first, then containerd, cri-tools, the CNI
-# plugins and etcd, and flannel's image.
+# Download hosts of the official binaries and images. The first two serve Kubernetes; GitHub serves
+# containerd, cri-tools, the CNI plugins and etcd; ghcr.io serves flannel's image.
 OFFICIAL = ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
 # Prefix of directories in images/components with a Kubernetes version.
 PREFIX = "kubernetes-"
@@ -28,8 +31,8 @@ PREFIX = "kubernetes-"
 OLDEST_MINOR = "1.32"
 DEFAULT = "default"
 PREVIOUS = "previous"
-# The versions whose packages images/pinned.toml has. DEFAULT and PREVIOUS fall back to them if a
-# source has no suitable version among the minor versions in images/components.
+# Fallbacks for DEFAULT and PREVIOUS, whose packages are listed in images/pinned.toml. They are used
+# if a source offers none of the minor versions in images/components.
 FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
 # The last day on which each minor version gets patches: https://kubernetes.io/releases/
 END_OF_SUPPORT = {
@@ -59,7 +62,7 @@ def kubernetes_minors() -> tuple[str, ...]:
 
 
 def previous_minors() -> tuple[str, ...]:
-    """Return the minor versions that PREVIOUS may stand for, oldest first: each has a next one."""
+    """Return the minor versions that PREVIOUS may stand for: all but the newest, oldest first."""
     return kubernetes_minors()[:-1]
 
 
@@ -68,12 +71,13 @@ def newest_minor() -> str:
     return kubernetes_minors()[-1]
 
 
+# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(minor="version")
 def kubernetes_version(version: str) -> str:
     """Return the exact version: '1.37' gives 'v1.37.2', '1.34.3' gives 'v1.34.3'.
 
     Raises:
-        KubedrillError: for this minor version, only a source of programs knows the patch version.
+        KubedrillError: images/components does not pin this minor version.
     """
     if is_exact(version):
         return f"v{version}"
@@ -85,11 +89,9 @@ def kubernetes_version(version: str) -> str:
 
 
 def parse(written: str, *, oldest: str = "") -> str:
-    """Return a version in the form that clusters and builds have.
+    """Parse a version like `parse_wanted`, into the form in which clusters and builds store it.
 
-    Arguments and errors as for `parse_wanted`.
-
-    A minor version replaces its usual patch version: 'v1.37.2' gives '1.37'.
+    The pinned patch version is shortened to its minor version: 'v1.37.2' gives '1.37'.
     """
     version = parse_wanted(written, oldest=oldest)
     if version in (DEFAULT, PREVIOUS) or minor_of(version) not in kubernetes_minors():
@@ -150,12 +152,10 @@ def is_exact(version: str) -> bool:
 
 
 def in_components(wanted: str) -> str | None:
-    """Return the version that images/components has for a wanted one.
+    """Return the version to compile for a requested one.
 
-    An exact version is returned as it is.
-
-    Returns:
-        None for a minor version that images/components lacks.
+    DEFAULT and PREVIOUS give their FIXED version, and an exact version is returned unchanged. A
+    minor version is returned only if images/components pins it; otherwise the result is None.
     """
     wanted = FIXED.get(wanted, wanted)
     return wanted if wanted in kubernetes_minors() or is_exact(wanted) else None
@@ -208,9 +208,9 @@ def covers(wanted: str, version: str) -> bool:
 
 
 def of_worker(wanted: str, cluster: str) -> str:
-    """Return the version of a worker's kubelet.
+    """Return a worker's kubelet version, given its setting and the cluster's version.
 
-    PREVIOUS is the minor version before the cluster's.
+    The setting PREVIOUS means the minor version before the cluster's.
     """
     return minor_before(FIXED.get(cluster, cluster)) if wanted == PREVIOUS else wanted
 

@@ -1,1 +1,1 @@
-"""Adapt the settings and files of a real cluster, so that they are safe and work in nodes."""
+"""Adapt a real cluster's settings and files, so that they work safely in kubedrill's nodes."""

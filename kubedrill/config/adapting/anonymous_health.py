@@ -1,7 +1,9 @@
-"""Keep the API server's health readable without a login, if the user turns anonymous requests off.
+"""Keep the API server's health endpoints open when the user turns off anonymous requests.
 
-The kubelet's probes and the load balancer's checks have no credentials. Without this, the kubelet
-kills the API server after about four minutes. All other anonymous requests are still refused.
+The kubelet's probes and the load balancer's checks have no credentials. With `anonymous-auth:
+false`, the kubelet would kill the API server after about four minutes. So when a cluster's settings
+(`ClusterSpec`) are loaded, `allow` replaces that flag with an AuthenticationConfiguration that
+permits anonymous requests to the health paths only.
 """
 
 from __future__ import annotations
@@ -25,27 +27,36 @@ _EMPTY_CONFIG = {
 
 
 def allow(spec: ClusterSpec) -> ClusterSpec:
-    """Return a configuration whose health checks work, or raise InvalidSpec if there is none."""
+    """Return the settings, changed if necessary so that anonymous health checks succeed.
+
+    Raises:
+        InvalidSpec: the AuthenticationConfiguration cannot be written or edited.
+    """
     flags = dict(spec.extra_args.get("apiserver", {}))
     volumes = spec.extra_volumes.get("apiserver", ())
+    # Find the AuthenticationConfiguration among the user's files, which `imported.contents` holds
+    # by their path on the node. It is empty if the user has none.
     config_path = find_on_node(volumes, str(flags.get(_CONFIG_FLAG, _OWN_CONFIG_FILE)))
     config = _parse(spec.imported.contents.get(config_path, ""))
 
     is_off_by_flag = str(flags.get(_ANONYMOUS_FLAG)).lower() in ("false", "f", "0")
     anonymous = {"enabled": False} if is_off_by_flag else config.get("anonymous")
     if not isinstance(anonymous, dict):
-        return spec
+        return spec  # anonymous requests are not restricted
     allowed = list(anonymous.get("conditions") or ()) if anonymous.get("enabled") else []
+    # `enabled: true` without conditions allows all paths.
     allows_everything = anonymous.get("enabled") and not allowed
     missing = [{"path": path} for path in _HEALTH_PATHS if {"path": path} not in allowed]
     if allows_everything or not missing:
         return spec
 
     _require_editable_config(flags, config)
+    # If the user has no such file, create one and mount it into the API server.
     if _CONFIG_FLAG not in flags:
         flags[_CONFIG_FLAG] = _OWN_CONFIG_FILE
         config = dict(_EMPTY_CONFIG)
         volumes = (*volumes, _make_config_volume())
+    # The API server does not accept this flag together with `anonymous` in the file.
     flags.pop(_ANONYMOUS_FLAG, None)
     config["anonymous"] = {"enabled": True, "conditions": allowed + missing}
 
@@ -65,7 +76,7 @@ def allow(spec: ClusterSpec) -> ClusterSpec:
 def _require_editable_config(flags: dict[str, Any], config: dict[str, Any]) -> None:
     """Raise if kubedrill cannot write the API server's AuthenticationConfiguration."""
     is_unreadable = _CONFIG_FLAG in flags and not config
-    # The API server refuses these flags beside such a file.
+    # The API server refuses --oidc-* flags together with an AuthenticationConfiguration.
     has_oidc_flags = any(flag.startswith("oidc-") for flag in flags)
     if is_unreadable or has_oidc_flags:
         paths = ", ".join(_HEALTH_PATHS)
@@ -89,5 +100,5 @@ def _make_config_volume() -> ExtraVolume:
 def _parse(text: str) -> dict[str, Any]:
     try:
         return dict(yaml.safe_load(text) or {})
-    except (yaml.YAMLError, TypeError, ValueError):  # the API server says what is wrong with it
+    except (yaml.YAMLError, TypeError, ValueError):  # the API server reports a broken file itself
         return {}

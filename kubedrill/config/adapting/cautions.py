@@ -1,4 +1,8 @@
-"""Warn of settings that work in kubedrill's nodes, and may not work on real servers. Pure."""
+"""Warn about settings that work in kubedrill's nodes but may fail on the user's real servers.
+
+This runs when a cluster's settings (`ClusterSpec`) are loaded, so that a successful test does not
+mislead the user. The only such setting is a long shutdownGracePeriod of the kubelet.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +10,9 @@ from kubedrill.config.quantities import parse_duration
 from kubedrill.config.spec import ClusterSpec
 
 _SHUTDOWN = "shutdownGracePeriod"
-# unattended-upgrades limits logind's delay to this, and its file wins over the kubelet's. The
-# kubelet then takes no lock at all (kubernetes/kubernetes issue 102818).
+# The package unattended-upgrades limits systemd-logind's shutdown delay to this value, and its
+# configuration file overrides the kubelet's. With a longer grace period, the kubelet then takes no
+# inhibitor lock at all, and pods get no graceful shutdown (kubernetes/kubernetes issue 102818).
 _LOGIND_SECONDS = 30
 _SHUTDOWN_WARNING = (
     f"warning: {_SHUTDOWN} above {_LOGIND_SECONDS} s does nothing on a server with "
@@ -16,8 +21,9 @@ _SHUTDOWN_WARNING = (
 
 
 def add_warnings(spec: ClusterSpec) -> ClusterSpec:
-    """Return a configuration with its warnings among the changes that users are told of."""
+    """Return the settings with any warning added to `imported.changes`, which the user sees."""
     periods = [spec.extra_args.get("kubeletConfig", {}).get(_SHUTDOWN)]
+    # In a copy of a real cluster, `imported.edits` has the settings of individual nodes.
     for edits in spec.imported.edits.values():
         periods += [edit.value for edit in edits if edit.name == _SHUTDOWN]
     is_too_long = any(parse_duration(str(period)) > _LOGIND_SECONDS for period in periods)

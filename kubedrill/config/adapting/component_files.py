@@ -1,4 +1,10 @@
-"""Add the files that components need to a configuration. None may reach the user's real cluster."""
+"""Load the files that a user's cluster configuration refers to, such as an audit policy.
+
+Flags, extraVolumes and kubeadm patches may name files, which the user puts in the directory of the
+configuration file. This module reads them into the `ClusterSpec`, so that `invoke up` can write
+them to the control planes. The configuration may come from a production cluster, so `FileCollector`
+removes everything that could contact the real servers, and notes each change for the user.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +18,26 @@ from kubedrill.errors import InvalidSpec
 
 
 def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> ClusterSpec:
-    """Return a configuration with the content of its files, which lie beside it in a directory."""
+    """Return the settings with the content of their files, and with flags and volumes adapted.
+
+    Args:
+        file: the parsed configuration file from which `spec` was made.
+        directory: where to look for the files.
+
+    Raises:
+        InvalidSpec: a file is missing or unusable.
+    """
     spec = _with_lines(spec, file)
+    # Only a kubeadm configuration, extraVolumes or patches can refer to files.
     if not (spec.imported.is_kubeadms or spec.extra_volumes or spec.patches):
         return spec
     collector = FileCollector(spec, file, directory)
     collector.add_patches()
     for component, flags in collector.flags.items():
+        # Iterate over a copy, because `check_flag` may delete the flag.
         for name in list(flags):
             collector.check_flag(component, name)
+    # A twin (a copy of a running cluster) may also have settings of individual nodes.
     imported = twin_edits.check(spec, collector)
     volumes = {}
     for component in spec.extra_volumes:
@@ -40,7 +57,10 @@ def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> Cluster
 
 
 def _with_lines(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
-    """Add the places of the fields that only kubeadm can check."""
+    """Record the file and line of each kubelet and kube-proxy field, for later error messages.
+
+    Only kubeadm can validate these fields, and it does so when the first node is running.
+    """
     lines = {}
     for component in ("kubeletConfig", "kubeProxy"):
         for field in spec.extra_args.get(component, {}):

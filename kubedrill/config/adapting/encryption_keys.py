@@ -1,4 +1,8 @@
-"""Replace the keys in an API server's EncryptionConfiguration. Pure."""
+"""Replace the secret keys in an EncryptionConfiguration with dummy keys.
+
+When kubedrill copies a real cluster's files into a test cluster, the keys that encrypt the real
+cluster's Secrets must not be copied along.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,10 @@ import yaml
 
 
 def replace_all(text: str) -> tuple[str, set[str]]:
-    """Return an EncryptionConfiguration with other keys, and these keys. Any other text stays.
+    """Return the YAML text with dummy keys, and the set of these dummy keys.
 
-    A key follows from its position alone, so that the same file always gives the same cluster.
+    A text that is no EncryptionConfiguration is returned unchanged, with an empty set. Each dummy
+    key depends only on its position, so that loading the same file twice gives identical settings.
     """
     try:
         document = yaml.safe_load(text)

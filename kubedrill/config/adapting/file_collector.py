@@ -1,4 +1,13 @@
-"""Collect the files that flags, volumes and patches name, and remove what must not run."""
+"""Collect the files that a cluster configuration refers to, and make them safe for a test cluster.
+
+A user can give `invoke up` the kubeadm configuration of a real cluster, or a "twin": settings that
+kubedrill has read from a running cluster. Its flags, volumes and patches name files such as an
+audit policy, which the user puts in the configuration's directory.
+
+`FileCollector` reads these files, and removes ("prunes") whatever could contact the real servers or
+holds their secrets. The rules for that, and the reasons shown to the user, come from the module
+`production`. "Copying" a file means adding it to `contents`; nodes get it later.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +28,7 @@ from kubedrill.config.node_paths import PATCHES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.twins import twin_directory
 
-_MOST_BYTES = 2**20
+_MAX_FILE_BYTES = 2**20
 _MOST_PATCHES = 100
 # Flags whose value is a file that the component reads.
 _READS_FILE = re.compile(r"(.*-)?(file|config)")
@@ -35,34 +44,36 @@ class FileCollector:
     """Collects the files of one configuration, and adapts its flags and volumes.
 
     Attributes:
-        flags: the flags of each component that remain.
+        flags: {component: {flag: value}}, without the flags that were removed.
         contents: the text of each file, by its path in a node.
-        changes: what was left out or changed, for the user.
-        problems: why the configuration cannot be used.
+        changes: messages for the user about what was removed or changed.
+        problems: messages about errors that make the configuration unusable.
     """
 
     def __init__(self, spec: ClusterSpec, file: ConfigFile, directory: Path) -> None:
         self._spec = spec
         self._file = file
         self._directory = directory
-        # The path in the file of the setting that is being adapted.
+        # The key path of the setting that is being processed. Messages get their line number from
+        # it.
         self._origin: tuple[object, ...] = ("patches",)
         self.flags = {component: dict(flags) for component, flags in spec.extra_args.items()}
         self.contents: dict[str, str] = {}
         self.changes: list[str] = []
         self.problems: list[str] = []
-        # The path in a node for which each of the user's files was taken.
+        # {local file: the node path for which it was chosen}, to detect one file matching two
+        # paths.
         self._uses: dict[Path, str] = {}
 
     def note_change(self, change: str) -> None:
-        """Record a change, with the place of the current setting."""
+        """Add a message about a change, prefixed with the file and line of the current setting."""
         self.changes.append(self._file.remark(self._origin, change))
 
     def _note_problem(self, problem: str) -> None:
         self.problems.append(self._file.remark(self._origin, problem))
 
     def add_patches(self) -> None:
-        """Copy kubeadm's patches under names that come after kubedrill's own."""
+        """Copy the user's kubeadm patches, renamed so that they apply after kubedrill's own."""
         if not self._spec.patches:
             return
         directory = self._find(self._spec.patches)
@@ -85,7 +96,7 @@ class FileCollector:
 
     def _add_patch(self, directory: Path, patch_name: re.Match[str]) -> None:
         name = patch_name[0]
-        target, suffix, patch_type, extension = patch_name.groups("")
+        target, suffix, patch_type, extension = patch_name.groups(default="")
         text = self._read(directory / name)
         if target == "kubeletconfiguration":
             self._add_kubelet_patch(name, text)
@@ -95,6 +106,7 @@ class FileCollector:
             self.note_change(f"left out {name}: {production.SERVERS}")
 
     def _clean_patch(self, name: str, target: str, text: str) -> str | None:
+        """Return a patch without its unsafe parts; None if nothing usable is left."""
         container = "coredns" if target == "corednsdeployment" else target
         patch = patches.CleanPatch(container, text)
         for part, reason in patch.removed:
@@ -105,7 +117,7 @@ class FileCollector:
         return self._prune(name, patch.text, production.points_outside)
 
     def _add_kubelet_patch(self, name: str, text: str) -> None:
-        """Move a patch's fields to the configuration of all kubelets. Workers get no patches."""
+        """Merge a kubelet patch into the KubeletConfiguration, since workers get no patches."""
         try:
             fields = dict(yaml.safe_load(text) or {})
         except (yaml.YAMLError, TypeError, ValueError):
@@ -116,6 +128,7 @@ class FileCollector:
         configured = self.flags.setdefault("kubeletConfig", {})
         self.note_change(f"moved the fields of {name} to the KubeletConfiguration of all nodes")
         for field in sorted(fields.keys() - {"apiVersion", "kind"}):
+            # The configured fields are stored as YAML text.
             earlier = yaml.safe_load(str(configured.get(field, "")))
             value = json.dumps(patches.merge_fields(earlier, fields[field]), default=str)
             if reason := production.why_left_out("kubeletConfig", field, value):
@@ -128,7 +141,7 @@ class FileCollector:
         self._origin = ("extraArgs", component, name)
         value = self.flags[component][name]
         texts = [value] if isinstance(value, str) else list(value)
-        is_production = self._spec.imported.is_kubeadms
+        is_production = self._spec.imported.is_kubeadms  # a kubeadm file is from a real cluster
         reason = self._check_production_flag(component, name, texts) if is_production else ""
         if not reason:
             volumes = self._spec.extra_volumes.get(component, ())
@@ -142,7 +155,11 @@ class FileCollector:
                 self.flags[component][name] = ",".join(kept_texts)
 
     def _check_production_flag(self, component: str, name: str, texts: Sequence[str]) -> str:
-        """Return why a real cluster's flag is left out; '' if it stays. Raise for a template."""
+        """Return why a real cluster's flag must be removed; '' if it can stay.
+
+        Raises:
+            InvalidSpec: the value has a template placeholder, such as {{ x }}.
+        """
         for text in texts:
             if reason := production.why_left_out(component, name, text):
                 return reason
@@ -151,7 +168,7 @@ class FileCollector:
         return ""
 
     def drop_unwanted_items(self, component: str, name: str, texts: Sequence[str]) -> list[str]:
-        """Return a flag's values without the list items that lead out of the cluster."""
+        """Return a flag's values without unsafe list items, such as the Webhook authorizer."""
         reasons = production.UNWANTED_ITEMS.get(name, {}) if component == "apiserver" else {}
         all_items = ",".join(texts).split(",")
         for item in sorted(reasons.keys() & all_items):
@@ -165,9 +182,14 @@ class FileCollector:
     def copy_file_of(
         self, component: str, name: str, texts: Sequence[str], volumes: Sequence[ExtraVolume]
     ) -> str:
-        """Copy the file that a flag names, if it names one.
+        """Copy the file that the flag `name` refers to, if it refers to one.
 
-        Return why the flag must be left out; '' if it stays.
+        Args:
+            texts: the flag's values.
+            volumes: the component's volumes, which map the flag's path to a path on the node.
+
+        Returns:
+            The reason why the flag must be removed; '' if it can stay.
         """
         path = ",".join(texts)
         if not (path.startswith("/") and _READS_FILE.fullmatch(name)):
@@ -189,8 +211,10 @@ class FileCollector:
         ):
             return ""
         source = self._find(node_path)
+        # A twin was read through the API, which cannot deliver files. So this is not an error.
         if not source and self._file.is_twins:
             return f"the API cannot give {node_path}; put that file into a saved twin"
+        # Reserving the path first also ends the recursion if files refer to each other.
         self._reserve(node_path)
         if not source:
             self._note_problem(f"{node_path} is missing")
@@ -200,12 +224,14 @@ class FileCollector:
             self.note_change(f"replaced the keys in {source.name}: {production.CERTIFICATES}")
 
         def is_unwanted(key: str, value: str) -> bool:
+            # A `path` in the file names another configuration file. Copy that one, too.
             if key == "path" and value.endswith((".yaml", ".yml", ".json")):
                 named_file = posixpath.join(posixpath.dirname(path), value)
                 reason = self._copy(named_file, volumes)
                 if reason and self._file.is_twins:
                     self.note_change(f"left out {value}: {reason}")
                 return bool(reason)
+            # The dummy encryption keys look like secrets, but must stay.
             return value not in new_keys and production.points_outside(key, value)
 
         pruned = self._prune(source.name, text, is_unwanted)
@@ -228,6 +254,7 @@ class FileCollector:
     def adapt_volume(self, volume: ExtraVolume, flags: Mapping[str, Any]) -> ExtraVolume | None:
         """Return a volume that a new node can mount; None if the node lacks its file."""
         path = node_paths.normal(volume.host_path)
+        # If the volume is the audit log itself, the node needs an empty file there.
         if flags.get("audit-log-path") == volume.mount_path and not self._is_mounted(path):
             self._reserve(path)
         is_file = path in self.contents or production.is_created_by_kubeadm(path)
@@ -255,13 +282,15 @@ class FileCollector:
         self.contents[path] = ""
 
     def _is_mounted(self, path: str) -> bool:
+        """Return whether the user mounts a host directory that covers this path in the node."""
         mounts = self._spec.settings("control-plane-1").mounts
         return any(node_paths.is_within(path, mount.node_path) for mount in mounts)
 
     def _find(self, path: str) -> Path | None:
-        """Look beside the configuration for /a/b/c as a/b/c, b/c and c.
+        """Return the local file for a node's path, or None.
 
-        The host's own /a/b/c is never read.
+        For /a/b/c, try a/b/c, b/c and c in the configuration's directory. The host's own /a/b/c is
+        never read.
         """
         parts = PurePosixPath(node_paths.normal(path)).parts[1:]
         for first in range(len(parts)):
@@ -283,7 +312,7 @@ class FileCollector:
 
     def _read(self, path: Path) -> str:
         try:
-            if path.is_file() and path.stat().st_size <= _MOST_BYTES:
+            if path.is_file() and path.stat().st_size <= _MAX_FILE_BYTES:
                 return decoded(path.read_bytes(), str(path))
             self._note_problem(f"{path} is no file of at most 1 MiB")
         except OSError as error:
@@ -291,6 +320,7 @@ class FileCollector:
         return ""
 
     def _prune(self, name: str, text: str, is_unwanted: production.IsUnwanted) -> str | None:
+        """Remove unwanted values from a file's text, and report each. None if nothing is left."""
         pruned, removed = production.prune(text, is_unwanted)
         for place in removed:
             self.note_change(

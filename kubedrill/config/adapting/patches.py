@@ -1,4 +1,9 @@
-"""Remove from kubeadm's patches what a cluster of kubedrill must not get, or cannot run. Pure."""
+"""Remove the parts of a user's kubeadm patches that are unsafe or cannot work in a test cluster.
+
+The patches may come from a production cluster. Environment variables are removed because they may
+hold credentials, and extra containers because the nodes lack their images. Both merge patches (a
+mapping) and JSON patches (a list of operations) are handled.
+"""
 
 from __future__ import annotations
 
@@ -14,19 +19,21 @@ from kubedrill.system import redaction
 _WHY_NO_VARIABLES = "variables may hold proxies and credentials"
 _WHY_NO_CONTAINERS = "nodes have no image for a further container"
 _ANONYMOUS_OFF = re.compile(r"--anonymous-auth=(false|f|0)", re.IGNORECASE)
-# Stands in place of a value that must go. None is a valid value.
+# Sentinel that the cleaning methods return for a value to delete. None is a valid YAML value.
 _REMOVED: Any = object()
+# The keys and list indexes that lead to a value, such as ("spec", "containers", "0").
 _Place = tuple[str, ...]
 
 
 @dataclass
 class CleanPatch:
-    """A patch without variables and further containers.
+    """A patch that is cleaned on construction; `text` then holds the result.
 
     Args:
-        container: the name of the pod's own container.
-        removed: each part that was removed, with the reason.
-        turns_anonymous_off: the patch had that flag, which needs the cure of anonymous_health.py.
+        container: the name of the pod's main container, the only one that may be patched.
+        removed: filled with (description, reason) for each removed part.
+        turns_anonymous_off: set if the patch had --anonymous-auth=false. The flag is removed here,
+            since it would break health checks; the caller must handle it.
     """
 
     container: str
@@ -37,7 +44,7 @@ class CleanPatch:
     def __post_init__(self) -> None:
         try:
             documents = list(yaml.safe_load_all(self.text))
-        except yaml.YAMLError:  # kubeadm says what is wrong with it
+        except yaml.YAMLError:  # leave it as it is; kubeadm reports the syntax error
             return
         kept = [self._clean_document(document) for document in documents if document is not None]
         if self.removed or self.turns_anonymous_off:
@@ -65,6 +72,8 @@ class CleanPatch:
         return _REMOVED if value is _REMOVED else {**operation, "value": value}
 
     def _clean(self, value: Any, place: _Place) -> Any:
+        """Return a value without its unwanted parts, or _REMOVED if all of it must go."""
+        # For an item of a list, `place` ends with the list's name and the item's index.
         parent = place[-2] if len(place) > 1 else ""
         name = str(value.get("name")) if isinstance(value, dict) else ""
         if parent == "env" and not redaction.is_harmless_variable(name):
@@ -92,7 +101,7 @@ class CleanPatch:
 
 
 def merge_fields(base: Any, patch: Any) -> Any:
-    """Return a value after a merge patch: maps are merged, and anything else is replaced."""
+    """Apply a merge patch to a value: maps merge, null deletes a key, anything else replaces."""
     if not isinstance(patch, dict):
         return patch
     base = base if isinstance(base, dict) else {}

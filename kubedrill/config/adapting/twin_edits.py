@@ -1,4 +1,12 @@
-"""Decide which hand edits a twin gets, and list them for the user."""
+"""Decide which hand edits of a real cluster its twin gets, and describe them for the user.
+
+A "twin" is a test cluster with the settings of a running cluster (`invoke up --like`). A "hand
+edit" (`Edit`) is a flag, volume, resource or kubelet field that a node has, although kubeadm's
+ConfigMaps do not specify it; `kubeadm upgrade` would drop it. The twin gets these edits, except
+those that are unsafe or cannot work there.
+
+`Imported` is the part of a cluster's settings that holds the edits, by node key such as 'worker-1'.
+"""
 
 from __future__ import annotations
 
@@ -16,31 +24,38 @@ _NEEDS_LOGIN = "the kubelet's probes have no login; kubedrill allows for that on
 
 
 def check(spec: ClusterSpec, collector: FileCollector) -> Imported:
-    """Return a twin with the edits that it can have. The collector gets their files."""
+    """Return `spec.imported` with only the edits that the twin can have.
+
+    Files that the edits refer to, and messages about rejected edits, are added to `collector`.
+    """
     kept: dict[str, tuple[Edit, ...]] = {}
-    # By the reason, and then by the node.
+    # {reason: {node key: rejected edits}}
     left_out: dict[str, dict[str, list[Edit]]] = {}
     for node, node_edits in spec.imported.edits.items():
-        # Volumes come last, because each is adapted to the files that flags have brought along.
+        # Handle volumes last, because their type depends on the files that the flags have copied.
         for edit in sorted(node_edits, key=lambda edit: edit.type == "volume"):
             adapted, reason = _adapt(edit, node_edits, spec, collector)
             if not reason:
                 kept[node] = (*kept.get(node, ()), adapted)
-            elif not edit.is_default:  # otherwise the twin has the default, too
+            # An edit that only restores the default needs no report: the twin has that anyway.
+            elif not edit.is_default:
                 edits_by_node = left_out.setdefault(reason, {})
                 edits_by_node.setdefault(node, []).append(edit)
 
+    # Rejected edits that an upgrade would drop. The twin cannot test the effect of losing them.
     untried = []
     for reason, edits_by_node in left_out.items():
         for line in edits.describe_all(edits_by_node, spec.node_keys()):
             collector.note_change(f"left out the hand edit {line}: {reason}")
-        fragile = {node: _list_fragile(node_edits) for node, node_edits in edits_by_node.items()}
+        fragile = {
+            node: _list_lost_in_upgrade(node_edits) for node, node_edits in edits_by_node.items()
+        }
         untried += edits.describe_all(fragile, spec.node_keys())
     return spec.imported.model_copy(update={"edits": kept, "untried": tuple(untried)})
 
 
 def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, Any]]) -> Imported:
-    """Return a twin without the hand edits that would override these settings."""
+    """Remove the hand edits that would override flags or fields given in `extra_args`."""
 
     def is_overridden(edit: Edit) -> bool:
         names = extra_args.get(edits.ARGUMENT_KEYS[edit.component], {})
@@ -61,7 +76,8 @@ def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, A
 
 
 def describe(imported: Imported, nodes: Sequence[str]) -> list[str]:
-    """Return the lines that list a twin's hand edits, and those in which control planes differ."""
+    """Return lines that list the twin's hand edits, and how its control planes differ."""
+    # {title: {node key: edits}}
     groups: dict[str, dict[str, list[Edit]]] = {}
     for key, node_edits in imported.edits.items():
         for edit in node_edits:
@@ -97,7 +113,7 @@ def _list_uneven_settings(imported: Imported, nodes: Sequence[str]) -> list[str]
     return uneven
 
 
-def _list_fragile(node_edits: Sequence[Edit]) -> list[Edit]:
+def _list_lost_in_upgrade(node_edits: Sequence[Edit]) -> list[Edit]:
     """Return the edits that an upgrade would drop."""
     return [edit for edit in node_edits if not edit.survives]
 
@@ -105,11 +121,12 @@ def _list_fragile(node_edits: Sequence[Edit]) -> list[Edit]:
 def _adapt(
     edit: Edit, node_edits: Sequence[Edit], spec: ClusterSpec, collector: FileCollector
 ) -> tuple[Edit, str]:
-    """Return an edit as the twin gets it, and why it is left out instead; '' if it is not."""
+    """Return the edit adapted to the twin, and the reason to reject it; '' to accept it."""
     reason = edit.why_left_out()
     if reason or edit.value is None or edit.type in ("resource", "field"):
         return edit, reason
     component = edits.ARGUMENT_KEYS[edit.component]
+    # The other accepted edits of this component: a flag may need one's volume, and vice versa.
     siblings = [sibling for sibling in node_edits if sibling.component == edit.component]
     siblings = [
         sibling for sibling in siblings if sibling.value is not None and not sibling.why_left_out()
@@ -123,6 +140,7 @@ def _adapt(
             return edit, f"no flag of {component} reads it"
         return edit.model_copy(update={"value": {**edit.value, "pathType": volume.path_type}}), ""
 
+    # The edit is a flag.
     texts = edit.list_texts()
     if edit.name == "anonymous-auth" and texts[-1].lower() in ("false", "f", "0"):
         return edit, _NEEDS_LOGIN

@@ -1,4 +1,8 @@
-"""Translate configuration files of kubeadm, kind, k3d and minikube."""
+"""Translate configuration files of kubeadm, kind, k3d and minikube into kubedrill's settings.
+
+`invoke up --config FILE` accepts the files of these tools. `translated` detects the tool, and calls
+the module of the same name.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from kubedrill.config import file_kinds
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.errors import InvalidSpec
 
-# Keys that only a profile of minikube has, and those of `minikube config set`.
+# Keys that identify a minikube file: one from a profile, and several from `minikube config set`.
 _MINIKUBE = {
     "KubernetesConfig",
     "kubernetes-version",
@@ -19,8 +23,8 @@ _MINIKUBE = {
     "cpus",
     "disk-size",
 }
-# Further keys of `minikube config set`. They could be slips in a file of kubedrill, so they count
-# only if the file has no other keys.
+# Further keys of `minikube config set`. They could also be mistakes in a kubedrill file, so they
+# identify minikube only if the file has no other keys.
 _MINIKUBE_SETTINGS = _MINIKUBE | {
     "driver",
     "memory",
@@ -34,9 +38,9 @@ _VARIABLE = re.compile(r"\$(?:\{(\w+)\}|([A-Za-z_]\w*))")
 
 
 def expanded(text: str) -> str:
-    """Return the text of a file with the values of its environment variables, if it is for k3d.
+    """Expand $VAR and ${VAR} in a k3d file, as k3d does. Other files are returned unchanged.
 
-    k3d does so before it parses the file. A variable that is not set is empty.
+    An unset variable expands to nothing.
     """
     if not _K3D.search(text):
         return text
@@ -44,10 +48,10 @@ def expanded(text: str) -> str:
 
 
 def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
-    """Return the file with the keys of kubedrill, whichever tool it is for.
+    """Return the file's content in kubedrill's keys. A kubedrill file is returned unchanged.
 
     Args:
-        say: gets a line for each setting that has no counterpart.
+        say: shows a message to the user, such as a setting that has no counterpart.
     """
     tool = _detect_tool(file)
     if not tool:
@@ -56,7 +60,7 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     from kubedrill.config.foreign import k3d, kind, kubeadm, minikube
     from kubedrill.config.foreign.translation import Translation
 
-    if not file.is_twins:
+    if not file.is_twins:  # kubedrill generated that file itself, from a running cluster
         say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
     translators = {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}
@@ -81,8 +85,10 @@ def _detect_tool(file: ConfigFile) -> str:
             evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
             todo=["docs/coming-from-kind.md says what such a file contains", file_kinds.USE_LIKE],
         )
+    # Without an apiVersion, decide by the keys. These three exist only in kubedrill's files.
     if {"controlPlanes", "control_planes", "workers"} & content.keys():
         return ""
     if _MINIKUBE & content.keys() or (content and content.keys() <= _MINIKUBE_SETTINGS):
         return "minikube"
+    # `nodes` is a list in kind's files, and a mapping in kubedrill's.
     return "kind" if isinstance(content.get("nodes"), list) else ""

@@ -1,4 +1,14 @@
-"""Translate a configuration of k3d: https://k3d.io/stable/usage/configfile/."""
+"""Translate a k3d configuration file into kubedrill's settings, for `invoke up --config`.
+
+A `Part` is one mapping of the k3d file. Reading a key (`take`, `text`, `part`, `parts`) removes it
+from `Part.remaining`, so that untranslated keys can be reported at the end. The `Translation`
+collects the result: `put(path, value, origin)` sets a kubedrill setting, `leave_out` reports an
+unsupported one, and `tell` reports any other difference. An origin is the key's path in the k3d
+file.
+
+k3d's servers and agents become nodes with keys such as 'control-plane-1' and 'worker-1'.
+https://k3d.io/stable/usage/configfile/
+"""
 
 from __future__ import annotations
 
@@ -10,13 +20,13 @@ from kubedrill.config.foreign import mounts
 from kubedrill.config.foreign.translation import Part, Translation
 from kubedrill.config.node_settings import may_set
 
-# Why a key is left out.
+# Messages for k3d keys that kubedrill does not support.
 _REASONS = {
     "env": "nodes get no environment variables",
     "kubeAPI": "kubedrill chooses the address and port of the API",
     "registries": "set up registries with: invoke registry",
 }
-# Flags of k3s that hold a flag of a component.
+# {k3s flag that passes a flag on to a component: kubedrill's name for the component}
 _COMPONENTS = {
     "kubelet-arg": "kubelet",
     "kube-apiserver-arg": "apiserver",
@@ -25,11 +35,11 @@ _COMPONENTS = {
     "etcd-arg": "etcd",
 }
 _SUBNET_FLAGS = {"cluster-cidr": "podSubnet", "service-cidr": "serviceSubnet"}
-# The subnets that k3s chooses. Manifests may have fixed addresses of Services.
+# k3s's default subnets. They are kept, because the user's manifests may hard-code Service IPs.
 _DEFAULT_SUBNETS = {"podSubnet": "10.42.0.0/16", "serviceSubnet": "10.43.0.0/16"}
 # Options of k3d that say how it works, not what the cluster is like.
 _IGNORED_OPTIONS = ("k3d", "kubeconfig")
-# Nodes that a setting is for: all, server:*, agent:0,2, agent:1-3, and agent[0:2] in old files.
+# Matches a nodeFilter: all, server:*, agent:0,2, agent:1-3, or agent[0:2] in old files.
 _FILTER = re.compile(
     r"(?P<group>all|server|agent)s?"
     r"(?:[:\[](?:\*|(?P<first>[0-9]*)[-:](?P<last>[0-9]*)|(?P<list>[0-9,]+))\]?)?"
@@ -40,12 +50,13 @@ _PORT = re.compile(
 )
 
 
+# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(to="translation")
 def translate(translation: Translation) -> None:
     """Translate the whole file."""
     top = translation.top
     for key in ("kind", "apiVersion", "token", "network"):
-        top.take(key)
+        top.take(key)  # dropped without a message
     metadata = top.part("metadata")
     if name := metadata.text("name") or top.text("name"):
         origin = ("metadata", "name") if "metadata" in translation.file.content else ("name",)
@@ -78,7 +89,7 @@ def translate(translation: Translation) -> None:
     for volume in top.parts("volumes"):
         _translate_volume(translation, volume, nodes, storage)
     for part in (k3s, runtime, options, top):
-        translation.leave_out_rest(part, _REASONS, {})
+        translation.leave_out_rest(part, _REASONS, usual={})
 
 
 def _translate_node_counts(translation: Translation, top: Part) -> list[str]:
@@ -87,6 +98,7 @@ def _translate_node_counts(translation: Translation, top: Part) -> list[str]:
     agents = top.text("agents", "0")
     translation.put(("controlPlanes",), servers, ("servers",))
     translation.put(("workers",), agents, ("agents",))
+    # k3s runs ordinary pods on its servers, so remove the control plane taint.
     translation.open_control_planes(("servers",))
     nodes = []
     for role, count in (("control-plane", servers), ("worker", agents)):
@@ -96,14 +108,15 @@ def _translate_node_counts(translation: Translation, top: Part) -> list[str]:
 
 
 def _peek_flag(argument: Part) -> str:
-    """Return the text of a flag of k3s, without taking it."""
+    """Return the text of a k3s flag without marking it as translated."""
     return str(argument.remaining.get("arg"))
 
 
 def _drop_needless_arguments(arguments: list[Part]) -> list[Part]:
     if not any("flannel-backend=none" in _peek_flag(argument) for argument in arguments):
         return arguments
-    # Without flannel, kubedrill leaves network policies to the user's network plugin, too.
+    # Without flannel, kubedrill does not enforce network policies anyway, so the flag that turns
+    # them off needs no message.
     return [
         argument for argument in arguments if "disable-network-policy" not in _peek_flag(argument)
     ]
@@ -142,7 +155,7 @@ def _matches_node(node_filter: re.Match[str], key: str) -> bool:
     group = "server" if role == "control-plane" else "agent"
     if node_filter["group"] not in ("all", group):
         return False
-    index = int(number) - 1
+    index = int(number) - 1  # k3d counts nodes from 0
     if node_filter["list"]:
         return str(index) in node_filter["list"].split(",")
     return int(node_filter["first"] or 0) <= index <= int(node_filter["last"] or index)
@@ -151,6 +164,7 @@ def _matches_node(node_filter: re.Match[str], key: str) -> bool:
 def _translate_volume(
     translation: Translation, part: Part, nodes: Sequence[str], storage: Sequence[str]
 ) -> None:
+    # The format is HOSTPATH:NODEPATH[:MODE]. `storage` lists k3s's directories for volumes.
     host, _, rest = part.text("volume").partition(":")
     target, _, mode = rest.partition(":")
     target = mounts.expand_k3d_shortcut(target)
@@ -177,12 +191,13 @@ def _translate_port(translation: Translation, part: Part, nodes: Sequence[str]) 
         return
     host_port = ports["host"]
     if "loadbalancer" in str(part.remaining.get("nodeFilters", "loadbalancer")):
-        # k3d's load balancer forwards to all nodes, and a Service has its NodePort on each of them.
+        # k3d's load balancer would forward to all nodes. One node is enough, because a NodePort is
+        # open on each of them.
         node = "control-plane-1"
         remark = f"{node} publishes port {host_port}, since Services have no load balancer"
         translation.tell(part.path, remark)
     else:
-        # k3d's load balancer publishes the port once, and forwards it to all selected nodes.
+        # A host port can be published only once, so choose the first selected node.
         selected = _select_nodes(translation, part, nodes)
         if not selected:
             return
@@ -208,6 +223,7 @@ def _translate_label(translation: Translation, text: str, part: Part, nodes: Seq
 
 
 def _translate_argument(translation: Translation, part: Part, nodes: Sequence[str]) -> None:
+    """Translate one flag of k3s, such as '--kubelet-arg=max-pods=50'."""
     written = part.text("arg")
     name, _, value = written.lstrip("-").partition("=")
     selected = _select_nodes(translation, part, nodes)

@@ -1,4 +1,12 @@
-"""Translate a configuration of kind: https://kind.sigs.k8s.io/docs/user/configuration/."""
+"""Translate a configuration file of the tool kind into kubedrill's settings, for `--config`.
+
+A `Part` is one mapping of kind's file. Reading a key (`take`, `text`, `part`, `parts`) removes it
+from `Part.remaining`, and `leave_out_rest` reports the keys that remain. The `Translation` collects
+the result: `put(path, value, origin)` sets a kubedrill setting, `leave_out` reports an unsupported
+one, and `tell` reports any other difference. An origin (type `Keys`) is the key's path in kind's
+file. Nodes get keys such as 'control-plane-1' and 'worker-1'.
+https://kind.sigs.k8s.io/docs/user/configuration/
+"""
 
 from __future__ import annotations
 
@@ -23,22 +31,22 @@ from kubedrill.config.foreign.translation import (
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, SKEW
 
 _FIRST_NODE = "control-plane-1"
-# kind's defaults. Nobody chose them, so they are not reported.
+# kind's defaults. A key with its default value is dropped without a message.
 _USUAL = {
     "apiServerAddress": "127.0.0.1",
     "propagation": "none",
     "kubeProxyMode": "iptables",
 }
-# Why a key is left out.
+# Messages for keys that kubedrill does not support.
 _REASONS = {
     "apiServerAddress": "kubedrill chooses the address of the API",
     "apiServerPort": "the API gets a free port",
     "containerdConfigPatches": "set up registries with: invoke registry",
     "kubeProxyMode": "use iptables or nftables",
 }
-# Flags of a kubelet, with the place where each comes from.
+# A kubelet's flags: {name: (value, origin)}.
 Flags = dict[str, tuple[Any, Keys]]
-# Components in a ClusterConfiguration of kubeadm.
+# {section of kubeadm's ClusterConfiguration: kubedrill's name for the component}
 COMPONENTS = {
     "apiServer": "apiserver",
     "controllerManager": "controllerManager",
@@ -65,6 +73,7 @@ _KUBELET_FLAGS = {
 _HOST_SPECIFIC_FIELDS = ("cgroupDriver", "containerRuntimeEndpoint", "failCgroupV1", "failSwapOn")
 
 
+# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(to="translation")
 def translate(translation: Translation) -> None:
     """Translate the whole file."""
@@ -77,6 +86,7 @@ def translate(translation: Translation) -> None:
     if gates := top.take("featureGates"):
         translation.put(("featureGates",), gates, ("featureGates",))
     if apis := top.take("runtimeConfig"):
+        # `joined` turns the mapping into the flag's form, 'a=true,b=false'.
         translation.put(
             ("extraArgs", "apiserver", "runtime-config"), joined(apis), ("runtimeConfig",)
         )
@@ -98,7 +108,7 @@ def _translate_networking(translation: Translation, part: Part) -> None:
     if family != "ipv4":
         translation.put(("ipFamily",), family, (*part.path, "ipFamily"))
     for key in ("podSubnet", "serviceSubnet"):
-        written = part.text(key)
+        written = part.text(key)  # one or two subnets; a colon indicates IPv6
         if family == "dual" and ":" in written.partition(",")[0]:
             translation.tell((*part.path, key), IPV4_FIRST)
         if family == "ipv4" and ":" in written:
@@ -109,6 +119,7 @@ def _translate_networking(translation: Translation, part: Part) -> None:
         if subnets:
             translation.put((key,), subnets, (*part.path, key))
     has_own_plugin = part.text("disableDefaultCNI").lower() == "true"
+    # iptables is the default anyway. Only another network plugin can do without kube-proxy.
     proxy_modes = ("nftables", "none") if has_own_plugin else ("nftables",)
     if str(part.remaining.get("kubeProxyMode", "")).lower() in proxy_modes:
         translation.put(("proxyMode",), part.take("kubeProxyMode"), (*part.path, "kubeProxyMode"))
@@ -118,12 +129,10 @@ def _translate_networking(translation: Translation, part: Part) -> None:
 
 
 def _translate_node_list(translation: Translation, parts: list[Part]) -> dict[str, Part]:
-    """Set the number of nodes, and return the nodes by name.
-
-    Without nodes, kind creates one control plane.
-    """
+    """Set the numbers and versions of the nodes, and return each node's `Part` by its key."""
     counts: Counter[str] = Counter()
     nodes = {}
+    # Without nodes, kind creates one control plane. An empty `Part` stands for it.
     for part in parts or [translation.top.part("nodes")]:
         role = part.text("role", "control-plane").lower()
         counts[role] += 1
@@ -148,6 +157,7 @@ def _translate_node_version(
     translation: Translation, key: str, version: str, cluster_version: str, origin: Keys
 ) -> None:
     """Give a worker the kubelet of its image's minor version, if Kubernetes allows that."""
+    # Compare minor numbers, such as 34 for 1.34.3. A kubelet may be SKEW minor versions older.
     newest = versions.number(cluster_version or versions.newest_minor())[1]
     oldest = max(newest - SKEW, versions.number(versions.OLDEST_MINOR)[1])
     if key.startswith("worker") and version and oldest <= versions.number(version)[1] < newest:
@@ -171,7 +181,7 @@ def _translate_node(translation: Translation, key: str, node: Part) -> None:
         host_port = port.text("hostPort")
         protocol = port.text("protocol", "tcp")
         address = port.text("listenAddress")
-        if host_port in ("", "0", "-1"):
+        if host_port in ("", "0", "-1"):  # kind would choose a random port
             translation.leave_out(port.path, f"write a hostPort for port {node_port}")
         elif protocol.lower() == "sctp":
             translation.leave_out(port.path, "only TCP and UDP ports can be published")
@@ -182,10 +192,10 @@ def _translate_node(translation: Translation, key: str, node: Part) -> None:
 
 
 def _select_newest(patches: list[Part]) -> list[Part]:
-    """Return patches without those for older versions of kubeadm's configuration.
+    """Keep, for each kind of kubeadm document, only the patches for the newest apiVersion.
 
-    kind applies a patch only to its own version, so files have the same patch for several. One
-    without a version is for all of them.
+    The tool kind applies a patch only if its apiVersion matches, so users repeat a patch for
+    several versions. A patch without an apiVersion always applies.
     """
     newest_by_kind: dict[str, str] = {}
     for patch in patches:
@@ -203,10 +213,10 @@ def _select_newest(patches: list[Part]) -> list[Part]:
 def _translate_patch(
     translation: Translation, patch: Part, nodes: Sequence[str], kubelet_flags: dict[str, Flags]
 ) -> None:
-    """Translate a patch of kubeadm's configuration for these nodes.
+    """Translate one of the kubeadmConfigPatches, given the keys of the nodes that it is for.
 
-    kubeadm reads an InitConfiguration on the first control plane, and a JoinConfiguration on all
-    others. The other kinds are for the whole cluster, and the first control plane has them.
+    A JoinConfiguration takes effect on all nodes except the first control plane. Every other kind
+    of document takes effect only there, because `kubeadm init` reads it.
     """
     kind = patch.text("kind")
     patch.take("apiVersion")
@@ -222,14 +232,14 @@ def _translate_patch(
     if kind in ("InitConfiguration", "JoinConfiguration"):
         registration = patch.part("nodeRegistration")
         translate_registration(translation, registration, patched_nodes, kubelet_flags)
-        translation.leave_out_rest(registration, {}, {})
+        translation.leave_out_rest(registration, reasons={}, usual={})
     elif kind == "ClusterConfiguration":
         _translate_cluster_patch(translation, patch)
     elif kind == "KubeletConfiguration":
         _translate_kubelet_patch(translation, patch)
     elif kind == "KubeProxyConfiguration":
         _translate_proxy_patch(translation, patch)
-    translation.leave_out_rest(patch, {"mode": _REASONS["kubeProxyMode"]}, {})
+    translation.leave_out_rest(patch, reasons={"mode": _REASONS["kubeProxyMode"]}, usual={})
 
 
 def _translate_cluster_patch(translation: Translation, patch: Part) -> None:
@@ -237,7 +247,7 @@ def _translate_cluster_patch(translation: Translation, patch: Part) -> None:
         _translate_component(translation, patch.part(key), component)
     etcd = patch.part("etcd")
     _translate_component(translation, etcd.part("local"), "etcd")
-    translation.leave_out_rest(etcd, {}, {})
+    translation.leave_out_rest(etcd, reasons={}, usual={})
 
 
 def _translate_kubelet_patch(translation: Translation, patch: Part) -> None:
@@ -266,8 +276,8 @@ def _translate_proxy_patch(translation: Translation, patch: Part) -> None:
 
 
 def _translate_component(translation: Translation, part: Part, component: str) -> None:
-    # kubedrill mounts no directories into these pods, so flags with files in them would keep the
-    # component from starting.
+    # The extraVolumes of a kind file are not translated. A flag that names a file in one of them
+    # must be dropped too, or the component would not start.
     mount_paths = [volume.text("mountPath") for volume in part.parts("extraVolumes")]
     if mount_paths:
         translation.leave_out((*part.path, "extraVolumes"), "kubedrill has no such setting")
@@ -278,7 +288,7 @@ def _translate_component(translation: Translation, part: Part, component: str) -
             translation.leave_out((*part.path, "extraArgs", flag), reason)
         else:
             translation.put(("extraArgs", component, flag), value, (*part.path, "extraArgs"))
-    translation.leave_out_rest(part, {}, {})
+    translation.leave_out_rest(part, reasons={}, usual={})
 
 
 def translate_registration(
@@ -293,7 +303,8 @@ def translate_registration(
         for label in labels:
             name, _, value = label.partition("=")
             translation.put(("nodes", key, "labels", name.strip()), value.strip(), part.path)
-        # Such a list, even an empty one, replaces earlier ones and the control plane's own taint.
+        # A `taints` list, even an empty one, replaces earlier lists and the default taint of a
+        # control plane. A trailing "-" removes a taint.
         if part.has("taints"):
             removals = [f"{CONTROL_PLANE_TAINT}-"] if key.startswith("control-plane") else []
             translation.put(("nodes", key, "taints"), [*removals, *taints], part.path)
@@ -315,12 +326,14 @@ def _format_taint(taint: Part) -> str:
 
 
 def _put_common_kubelet_flags(translation: Translation, flags_by_node: Sequence[Flags]) -> None:
-    """Set the flags that all kubelets have. kubedrill has none for single nodes."""
+    """Set the flags that are equal on all kubelets. kubedrill has no kubelet flags per node."""
     all_flags: Flags = {}
     for flags in flags_by_node:
         all_flags |= flags
     for flag, (value, origin) in all_flags.items():
-        if all(flag in flags and flags[flag][0] == value for flags in flags_by_node):
+        values = [flags[flag][0] for flags in flags_by_node if flag in flags]
+        is_on_all_nodes = len(values) == len(flags_by_node)
+        if is_on_all_nodes and all(node_value == value for node_value in values):
             translation.put(("extraArgs", "kubelet", flag), value, origin)
         else:
             translation.leave_out(origin, "kubelets have the same flags on all nodes")

@@ -1,6 +1,12 @@
-"""Translate kubeadm's documents.
+"""Translate a kubeadm configuration file into kubedrill's settings, for `invoke up --config`.
 
-Flags and files are taken as they are here. `file_collector.py` then removes what must not run.
+A `Part` is one mapping of the file. Reading a key (`take`, `text`, `part`) removes it from
+`Part.remaining`, so that untranslated keys can be reported at the end. The `Translation` collects
+the result: `put(path, value, origin)` sets a kubedrill setting, `leave_out` reports an unsupported
+one, and `tell` reports any other difference. An origin (type `Keys`) is the key's path in the file.
+
+Flags are passed on unfiltered; `file_collector.py` removes the unsafe ones later. The imported
+module `kind` is the translator for the tool kind, whose files embed kubeadm documents.
 Reference: https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 """
 
@@ -20,6 +26,7 @@ from kubedrill.errors import InvalidSpec
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
 # The first kubeadm that refuses v1beta3 (cmd/kubeadm/app/util/config/common.go).
 _WITHOUT_V1BETA3 = (1, 37)
+# The valid kinds of each API group.
 _KINDS = {
     "kubeadm.k8s.io": (
         "ClusterConfiguration",
@@ -31,8 +38,8 @@ _KINDS = {
     "kubelet.config.k8s.io": ("KubeletConfiguration", "CredentialProviderConfig"),
     "kubeproxy.config.k8s.io": ("KubeProxyConfiguration",),
 }
-# By IP version, the prefixes that spec.py accepts, and that have room for the five nodes of a
-# drill.
+# {(setting, IP version): usable prefix lengths}. They must pass the validation in spec.py, and
+# leave room for the five nodes that kubedrill's failure tests use.
 _PREFIXES = {
     ("podSubnet", 4): range(8, 22),
     ("podSubnet", 6): range(48, 62),
@@ -41,7 +48,7 @@ _PREFIXES = {
 }
 _OWN_WAY = "kubedrill installs and joins nodes its own way"
 _ADD_ONS = "the cluster gets kube-proxy, CoreDNS and flannel"
-# Why each of kubeadm's fields without a counterpart is left out.
+# Valid kubeadm fields that kubedrill ignores, each with the reason that the user is shown.
 _REASONS = {
     "controlPlaneEndpoint": production.ADDRESSES,
     "certSANs": production.ADDRESSES,
@@ -74,6 +81,7 @@ _REASONS = {
     "extraEnvs": "variables may hold proxies and credentials",
     "clusterName": "--name names the cluster",
 }
+# All field names, for suggestions after a typo.
 _KNOWN_FIELDS = [
     *_REASONS,
     *kind.COMPONENTS,
@@ -90,7 +98,7 @@ _KNOWN_FIELDS = [
     "nodeRegistration",
     "kubeletExtraArgs",
 ]
-# kubeadm's defaults, in lower case. Nobody chose them, so they are not reported.
+# kubeadm's defaults, in lower case. A field with its default value is dropped without a message.
 USUAL = {
     "caCertificateValidityPeriod": "87600h0m0s",
     "certificateValidityPeriod": "8760h0m0s",
@@ -104,12 +112,12 @@ USUAL = {
 
 
 def translate(translation: Translation) -> None:
-    """Translate all documents. The file's content has them by their kinds."""
+    """Translate all documents of the file, whose content is the mapping {kind: document}."""
     documents = {name: translation.top.part(name) for name in list(translation.top.remaining)}
     for document in documents.values():
         _require_version(translation, document)
-    empty = translation.top.part("")
-    # Nodes of both roles get the same flags, also those that the file has for only one role.
+    empty = translation.top.part("")  # stands in for a missing document
+    # kubedrill has one set of kubelet flags for all nodes, so merge those of both roles.
     kubelet_flags = _translate_node(
         translation, documents.pop("InitConfiguration", empty), "control-plane"
     )
@@ -151,7 +159,7 @@ def _require_version(translation: Translation, document: Part) -> None:
 def _check_form_of_flags(
     translation: Translation, fields: dict[str, Any], path: Keys, version: str
 ) -> None:
-    """Say if flags have the form of kubeadm's other version. kubedrill reads both."""
+    """Warn if extraArgs has the wrong form for the apiVersion. kubedrill itself reads both."""
     valid_form = "map" if version.endswith("v1beta3") else "list"
     for key, value in fields.items():
         form = "map" if isinstance(value, dict) else "list"
@@ -253,6 +261,7 @@ def _translate_version(translation: Translation, written: str, origin: Keys) -> 
             translation.leave_out(origin, "it names no version; choose one with --kubernetes")
         return
     version = match[0]
+    # Remember the file's own version, since the cluster may have to run another one.
     translation.put(("imported", "kubernetes"), version, origin)
     if versions.number(version) < versions.number(versions.OLDEST_MINOR):
         translation.put(("kubernetes",), versions.OLDEST_MINOR, origin)
@@ -288,9 +297,9 @@ def _translate_proxy(translation: Translation, proxy: Part) -> None:
 
 
 def _translate_fields(translation: Translation, document: Part, component: str) -> None:
-    """Pass on the fields of the kubelet or of kube-proxy. kubeadm checks them in the first node.
+    """Pass on the fields of the kubelet or kube-proxy as JSON text. kubeadm validates them later.
 
-    A configuration that kubeadm has printed holds zeros in place of defaults.
+    "" and "0s" are skipped: in a configuration that kubeadm has printed, they mean "not set".
     """
     for field, value in document.remaining.items():
         if value not in ("", "0s"):
@@ -302,6 +311,7 @@ def _translate_fields(translation: Translation, document: Part, component: str) 
 def _report_remaining_fields(translation: Translation, *parts: Part) -> None:
     """Report the fields without a counterpart, and refuse those that kubeadm does not have."""
     for part in parts:
+        # Any field that is neither translated nor in _REASONS is unknown. Raise for the first.
         for field in part.remaining.keys() - _REASONS.keys():
             origin = (*part.path, field)
             raise InvalidSpec(
@@ -319,4 +329,5 @@ def _suggest(field: str) -> str:
     if field in _KNOWN_FIELDS:
         return "; it belongs at another place"
     hint = nearest(field, _KNOWN_FIELDS)
+    # Keep "did you mean ...?", but not the alternative, a list of all known fields.
     return hint if hint.endswith("?") else ""

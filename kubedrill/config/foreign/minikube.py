@@ -1,6 +1,11 @@
-"""Translate a profile of minikube, or what `minikube config set` wrote.
+"""Translate a minikube configuration into kubedrill's settings, for `invoke up --config`.
 
-A profile is the file ~/.minikube/profiles/NAME/config.json.
+Two formats are accepted: a profile (~/.minikube/profiles/NAME/config.json, with keys like
+`Memory`), and the file that `minikube config set` writes (with keys like `memory`).
+
+A `Part` is one mapping of the file. Reading a key (`take`, `text`, `part`) removes it from
+`Part.remaining`. The `Translation` collects the result: `put(path, value, origin)` sets a kubedrill
+setting, and `leave_out` reports an unsupported one. An origin is the key's path in minikube's file.
 """
 
 from __future__ import annotations
@@ -9,7 +14,7 @@ from kubedrill._renamed import old_parameters
 from kubedrill.config.foreign.mounts import KEEP_VOLUMES
 from kubedrill.config.foreign.translation import Part, Translation
 
-# Components in minikube's ExtraOptions.
+# {component in minikube's ExtraOptions: kubedrill's name for it}
 _COMPONENTS = {
     "apiserver": "apiserver",
     "controller-manager": "controllerManager",
@@ -17,8 +22,8 @@ _COMPONENTS = {
     "etcd": "etcd",
     "kubelet": "kubelet",
 }
-# A profile has about a hundred keys, most of them about minikube's own machines. These would change
-# the cluster.
+# Unsupported keys that matter for the cluster, each with its message. A profile has about a hundred
+# keys; the others concern minikube's own machines, and are dropped silently.
 _REASONS = {
     "Addons": "add-ons of minikube are not installed",
     "ContainerRuntime": "nodes run containerd",
@@ -42,7 +47,7 @@ _REASONS = {
     "vm-driver": "nodes are containers; for VMs: --provider vagrant",
     "GPUs": "nodes get no GPUs",
 }
-# minikube's defaults, in lower case. Nobody chose them, so they are not reported.
+# minikube's defaults, in lower case. A key with its default value is dropped without a message.
 _USUAL = {
     "ContainerRuntime": "containerd",
     "container-runtime": "containerd",
@@ -54,6 +59,7 @@ _USUAL = {
 }
 
 
+# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(to="translation")
 def translate(translation: Translation) -> None:
     """Translate the whole file."""
@@ -64,7 +70,7 @@ def translate(translation: Translation) -> None:
         translation.put(("name",), name, (name_key,))
     _translate_nodes(translation, top)
     if "ContainerVolumeMounts" in top.remaining:
-        top.take("MountString")  # the same directory
+        top.take("MountString")  # it names the same directory, so report only one of the keys
     _translate_version_and_gates(translation, config, "KubernetesVersion", "FeatureGates")
     _translate_version_and_gates(translation, top, "kubernetes-version", "feature-gates")
     if subnet := config.text("ServiceCIDR"):
@@ -74,6 +80,7 @@ def translate(translation: Translation) -> None:
     for option in config.parts("ExtraOptions"):
         _translate_extra_option(translation, option)
     addons = {addon for addon, is_enabled in top.pairs("Addons").items() if is_enabled == "true"}
+    # kubedrill has its own equivalent of the two storage add-ons.
     if addons - {"default-storageclass", "storage-provisioner"}:
         translation.leave_out(("Addons",), _REASONS["Addons"])
     for part in (config, top):
@@ -84,10 +91,12 @@ def translate(translation: Translation) -> None:
 def _translate_nodes(translation: Translation, top: Part) -> None:
     """Set the numbers and the sizes of nodes."""
     nodes = top.parts("Nodes")
+    # A single node is a control plane even if the profile does not say so.
     default = "true" if len(nodes) == 1 else "false"
     control_planes = sum(node.text("ControlPlane", default).lower() == "true" for node in nodes)
     translation.put(("controlPlanes",), control_planes or 1, ("Nodes",))
     translation.put(("workers",), max(len(nodes) - control_planes, 0), ("Nodes",))
+    # minikube runs ordinary pods on control planes, so remove their taint.
     translation.open_control_planes(("Nodes",))
     for key in ("Memory", "memory", "CPUs", "cpus"):
         size = top.text(key)

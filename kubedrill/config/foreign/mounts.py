@@ -1,6 +1,11 @@
-"""Translate mounts.
+"""Translate the host mounts in a kind or k3d configuration into mounts of kubedrill's nodes.
 
-Some paths have a meaning in the other tool's node, and another meaning or none in kubedrill's.
+Most mounts carry over unchanged. But some paths are special in the other tool's nodes, such as its
+directory for PersistentVolumes, and mean nothing in kubedrill's. Those mounts are redirected, or
+dropped with an explanation.
+
+Throughout, `host` is the path on the user's machine, and `target` the path in the node. VOLUMES is
+the directory in which kubedrill's nodes keep PersistentVolumes.
 """
 
 from __future__ import annotations
@@ -22,12 +27,13 @@ _STORAGE = (
     "/tmp/hostpath-provisioner",
     "/var/hostpath-provisioner",
 )
+# A warning for users whose mount was meant to preserve the data of volumes.
 KEEP_VOLUMES = (
     "`invoke down` deletes the data of PersistentVolumes, "
     f"unless a directory is mounted at {VOLUMES}"
 )
 _REGISTRIES = "set up registries with: invoke registry"
-# Files and directories that k3s reads, and what replaces them.
+# Paths that k3s reads and kubedrill's nodes do not, each with advice on what to do instead.
 _READ_BY_K3S = {
     f"{_K3S}/server/manifests": (
         "nodes apply no manifests; when the cluster is up: kubectl apply -f {host}"
@@ -40,7 +46,8 @@ _READ_BY_K3S = {
     "/etc/rancher/k3s/registries.yaml": _REGISTRIES,
     "/etc/rancher/k3s/config.yaml": "nodes do not run k3s",
 }
-# Directories that only the other tool's node knows. A flag or a pod may still name a file there.
+# Directories that only the other tools use. A mount there is kept, because a flag or a pod may name
+# a file in it.
 _UNKNOWN_HERE = ("/var/lib/rancher", "/etc/rancher", "/kind")
 # k3d's names for paths: K3sPathShortcuts in its pkg/types/k3s/paths.go.
 _K3D_SHORTCUTS = {
@@ -54,7 +61,7 @@ _K3D_SHORTCUTS = {
 
 
 def expand_k3d_shortcut(target: str) -> str:
-    """Return a path in a node of k3d, without the short name with which it may begin."""
+    """Expand a k3d shortcut, such as 'k3s-storage', at the beginning of a path in a node."""
     first, slash, rest = target.partition("/")
     return _K3D_SHORTCUTS.get(first, first) + slash + rest
 
@@ -74,13 +81,15 @@ def translate(
     read_only: bool,
     storage: Collection[str] = (),
 ) -> None:
-    """Mount a host path where it has the same effect as in the other tool, or else report it.
+    """Add a mount to the translated settings, or report why it is dropped.
 
     Args:
-        storage: further directories in which the file tells the other tool to keep
-            PersistentVolumes.
+        translation: collects the settings, and the messages for the user.
+        node: the node's key, such as 'worker-1'.
+        origin: the mount's key path in the other tool's file, for line numbers.
+        storage: further directories that the file configures for PersistentVolumes.
     """
-    if not target.startswith("/"):  # a mistake, which the spec reports
+    if not target.startswith("/"):  # pass it on; the validation of the settings reports it
         translation.mount(node, host, target, origin, read_only=read_only)
         return
     if reason := _explain_refusal(host, target, flannel=translation.has_flannel()):
@@ -89,9 +98,9 @@ def translate(
         translation.leave_out(origin, reason)
         return
     node_path = node_paths.normal(target)
-    if translation.is_mounted(node, node_path, host):  # by the translation of an earlier mount
+    if translation.is_mounted(node, node_path, host):  # an earlier mount was redirected here
         return
-    # The path stays, too: a PersistentVolume or a hostPath in the user's manifests may name it.
+    # Always keep the original target, because the user's manifests may name it in a hostPath.
     translation.mount(node, host, target, origin, read_only=read_only)
 
     is_storage = node_path in map(node_paths.normal, (*_STORAGE, *storage))
@@ -102,6 +111,7 @@ def translate(
     elif is_storage:
         translation.mount(node, host, VOLUMES, origin, read_only=read_only)
         remark = f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes"
+    # /tmp contains minikube's storage directory, but is rarely mounted for that reason.
     elif holds_volumes(target, storage) and node_path != "/tmp":
         remark = f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}"
     elif any(node_paths.is_within(target, prefix) for prefix in _UNKNOWN_HERE):

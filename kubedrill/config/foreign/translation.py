@@ -1,4 +1,9 @@
-"""Gather the settings of a cluster from another tool's file, and report what is left out."""
+"""Shared machinery for translating files of kind, k3d, minikube and kubeadm into kubedrill's keys.
+
+A translator reads the other tool's file through `Part` objects, which track the keys that it has
+consumed. It writes kubedrill's settings into a `Translation`, which also collects messages for the
+user about everything that is dropped or behaves differently.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +31,8 @@ IPV4_FIRST = "IPv4 is the primary family of a dual-stack cluster, whatever the o
 class Part:
     """One mapping in the other tool's file.
 
-    Most methods take a key: they return its value, and remove it from `remaining`. So at the end,
-    `remaining` has the keys that were not translated.
+    Most methods "take" a key: they return its value, and remove it from `remaining`. So at the end,
+    `remaining` has the keys that were not translated. `path` locates the mapping in the file.
     """
 
     def __init__(self, file: ConfigFile, given: object, path: Keys) -> None:
@@ -52,12 +57,12 @@ class Part:
         return str(as_text(self.take(key, default)))
 
     def pairs(self, key: str) -> dict[str, Any]:
-        """Take keys that the user chose, such as labels. Some may have no value."""
+        """Take a mapping with arbitrary keys, such as labels. A missing value becomes ''."""
         mapping = self._as_mapping(self.take(key, {}), (*self.path, key))
         return {name: "" if value is None else value for name, value in mapping.items()}
 
     def flags(self, key: str) -> dict[str, Any]:
-        """Take the flags of a component, in either form that kubeadm has had."""
+        """Take a component's flags, written as a mapping or as kubeadm's list of name and value."""
         path = (*self.path, key)
         try:
             return self._as_mapping(as_arguments(self.take(key)), path)
@@ -65,18 +70,18 @@ class Part:
             raise self._make_error(path, str(error)) from None
 
     def part(self, key: str) -> Part:
-        """Take the keys below a key."""
+        """Take a nested mapping. It is empty if the key is missing."""
         return Part(self._file, self.take(key, {}), (*self.path, key))
 
     def parts(self, key: str) -> list[Part]:
-        """Take a list whose items have keys."""
+        """Take a list of mappings."""
         parts = []
         for index, item in enumerate(self._take_list(key)):
             parts.append(Part(self._file, item, (*self.path, key, index)))
         return parts
 
     def documents(self, key: str) -> list[Part]:
-        """Take a list of texts that are YAML themselves."""
+        """Take a list of strings that contain YAML, and return each parsed document."""
         parts = []
         for index, text in enumerate(self._take_list(key)):
             path = (*self.path, key, index)
@@ -105,7 +110,7 @@ class Part:
             todo=["nothing was created; correct the file and run the command again"],
         )
 
-    # Name of earlier releases.
+    # Alias under the name that earlier releases used.
     left = OldName("remaining")
 
 
@@ -122,13 +127,14 @@ class Translation:
         self._say = say
         self._settings: dict[str, Any] = {}
         self._origins: dict[Keys, Keys] = {}
-        # The line and the message of each difference, by a text that is equal for repetitions.
+        # {key for removing duplicates: (line, message)} for each difference from the original.
         self._differences: dict[str, tuple[int, str]] = {}
 
     def put(self, path: Sequence[str], value: object, origin: Keys) -> None:
-        """Set a value. `path` is the key, and the keys above it."""
+        """Set the kubedrill setting at a key path, such as ("extraArgs", "kubelet", "v")."""
         parent = self._find_parent(path)
         earlier_origin = self._origins.get(tuple(path))
+        # Report if the file sets one setting twice. Node settings are overwritten on purpose.
         if earlier_origin and parent[path[-1]] != value and path[0] != "nodes":
             line = self.file.line(origin)
             self.tell(earlier_origin, f"{dotted(tuple(path))} is replaced by line {line}")
@@ -152,7 +158,7 @@ class Translation:
     def put_subnets(self, key: str, written: str, origin: Keys) -> None:
         """Set one or two subnets, separated by a comma, and the IP families that they imply."""
         self.put((key,), written, origin)
-        if ":" not in written:
+        if ":" not in written:  # IPv4 only
             return
         self.put(("ipFamily",), "dual" if ipv4(written) else "ipv6", origin)
         if ipv4(written) and ":" in written.partition(",")[0]:
@@ -206,9 +212,9 @@ class Translation:
         return self._settings.get("ipFamily") == "ipv6"
 
     def put_size(self, role: str, key: str, written: str, origin: Keys) -> None:
-        """Set `cpus` or `memory` of a role.
+        """Set `cpus` or `memory` (the `key`) for all nodes of a role, unless it is too small.
 
-        k3d and minikube write 0, 'max' or 'no-limit' for the size of the host.
+        k3d and minikube write 0, 'max' or 'no-limit' for no limit, which is kubedrill's default.
         """
         if written.lower() in ("", "0", "max", "no-limit"):
             return
@@ -233,6 +239,7 @@ class Translation:
         if not version:
             self.leave_out(origin, "kubedrill builds its own nodes")
             return
+        # The prefix ABOUT allows another patch version if this one is not available.
         self.put(("kubernetes",), f"{ABOUT}{version}", origin)
 
     def leave_out(self, origin: Keys, why: str) -> None:
@@ -240,6 +247,7 @@ class Translation:
 
         If several nodes have the same setting, it is reported once.
         """
+        # Deduplicate by the last key, so that nodes.0.image and nodes.1.image count as one.
         key = dotted(origin) if self.file.is_kubeadms else origin[-1]
         difference = self._locate(origin, f"left out {dotted(origin)}: {why}")
         self._differences.setdefault(f"{key} {why}", difference)
@@ -247,7 +255,12 @@ class Translation:
     def leave_out_rest(
         self, part: Part, reasons: Mapping[str, str], usual: Mapping[str, str]
     ) -> None:
-        """Report the remaining keys of a part as left out, unless they have their usual value."""
+        """Report each untranslated key of a part, unless its value is empty, false or the default.
+
+        Args:
+            reasons: the explanation for each key.
+            usual: the other tool's default for each key, in lower case.
+        """
         for key, value in part.remaining.items():
             if str(as_text(value)).lower() not in ("", "false", usual.get(key)):
                 self.leave_out((*part.path, key), reasons.get(key, "kubedrill has no such setting"))
@@ -256,7 +269,7 @@ class Translation:
         """Return the settings as a file of kubedrill, and say how they differ from the original."""
         differences = [message for _, message in sorted(self._differences.values())]
         if self.file.is_kubeadms:
-            # `load` says these differences later, with those that concern flags and files.
+            # These messages are shown later, together with those about flags and files.
             self._settings.setdefault("imported", {}).update(kubeadm=True, changes=differences)
         else:
             for difference in differences:
@@ -268,11 +281,10 @@ class Translation:
         self._differences.setdefault(what, self._locate(origin, what))
 
     def warn_if_public(self, address: str, origin: Keys) -> None:
-        """Report that other hosts do not reach a port, if they would with the other tool.
+        """Warn that a port is reachable only locally, if the other tool would expose it.
 
         Args:
-            address: the address in the file; '' if it has none. The other tools then take all
-                addresses.
+            address: the listen address in the file. The other tools read '' as all addresses.
         """
         if address not in _LOOPBACK:
             self.tell(
@@ -284,9 +296,12 @@ class Translation:
     def publish_port(
         self, node: str, mapping: Mapping[str, str], address: str, origin: Keys
     ) -> None:
-        """Publish a port of a node.
+        """Publish a port of a node on Docker's host.
 
-        If the file keeps it on the loopback address, it stays there on any host.
+        Args:
+            mapping: the nodePort, hostPort and protocol.
+            address: the listen address in the file. A loopback address is kept even if Docker runs
+                on another machine.
         """
         if self.has_ipv6_alone():
             self.leave_out(origin, "Docker forwards published ports over IPv4; use ipFamily: dual")
@@ -296,7 +311,7 @@ class Translation:
         self.warn_if_public(address, origin)
 
     def open_control_planes(self, origin: Keys) -> None:
-        """Let control planes run pods beside workers."""
+        """Remove the control plane taint, so that control planes run ordinary pods."""
         self.add(("nodes", "control-plane", "taints"), f"{CONTROL_PLANE_TAINT}-", origin)
 
     def _locate(self, origin: Keys, message: str) -> tuple[int, str]:
@@ -306,14 +321,14 @@ class Translation:
             return line, self.file.remark(origin, message)
         return line, f"{self.file.name}, line {line}: {message}"
 
-    # Names of earlier releases.
+    # Aliases under the names that earlier releases used.
     kubernetes = OldName("put_version")
     published = OldName("warn_if_public")
 
 
 def find_version(written: str) -> str:
     """Return the Kubernetes version in the name of an image; '' if there is none."""
-    # A registry before the last slash has a port, which is no version.
+    # Look only after the last slash, so that a registry's port is not taken for a version.
     match = re.search(r"(?:^|:)v?(\d+\.\d+(?:\.\d+)?)", written.rpartition("/")[2])
     return match[1] if match else ""
 

@@ -1,4 +1,9 @@
-"""Remove from a Corefile the user's hosts, and the plugins that a twin cannot run. Pure."""
+"""Sanitize the Corefile (CoreDNS's configuration) of a real cluster for use in its twin.
+
+A "twin" is a test cluster with the settings of a running cluster. It must not contact the user's
+DNS servers or reveal their names. So only the server block for the root zone is kept, with the
+plugins that are known to be harmless, and queries are forwarded to the node's own resolver.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ _UNWANTED_OPTIONS = {"endpoint", "except", "kubeconfig", "tls", "tls_servername"
 _ROOT_ZONE = re.compile(r"(dns://)?\.(:53)?")
 _UPSTREAM = ["forward", ".", "/etc/resolv.conf"]
 _WORD = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S+')
-_MOST_DEPTH = 8
+_MAX_NESTING = 8
 _HOW_TO_CORRECT = "correct that file in the directory of the twin, or remove it"
 _PRIVATE = "it may name your hosts or files"
 
@@ -44,9 +49,9 @@ class _Directive:
 
 
 def clean(text: str) -> tuple[str, list[str]]:
-    """Return the block for all zones without addresses and comments, and what was changed.
+    """Return the sanitized Corefile, and messages for the user about what was changed.
 
-    The text is empty if the Corefile has no such block that serves the cluster's names.
+    The text is empty if the Corefile has no root zone block with the plugin `kubernetes`.
 
     Raises:
         InvalidSpec: the braces do not match.
@@ -73,6 +78,7 @@ def clean(text: str) -> tuple[str, list[str]]:
 
 def _clean_plugin(plugin: _Directive, changes: list[str]) -> _Directive | None:
     name, *arguments = plugin.words
+    # A `forward` for all names is redirected. One for a particular zone is dropped below.
     if name == "forward" and arguments[:1] == ["."]:
         if plugin.words != _UPSTREAM:
             changes.append("CoreDNS forwards to the resolver of its node, and not to your servers")
@@ -104,14 +110,17 @@ def _names_host(directive: _Directive) -> bool:
 
 
 def _parse(text: str) -> list[_Directive]:
+    """Parse a Corefile into its server blocks. Comments are dropped."""
+    # A stack with the directives of each block that is still open. The first is the top level.
     open_blocks: list[list[_Directive]] = [[]]
     for number, line in enumerate(text.splitlines(), 1):
         directive = None
         for word in _WORD.findall(line):
             if word.startswith("#"):
                 break
-            if word == "{" and open_blocks[-1] and len(open_blocks) < _MOST_DEPTH:
-                open_blocks.append(open_blocks[-1][-1].block)
+            if word == "{" and open_blocks[-1] and len(open_blocks) < _MAX_NESTING:
+                last_directive = open_blocks[-1][-1]
+                open_blocks.append(last_directive.block)
                 directive = None
             elif word == "}" and len(open_blocks) > 1:
                 open_blocks.pop()

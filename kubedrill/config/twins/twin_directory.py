@@ -1,4 +1,9 @@
-"""Read and write the directory in which the settings of a running cluster are saved."""
+"""Read and write the directory of a "twin": settings saved from a running cluster.
+
+`invoke up --like CONTEXT --save DIRECTORY` writes it, and `--config DIRECTORY` creates a similar
+test cluster from it. It has up to three files: kubeadm.yaml with kubeadm's ConfigMaps, the
+Corefile, and twin.yaml with the nodes, whose format the class `Twin` defines.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +25,10 @@ TWIN = "twin.yaml"
 KUBEADM = "kubeadm.yaml"
 COREFILE = "Corefile"
 FILES = (TWIN, KUBEADM, COREFILE)
-# Only the temporary directory of `--like` has this file: a saved twin holds no address.
+# This file exists only in the temporary directory that `--like` uses without `--save`. A saved twin
+# must not contain the real cluster's addresses.
 ADDRESSES = "addresses.json"
+# A "kind" of worker stands for all workers with the same settings.
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
 _MOST_BYTES = 2**20
@@ -35,7 +42,10 @@ _Texts = Annotated[tuple[str, ...], Field(strict=False)]
 
 
 class TwinNode(Frozen):
-    """A control plane, or one kind of worker."""
+    """A control plane, or one kind of worker.
+
+    `edits` are its hand edits: settings that it has although kubeadm's ConfigMaps lack them.
+    """
 
     zone: Text = ""
     taints: _Texts = ()
@@ -46,12 +56,12 @@ _Nodes = Annotated[tuple[TwinNode, ...], Field(strict=False)]
 
 
 class Twin(Frozen):
-    """What the API has shown of a cluster, apart from its ConfigMaps.
+    """The content of twin.yaml: what was read from a cluster, apart from its ConfigMaps.
 
     Args:
-        source: the context that was read.
-        plugin: the network plugin; '' if it is not known.
-        network: that plugin's chart or manifests, as in a configuration. The user adds it.
+        source: the kubeconfig context of that cluster.
+        plugin: the name of its network plugin; '' if it is not known.
+        network: the plugin's Helm chart or manifests, which the user may add by hand.
         endpoint: how nodes reach the API: through a load balancer, through kube-vip, or at one
             control plane; '' if that is not known.
         unread: the parts that could not be read, each with the reason.
@@ -94,7 +104,7 @@ def read(directory: Path) -> Twin:
             f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_HOW_TO_CORRECT]
         ) from error
     except ValidationError as error:
-        # pydantic also calls a list too short if it has refused the items.
+        # If a list's items are invalid, pydantic also reports the list as too short. Hide that.
         problems = [problem for problem in error.errors() if problem["type"] != "too_short"]
         raise InvalidSpec(
             f"invalid twin ({directory / TWIN})",
@@ -132,7 +142,7 @@ def require_unused(directory: Path) -> None:
 
 
 def write(directory: Path, texts: Mapping[str, str]) -> None:
-    """Save the files of a twin, given by their names."""
+    """Save a twin, given {file name: text}. No existing file is overwritten."""
     require_unused(directory)
     try:
         directory.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,12 @@
-"""Turn the nodes of a saved twin into the settings of a cluster, and say how the two differ."""
+"""Turn the directory of a twin into kubedrill's cluster settings.
+
+A "twin" is a test cluster that imitates a real one, its "source". Its directory has the source's
+kubeadm configuration, its Corefile, and a `Twin` object that lists its control planes and each kind
+of worker, with zones, taints and hand edits (settings that are not in kubeadm's ConfigMaps).
+
+This module combines them. It also writes the messages that tell the user in what respects the twin
+differs from the source.
+"""
 
 from __future__ import annotations
 
@@ -29,16 +37,16 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     if not file.is_kubeadms:
         raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
     file.is_twins = True
-    file = foreign.translated(file, lambda _: None)
+    file = foreign.translated(file, say=lambda _: None)  # from kubeadm's keys to kubedrill's
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
     file.content["imported"]["addresses"] = twin_directory.read_addresses(directory)
     return file
 
 
 def count_nodes(twin: Twin) -> dict[str, int]:
-    """Return the numbers of nodes of a twin to which nothing is added."""
-    count = min(len(twin.control_planes), 5)
-    # An even number of members tolerates as many failures as the next lower one.
+    """Return the twin's default numbers of control planes and workers."""
+    count = min(len(twin.control_planes), 5)  # kubedrill supports 1, 3 or 5
+    # Round down to an odd number, with which etcd tolerates just as many failures.
     odd_count = count if count % 2 else count - 1
     return {"controlPlanes": odd_count, "workers": len(twin.workers)}
 
@@ -50,7 +58,8 @@ def _combine(
     counts = count_nodes(twin)
     for key in counts.keys() & flags.keys():
         count = as_number(flags[key])
-        if isinstance(count, int) and 0 <= count <= MAX_WORKERS:  # `load` refuses any other
+        # An invalid number is ignored here. The validation of the settings reports it later.
+        if isinstance(count, int) and 0 <= count <= MAX_WORKERS:
             counts[key] = count
     nodes = {
         **_assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"]),
@@ -86,8 +95,9 @@ def _combine(
 
 
 def _assign_nodes(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
-    """Return the nodes of a role by their keys: one of each kind, and then those that are added."""
+    """Return `count` nodes of a role by key, such as 'worker-1': one per kind, then extra ones."""
     nodes = list(kinds[:count])
+    # Extra workers are modeled on untainted ones only, so that they can run ordinary pods.
     models = [kind for kind in kinds if role == "control-plane" or not kind.taints]
     while len(nodes) < count:
         nodes.append(_make_added_node(models, len(nodes)))
@@ -95,7 +105,7 @@ def _assign_nodes(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str,
 
 
 def _make_added_node(models: Sequence[TwinNode], index: int) -> TwinNode:
-    """Return a node with what all models have in common. Added nodes take the zones in turn."""
+    """Return an extra node with the taints and edits that all models share. Zones rotate."""
     if not models:
         return TwinNode()
     taints = models[0].taints
@@ -108,6 +118,7 @@ def _make_added_node(models: Sequence[TwinNode], index: int) -> TwinNode:
 
 def _make_placement(key: str, node: TwinNode) -> dict[str, Any]:
     """Return a node's zone and taints, as keys of `nodes` in a configuration."""
+    # kubedrill taints control planes by default. A trailing "-" removes the taint.
     taints = [taint for taint in node.taints if taint != CONTROL_PLANE_TAINT]
     if key.startswith("control-plane") and CONTROL_PLANE_TAINT not in node.taints:
         taints.append(f"{CONTROL_PLANE_TAINT}-")
@@ -142,7 +153,7 @@ def _describe_network(twin: Twin, *, has_flannel: bool, proxy_mode: str | None) 
 
 
 def _advise_on(plugin: str) -> str:
-    """Say how a twin gets the plugin of its source."""
+    """Return advice on how to install the source's network plugin in the twin."""
     if plugin == "Calico":
         keys = {"manifests": "calico.yaml"}
     else:
