@@ -12,6 +12,8 @@ from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import offer
 from kubedrill.scenario import Scenario
 
+_TITLE_WITH_RUNBOOK = "Run the playbook or script of --runbook, and judge its work."
+
 
 def takes_runbook(drill: Scenario) -> bool:
     """Return whether a drill can run a runbook. Some do so only if they get one."""
@@ -21,9 +23,10 @@ def takes_runbook(drill: Scenario) -> bool:
 def with_runbook(drill: Scenario, runbook: Runbook) -> Scenario:
     """Return the drill that runs this runbook, and so has no undo."""
     body: Callable[..., object] = drill.body
-    return replace(
-        drill, body=wraps(body)(partial(body, runbook=runbook)), runbook=True, reuse=False
-    )
+    body_with_runbook = wraps(body)(partial(body, runbook=runbook))
+    # If the runbook is optional, the drill's title names faults that do not happen with one.
+    title = drill.title if drill.runbook else _TITLE_WITH_RUNBOOK
+    return replace(drill, title=title, body=body_with_runbook, runbook=True, reuse=False)
 
 
 def choose_cluster(

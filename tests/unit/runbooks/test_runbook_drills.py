@@ -38,3 +38,9 @@ def test_the_cluster_of_an_upgrade(
         "workers": 2,
         **needs,
     }
+
+
+def test_the_title_names_no_fault_that_a_runbook_replaces() -> None:
+    assert "Destroy" not in runbook_drills.with_runbook(DRILLS["etcd-disaster"], EXAMPLE).title
+    maintenance = DRILLS["maintenance"]
+    assert runbook_drills.with_runbook(maintenance, EXAMPLE).title == maintenance.title
