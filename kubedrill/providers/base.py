@@ -1,4 +1,18 @@
-"""Protocols of a node and a provider, and what nodes of all providers share."""
+"""Define the interfaces of nodes and providers, and the data types that they exchange.
+
+A node is one machine of a cluster: a container, a VM or a pod. A provider is the backend that
+creates nodes of one of these kinds. The rest of kubedrill works with machines through the protocols
+`Node` and `Provider`. The protocols marked `runtime_checkable` are optional features of a provider,
+which callers detect with `isinstance`.
+
+Terms:
+- Metadata: key-value strings that the provider stores with a cluster's network. They hold the
+  cluster's settings and state (see `record.py`).
+- Image store: a read-only volume or disk with the container images of one Kubernetes version. Nodes
+  mount it, so that they need not pull these images.
+- Checkpoint: a named copy of the disks of all nodes, from which the cluster can be restored.
+- Lost node: a node that was removed outside kubedrill, for example by `docker system prune`.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +29,13 @@ if TYPE_CHECKING:
     from kubedrill.config.spec import ClusterSpec
 
 Role = Literal["control-plane", "worker", "etcd", "load-balancer"]
-# Roles of the nodes that Kubernetes knows. It does not know the other nodes.
+# Roles of the nodes that run a kubelet and have a Node object in Kubernetes.
 KUBERNETES: tuple[Role, ...] = ("control-plane", "worker")
-# Order in which machines are listed. The first one has the API endpoint.
+# Order in which nodes are listed. The first node of a cluster serves its API endpoint.
 ROLES: tuple[Role, ...] = ("load-balancer", "control-plane", "etcd", "worker")
 State = Literal["running", "paused", "stopped"]
-# Called with the name of a node, a command that runs in it, and the command's standard input.
+# Callback that logs commands for --show-commands. Its arguments are the name of a node, the command
+# that runs in that node, and the command's standard input.
 Observer = Callable[[str, Sequence[str], str | None], None]
 
 
@@ -30,15 +45,14 @@ class NodeSpec:
 
     Args:
         address: the IPv4 address in the cluster's subnet. A node keeps its address for life.
-        image: the container image, or the path of the box for a VM.
-        stores: the image stores that the node mounts, by Kubernetes version: a volume, or the path
-            of a disk for a VM. The node uses the first one.
-        publish: ports of the node that are published on Docker's host: {(node port, protocol): host
-            port}.
-        mounts: files and directories of the host: (host path, node path, read-only).
-        memory: MiB; 0 for a VM of the role's default size, or a container without a limit.
-        cpus: cores; 0 has the same meaning as for `memory`.
-        ipv6: whether the node also gets the address that `kubedrill.config.ipv6.address` returns.
+        image: the container image. For a VM, the path of the Vagrant box.
+        stores: the image stores that the node mounts, by Kubernetes version. Each is a volume name
+            or, for a VM, the path of a disk. The node starts with the first store.
+        publish: ports to publish on Docker's host, as {(node port, protocol): host port}.
+        mounts: files and directories of the host, as (host path, node path, read-only).
+        memory: in MiB. With 0, a VM gets the default of its role, and a container has no limit.
+        cpus: number of cores; 0 has the same meaning as for `memory`.
+        ipv6: whether the node also gets an IPv6 address, which is derived from `address`.
     """
 
     name: str
@@ -67,8 +81,8 @@ class File:
     """File to write into a node.
 
     Args:
-        is_needed: decides what happens if the path is inside a mount of the user. A needed file
-            is then an error. Any other file, such as a log, is skipped.
+        is_needed: decides what happens if the path is inside a host directory that the user has
+            mounted into the node. If True, the write fails. If False, the file is skipped.
     """
 
     path: str
@@ -116,7 +130,7 @@ class Node(Protocol):
 
         Args:
             timeout: seconds until the command is stopped.
-            show: whether --show-commands prints the command. Repeated reads need not be printed.
+            show: whether --show-commands prints the command. Pass False for polling commands.
 
         Raises:
             CommandFailed: the exit status was not 0 (with `check`), or the command ran out of time.
@@ -127,7 +141,7 @@ class Node(Protocol):
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, and create missing directories.
 
-        Never write into a mount of the user's.
+        Files are never written into a host directory that the user has mounted (see `File`).
         """
         ...
 
@@ -136,11 +150,11 @@ class Node(Protocol):
         ...
 
     def journal(self) -> str:
-        """Return the journal of the node's services as text. Works on a stopped node too."""
+        """Return the node's systemd journal as text. Works on a stopped node too."""
         ...
 
     def console(self) -> str:
-        """Return what the node printed before its journal began."""
+        """Return the node's console output, which covers the boot before journald starts."""
         ...
 
     def read_tree(self, path: str) -> bytes:
@@ -156,7 +170,7 @@ class Node(Protocol):
         ...
 
     def stop(self) -> None:
-        """Shut the node down in order."""
+        """Shut the node down cleanly."""
         ...
 
     def start(self) -> None:
@@ -164,7 +178,7 @@ class Node(Protocol):
         ...
 
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would.
+        """Stop the node immediately, as a power cut would.
 
         The node sends no more packets, not even to close a connection.
         """
@@ -190,7 +204,7 @@ class Node(Protocol):
         """Run a command in the node on this process's standard streams, and return its exit status.
 
         Args:
-            terminal: give the command a terminal of its own. This process's standard input is one.
+            terminal: allocate a pseudo-terminal. Requires that this process's stdin is a terminal.
         """
         ...
 
@@ -201,7 +215,7 @@ def names(nodes: Sequence[Node]) -> list[str]:
 
 
 class NamedNode:
-    """Base class of all kinds of nodes: name, role and address."""
+    """Base class of the node implementations, which holds a node's name, role and address."""
 
     def __init__(self, name: str, role: Role, address: str, observer: Observer) -> None:
         self._name = name
@@ -246,7 +260,7 @@ class Provider(Protocol):
         ...
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all clusters of which any part exists."""
+        """Return the names of all clusters, including partly created and partly removed ones."""
         ...
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
@@ -269,9 +283,10 @@ class Provider(Protocol):
         ...
 
     def kept_open(self) -> AbstractContextManager[None]:
-        """Keep connections to nodes open during this context, if a new connection takes time.
+        """Return a context in which connections to nodes are reused between commands.
 
-        This helps code that runs many commands in nodes. No node may be paused meanwhile.
+        This speeds up code that runs many commands in nodes. Do not pause a node inside the
+        context.
         """
         ...
 
@@ -288,20 +303,20 @@ class Provider(Protocol):
         ...
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
-        """Remove nodes, disks and network. Return what was removed."""
+        """Remove a cluster's nodes, disks and network. Return a description of each of them."""
         ...
 
 
 @runtime_checkable
 class ProviderHooks(Protocol):
-    """Provider with prerequisites of its own, and with settings to store with a cluster."""
+    """Optional methods of a provider that has its own prerequisites and its own metadata."""
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if this machine lacks something that the nodes of a cluster need besides Docker."""
         ...
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the metadata that `create_network` needs besides the cluster's record.
+        """Return the provider-specific metadata that `create_network` needs for a new cluster.
 
         Args:
             image: the image of the cluster's nodes.
@@ -311,14 +326,15 @@ class ProviderHooks(Protocol):
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the image stores of existing nodes, as `NodeSpec.stores`.
 
-        A later node must use the same stores, since those of a newer kubedrill lack images.
+        A node that is added later must mount these same stores. The stores that a newer version
+        of kubedrill builds may lack images that the cluster uses.
         """
         ...
 
 
 @runtime_checkable
 class Resizable(Protocol):
-    """Provider that can change a cluster's metadata, and so its number of nodes."""
+    """Provider that can update a cluster's metadata, which adding or removing nodes requires."""
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a cluster. A restore brings back the metadata of the checkpoint.
@@ -334,7 +350,10 @@ class Checkpoint:
     """Saved state of a whole cluster, taken while the cluster was stopped.
 
     Args:
-        taken: seconds since 1970.
+        taken: when the checkpoint was taken, as a Unix timestamp.
+        nodes: the names of the saved nodes.
+        mebibytes: the size of the saved disks.
+        network: the cluster's subnet and metadata at that time.
     """
 
     name: str
@@ -361,9 +380,9 @@ class CheckpointStore(Protocol):
     def put_back(self, cluster: str, checkpoint: str) -> None:
         """Restore a checkpoint: replace all nodes, in any state, by its stopped nodes.
 
-        An interrupted restore is finished by running it again, because the checkpoint is only read.
-        Until the restore has finished, the metadata of the cluster's network contain the name of
-        the checkpoint as `record.RESTORING`.
+        To finish an interrupted restore, call this method again; it never modifies the checkpoint.
+        Until the restore has finished, the cluster's metadata hold the name of the checkpoint
+        under the key `record.RESTORING`.
 
         Raises:
             NotFound: the checkpoint is missing. Nothing was changed.
@@ -386,15 +405,15 @@ class CheckpointStore(Protocol):
 
 @runtime_checkable
 class DiskKeeper(Protocol):
-    """Provider whose nodes can be lost without their disks.
+    """Provider that keeps the disk of a lost node.
 
-    A removed container leaves its volume, for example.
+    For example, the volume of a container still exists after the container was removed.
     """
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return where the disks of lost nodes are, by host name.
+        """Return the location of each lost node's disk, by host name.
 
-        Only nodes that had joined count.
+        Nodes that never joined the Kubernetes cluster are left out.
         """
         ...
 
@@ -402,7 +421,7 @@ class DiskKeeper(Protocol):
         """Rename the disk of a lost node, so that a new node of that name gets an empty disk.
 
         Returns:
-            Where the disk is now. `remove_cluster` removes it.
+            The new location of the disk, in words for the user. `remove_cluster` removes the disk.
 
         Raises:
             KubedrillError: the disk could not be copied. It stays where it was.
@@ -435,7 +454,7 @@ class ClusterNodes(Protocol):
         ...
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 Changeable = Resizable
 Computers = ClusterNodes
 Keeper = CheckpointStore

@@ -1,4 +1,12 @@
-"""Offer containers, VMs and pods as one provider."""
+"""Present the providers of containers, VMs and pods as a single provider.
+
+A provider is the backend that creates the nodes of a cluster (see `base.py`, which also documents
+each method in full). Commands use `AllProviders`, so they need not know what a cluster's nodes are
+made of. If a cluster's provider lacks an optional feature, such as checkpoints (saved copies of all
+disks), a read returns an empty result and a change raises an error.
+
+Methods marked `dry_run.forbidden` change something, and raise if they are reached under `--dry`.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +29,19 @@ from kubedrill.providers.base import (
 )
 from kubedrill.system import dry_run
 
-# Metadata key of a network: the provider of the cluster's nodes.
+# Key in a cluster's metadata (the strings stored with its network) that names its provider.
 KIND = "provider"
 
 
 class AllProviders:
-    """Provider that passes each call on to the provider of the cluster in question."""
+    """Provider that delegates each call to the provider that owns the given cluster.
+
+    Args:
+        containers: the Docker provider. It is the default for a cluster that no other provider
+            owns.
+        machines: the provider of VMs.
+        pods: the provider of nodes that are pods in another Kubernetes cluster.
+    """
 
     def __init__(
         self, containers: Provider, machines: Provider, pods: Provider | None = None
@@ -37,7 +52,7 @@ class AllProviders:
             self._others[PODS] = pods
 
     def check(self) -> None:
-        """Raise if containers cannot be used. VMs need containers too, which build their parts."""
+        """Raise if Docker cannot be used. VMs need it too, since containers build their images."""
         self._containers.check()
 
     def check_for(self, spec: ClusterSpec) -> None:
@@ -49,7 +64,7 @@ class AllProviders:
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return the metadata that the provider of a new cluster needs, and the provider's name.
 
-        Clusters of containers store no such name.
+        The name is omitted for Docker, the default provider.
         """
         provider = self._others.get(spec.provider, self._containers)
         settings = provider.settings(spec, image) if isinstance(provider, ProviderHooks) else {}
@@ -58,14 +73,15 @@ class AllProviders:
         return {KIND: spec.provider, **settings}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the image stores of a cluster's nodes."""
+        """Return the volumes or disks with container images that a cluster's nodes mount."""
         provider = self._provider_of(cluster)
         return provider.stores(cluster) if isinstance(provider, ProviderHooks) else {}
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all clusters of which any part exists.
+        """Return the names of all clusters, including partly created and partly removed ones.
 
-        Clusters in pods come first, before the clusters that may host them.
+        Clusters whose nodes are pods come first, before the local clusters that may be hosting
+        those pods.
         """
         in_pods = self._others[PODS].clusters() if PODS in self._others else ()
         local = {*self._others[VMS].clusters(), *self._containers.clusters()}
@@ -73,7 +89,7 @@ class AllProviders:
 
     @dry_run.forbidden
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the cluster's network with the provider that the metadata name."""
+        """Create the cluster's network with the provider that is named in `network.metadata`."""
         kind = network.metadata.get(KIND, CONTAINERS)
         self._others.get(kind, self._containers).create_network(cluster, network)
 
@@ -132,7 +148,7 @@ class AllProviders:
 
     @dry_run.forbidden
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Replace the nodes of a cluster by those of a checkpoint."""
+        """Restore a checkpoint: replace the cluster's nodes with the saved nodes."""
         self._checkpoint_store_of(cluster).put_back(cluster, checkpoint)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
@@ -146,13 +162,13 @@ class AllProviders:
         return self._checkpoint_store_of(cluster).forget(cluster, checkpoint)
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return the disks of lost nodes by host name, if the provider keeps such disks."""
+        """Return the disks left by nodes that were removed outside kubedrill, by host name."""
         provider = self._provider_of(cluster)
         return provider.lost_disks(cluster) if isinstance(provider, DiskKeeper) else {}
 
     @dry_run.forbidden
     def set_aside(self, cluster: str, node: str) -> str:
-        """Rename the disk of a lost node."""
+        """Rename the disk that a removed node left, so that a new node gets an empty disk."""
         provider = self._provider_of(cluster)
         if not isinstance(provider, DiskKeeper):
             raise NotFound(f"{node} has left no disk")
@@ -175,11 +191,12 @@ class AllProviders:
         return KINDS[self._kind_of(cluster)].plural
 
     def _kind_of(self, cluster: str) -> str:
+        """Return the name of the provider that owns a cluster."""
         for kind, provider in self._others.items():
             if cluster in provider.clusters():
                 return kind
         return CONTAINERS
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Places = AllProviders

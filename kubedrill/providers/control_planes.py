@@ -1,4 +1,8 @@
-"""Run a command on any control plane that works."""
+"""Find a cluster's running control plane nodes, and run a command on whichever one works.
+
+kubedrill breaks nodes on purpose, so callers cannot rely on one particular control plane node to
+run a command such as kubectl.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ def run_on_any(
     timeout: float,
     check: bool = True,
 ) -> Result:
-    """Run a command on the first node on which it works. If none works, return the last result.
+    """Run a command on each node in turn until it succeeds, and return the last result.
 
     Raises:
         CommandFailed: the command failed on every node (with `check`), or timed out on the last.
@@ -51,5 +55,5 @@ def run_on_any(
         try:
             return node.run(list(argv), stdin=stdin or None, check=True, timeout=timeout)
         except (CommandFailed, NotFound):
-            continue  # the API server of this node may be the broken part
+            continue  # try the next node: only this node's API server may be broken
     return nodes[-1].run(list(argv), stdin=stdin or None, check=check, timeout=timeout)

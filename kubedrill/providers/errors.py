@@ -1,4 +1,4 @@
-"""Errors of providers that their callers handle."""
+"""Define the errors that providers (the backends that create nodes) raise for callers to catch."""
 
 from __future__ import annotations
 
@@ -17,6 +17,8 @@ class DisksInUse(KubedrillError):
     def __init__(
         self, cluster: str, removed: Sequence[str], used: Mapping[str, Sequence[str]]
     ) -> None:
+        # `removed` describes the parts of the cluster that were removed, so callers can still list
+        # them.
         evidence = [f"{volume}: mounted by {', '.join(users)}" for volume, users in used.items()]
         super().__init__(
             f"{cluster} is removed, except for volumes that your own containers mount",

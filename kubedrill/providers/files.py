@@ -1,4 +1,8 @@
-"""Pack files into tar archives, and unpack them."""
+"""Pack files into tar archives, and unpack them.
+
+Files travel to and from nodes as tar archives, which is also the format of Docker's API. Large
+archives are handled as "pieces": an iterator of byte chunks.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ def read_pieces(file: Path) -> Iterator[bytes]:
 
 
 def tar_stream(source: Path, path: str) -> Iterator[bytes]:
-    """Yield a tar of one local file in pieces. The file is never in memory as a whole."""
+    """Yield, in pieces, a tar that contains the local file `source` under the name `path`."""
     entry = tarfile.TarInfo(path.lstrip("/"))
     entry.size = source.stat().st_size
     yield entry.tobuf()
@@ -44,7 +48,7 @@ def tar_stream(source: Path, path: str) -> Iterator[bytes]:
 
 
 def unpack(archive: bytes, target: Path) -> None:
-    """Unpack the regular files of a directory that Docker sent.
+    """Unpack the regular files of a tar into `target`, dropping the tar's top-level directory.
 
     Links and special files are left out.
 
@@ -64,7 +68,7 @@ def unpack(archive: bytes, target: Path) -> None:
 def extract(tar: tarfile.TarFile, folder: Path) -> None:
     """Unpack the files and directories of a tar, without links and devices.
 
-    Python's own filters for this are missing in the Python of Debian 12.
+    The extraction filters of `tarfile` would do this, but the Python of Debian 12 lacks them.
 
     Raises:
         KubedrillError: a file would end up outside the directory.
@@ -79,6 +83,7 @@ def extract(tar: tarfile.TarFile, folder: Path) -> None:
         if member.isdir():
             path.mkdir(parents=True, exist_ok=True)
         elif member.isfile():
+            # Drop the setuid, setgid and sticky bits, and let the owner read and write.
             _save_member(tar, member, path, member.mode & 0o777 | 0o600)
 
 
@@ -92,7 +97,7 @@ def _save_member(tar: tarfile.TarFile, member: tarfile.TarInfo, path: Path, mode
 
 
 def save_file(pieces: Iterable[bytes], target: Path) -> None:
-    """Write the only file in a tar, which comes in pieces, to a file.
+    """Extract the only file of a streamed tar, and save it as `target`.
 
     The tar is never in memory as a whole.
     """
@@ -111,12 +116,12 @@ def list_entries(pieces: Iterator[bytes]) -> Iterator[tarfile.TarInfo]:
     with _PiecesReader(pieces) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
         for entry in iter(tar.next, None):
             yield entry
-            # tarfile remembers each entry, also of a stream, and a volume may have millions.
+            # tarfile caches every entry, even of a stream, and a volume may have millions of files.
             tar.members.clear()  # type: ignore[attr-defined]
 
 
 class _PiecesReader(io.RawIOBase):
-    """File that is read from pieces of any size."""
+    """Read-only file object over an iterator of byte chunks."""
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         super().__init__()
@@ -127,8 +132,8 @@ class _PiecesReader(io.RawIOBase):
         return True
 
     def close(self) -> None:
-        # Docker locks a container while it sends its files: after Ctrl-C, the container could not
-        # be removed.
+        # Close the source too. Docker locks a container while it sends the container's files, so
+        # after Ctrl-C the container could otherwise not be removed.
         if isinstance(self._pieces, Generator):
             self._pieces.close()
         super().close()

@@ -1,4 +1,11 @@
-"""Marker files that record a node's progress, and messages about an interrupted restore."""
+"""Define the marker files that record a node's progress, and report an interrupted restore.
+
+kubedrill writes marker files into nodes while it creates a cluster. A later command reads them to
+learn how far an earlier, perhaps interrupted, run got.
+
+A restore replaces a cluster's nodes with those of a checkpoint (a saved copy). If it is
+interrupted, the cluster is unusable until the restore is run again.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +19,8 @@ from kubedrill.providers.record import require_finished, resume_command
 
 # This file exists in nodes that have joined the cluster.
 JOINED = "/var/lib/kubedrill/joined"
-# This file exists on control planes of a cluster that was ready once, and may hold data that
-# somebody needs.
+# This file exists on the control plane nodes of a cluster that has been ready at least once. Such a
+# cluster may hold the user's data.
 READY = "/var/lib/kubedrill/ready"
 
 
@@ -42,15 +49,18 @@ def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
     """Raise if a restore was interrupted.
 
     Args:
-        checkpoint: the value that is stored under `record.RESTORING`; '' if there is none.
+        name: the name of the cluster.
+        checkpoint: the checkpoint that is being restored according to the cluster's metadata
+            (key `record.RESTORING`); '' if no restore is unfinished.
     """
     require_finished(name, {"restore": checkpoint})
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 need_restored = require_no_unfinished_restore
 
-# Released names that have moved to other modules.
+# Names that earlier releases exported from this module, and where each is defined. They are
+# imported on first access.
 _MOVED = {
     "ADDING": "kubedrill.providers.record",
     "REMOVING": "kubedrill.providers.record",

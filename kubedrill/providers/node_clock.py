@@ -1,6 +1,6 @@
-"""Compare a node's clock with this host's.
+"""Measure the offset between a node's clock and this machine's clock.
 
-A VM has a clock of its own, and so has the host of a remote Docker daemon.
+The clocks can differ if the node is a VM, or a container on a remote Docker host.
 """
 
 from __future__ import annotations
@@ -21,5 +21,6 @@ def ahead(node: Node, now: Callable[[], float] = time.time) -> float:
     """
     before = now()
     node_time = float(node.run(["date", "+%s.%N"], show=False, timeout=60).stdout)
+    # Assume that the node read its clock halfway through the round trip.
     host_time = (before + now()) / 2
     return node_time - host_time

@@ -1,4 +1,4 @@
-"""Pick nodes by their role, and ask a control plane about its own components."""
+"""Filter and sort a cluster's nodes by role, and check components on a control plane node."""
 
 from __future__ import annotations
 
@@ -18,11 +18,16 @@ def of_role(nodes: Iterable[Node], *roles: Role) -> list[Node]:
 
 def in_order(nodes: Iterable[Node]) -> list[Node]:
     """Return nodes in the order of their roles and numbers."""
+    # Comparing the length of names first puts worker-2 before worker-10.
     return sorted(nodes, key=lambda node: (ROLES.index(node.role), len(node.name), node.name))
 
 
 def until_api_serves(node: Node, within: float) -> None:
-    """Wait until a control plane's own API server is ready, whatever its kubeconfigs say."""
+    """Wait up to `within` seconds until the API server on a control plane node is ready.
+
+    The check runs curl inside the node, so it depends on neither a kubeconfig nor the load
+    balancer.
+    """
     url = f"https://{node.address}:{_API_PORT}/readyz"
     curl = ["curl", "--silent", "--insecure", "--max-time", "30", url]
     until(
@@ -37,8 +42,12 @@ def until_api_serves(node: Node, within: float) -> None:
 def as_written(component: str, manifest: str) -> str:
     """Return a shell script that fails unless a component runs with its manifest's flags.
 
-    This function stays only for users' programs that import it. kubedrill itself reads a manifest
-    as YAML: see kube/components/static_manifest.py.
+    kubedrill does not use this function, which is kept for programs that import it. For reading
+    a manifest as YAML, see kube/components/static_manifest.py.
+
+    Args:
+        component: the name of the process, such as 'kube-apiserver'.
+        manifest: the path of its static pod manifest in the node.
     """
     return (
         f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {manifest} | sort); "

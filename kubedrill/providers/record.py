@@ -1,7 +1,13 @@
-"""What is stored with a cluster: its settings, where its API is, and which tasks were interrupted.
+"""Read and write the record of a cluster: its settings, API endpoint and unfinished tasks.
 
-Providers store strings. Released versions wrote the same keys and values, so their clusters need no
-migration.
+Later commands learn everything about a cluster from its record. The provider (the backend that
+creates the nodes) stores the record as key-value strings with the cluster's network, for example as
+Docker labels. `ClusterRecord` is the typed view of those strings. All releases use the same keys
+and values, so older clusters need no migration.
+
+A "task" is a long operation, such as an upgrade. It is recorded before it begins and cleared when
+it ends, so that an interruption is noticed. Its "subject" is what it works on: a checkpoint, a
+version or a node.
 """
 
 from __future__ import annotations
@@ -21,28 +27,29 @@ Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 # Keys of the stored strings.
 SPEC = "spec"  # the settings, as JSON
 VERSION = "version"  # the exact Kubernetes version
-SOURCE = "source"  # what the first nodes were built from
-PARTS = "parts"  # the parts of those nodes, as JSON; older releases neither write nor read it
+SOURCE = "source"  # what the first nodes were built from: 'modules' (Go source) or 'packages'
+PARTS = "parts"  # the nodes' components and versions, as JSON; older releases ignore this key
 
 # The API endpoint as this machine reaches it.
 PORT = "api-port"
 HOST = "api-host"  # missing for LOCALHOST
-PROXY = "api-proxy"  # an HTTP proxy on the way, as clusters in pods have
+PROXY = "api-proxy"  # URL of the HTTP proxy, if nodes cannot be reached directly
 
-# Only for a cluster that got its load balancer later: the earlier API endpoint, and the load
-# balancer's port.
+# Set only if a load balancer was added after the cluster was created: the original API endpoint,
+# and the load balancer's port.
 FIRST_PORT = "first-api-port"
 FIRST_HOST = "first-api-host"
 BALANCER_PORT = "balancer-api-port"
 
-# 'yes' if nodes can be lost with their disks, and the cluster was ready once.
+# 'yes' if the cluster has been ready at least once. Stored only if a node's disk disappears with
+# the node, because a marker file on the disk would then be lost.
 WAS_READY = "was-ready"
 
 # Keys that exist only while a task is unfinished. The value is the task's subject:
-INSTALLING = "installing"  # 'by hand', if a learner installs Kubernetes
+INSTALLING = "installing"  # 'by hand', while a learner in the course installs Kubernetes
 RESTORING = "restoring"  # the checkpoint
 UPGRADING = "upgrading"  # the new minor version
-REMOVING = "removing"  # the node that leaves with the load balancer
+REMOVING = "removing"  # the node whose removal also removes the load balancer
 ADDING = "adding"  # the new node
 
 LOCALHOST = "127.0.0.1"
@@ -71,9 +78,9 @@ _TASKS: Mapping[Task, _TaskWords] = {
 
 @dataclass(frozen=True)
 class Endpoint:
-    """Where this machine reaches the API.
+    """Address at which this machine reaches a cluster's API server.
 
-    `proxy` is the URL of an HTTP proxy on the way; '' for none.
+    `proxy` is the URL of the HTTP proxy that requests must go through; '' for a direct connection.
     """
 
     port: int
@@ -83,17 +90,17 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class ClusterRecord:
-    """What is stored with a cluster.
+    """Everything that kubedrill stores about a cluster.
 
     Args:
-        source: 'modules' or 'packages', from which the first nodes were built; '' if that was not
-            recorded.
-        first_api: the API before the cluster got its load balancer; None if it never got one.
-        balancer_port: the port of that load balancer.
-        was_ready: stored only if nodes can be lost with their disks.
-        unfinished: interrupted tasks, each with its checkpoint, version or node.
-        parts: those of the first nodes, with what upgrades have replaced. Empty if an older release
-            made the cluster.
+        source: what the first nodes were built from: 'modules' (Go source) or 'packages'; '' if
+            that was not recorded.
+        first_api: the original API endpoint, if a load balancer was added later; otherwise None.
+        balancer_port: the port of that added load balancer.
+        was_ready: whether the cluster has been ready at least once (see `WAS_READY`).
+        unfinished: the subject of each unfinished task.
+        parts: the components of the first nodes (containerd, etcd and so on), updated by upgrades.
+            Empty if an older release created the cluster.
     """
 
     spec: ClusterSpec
@@ -112,7 +119,7 @@ class ClusterRecord:
         return replace(self, unfinished=unfinished)
 
     def strings(self) -> dict[str, str]:
-        """Return the strings that are stored."""
+        """Serialize the record to key-value strings, omitting empty values."""
         first_api = self.first_api
         strings = {
             SPEC: self.spec.to_json(),
@@ -137,7 +144,7 @@ def _unless_localhost(host: str) -> str:
 
 
 def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
-    """Return the record of a cluster, from the strings of any released version.
+    """Parse a cluster's stored strings into a record. `name` is used only in the error.
 
     Raises:
         KubedrillError: the cluster was not created by `up`.

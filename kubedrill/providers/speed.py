@@ -1,7 +1,11 @@
-"""Measure the slowdown of a node: how many times slower than real hardware it is.
+"""Measure how slow a node or host is, and stretch timeouts accordingly.
 
-Emulated VMs are 12 to 27 times slower. A slowdown that Kubernetes' default timeouts tolerate is
-reported as 1.
+The "slowdown" (parameter `slow`) says how many times slower than real hardware a CPU is. Emulated
+VMs have a slowdown of 12 to 27, at which normal timeouts would expire. A slowdown that Kubernetes'
+default timeouts tolerate is reported as 1.
+
+There are two benchmarks: a shell loop for nodes and remote Docker hosts, and a Python loop for this
+machine.
 """
 
 from __future__ import annotations
@@ -19,27 +23,27 @@ from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 
-# A fixed piece of work. Emulation slows down counting in a shell by about as much as a Go program.
+# The shell benchmark. Emulation slows this loop down by about as much as it slows a Go program.
 _SHELL_LOOP = "i=0; while [ $i -lt 125000 ]; do i=$((i+1)); done"
-# A command for bash, which prints the seconds of processor time of that work to standard error.
+# bash command that runs the shell benchmark, and prints its CPU seconds to standard error.
 TIMED = f"TIMEFORMAT=%U; time sh -c '{_SHELL_LOOP}'"
-# Seconds that the work takes on real hardware.
+# CPU seconds that the shell benchmark takes on real hardware.
 REFERENCE = 0.2
 _MAX_SLOWDOWN = 30.0
-# Another piece of work is counting to _COUNT in Python. Real hardware needs this many seconds.
+# The Python benchmark counts to _COUNT, which takes _COUNT_REFERENCE seconds on real hardware.
 _COUNT = 100_000
 _COUNT_REFERENCE = 0.0032
-# Kubernetes' defaults tolerate a node that is three times slower than real hardware: its API server
-# starts in a minute.
+# Smaller slowdowns are reported as 1. Kubernetes' defaults tolerate a node that is three times
+# slower than real hardware: its API server starts within a minute.
 _MIN_SLOWDOWN = 4.0
 # Seconds for which all measurements must be slow before this host counts as slow.
 _MEASURING_SECONDS = 5.0
-# Long time limits, and pauses between polls, grow by this factor at most.
+# Largest factor by which long timeouts and polling intervals are stretched.
 MOST_PATIENCE = 6.0
-# Seconds up to which a time limit grows by the whole factor. A longer limit has a wide margin
-# already.
+# A timeout is stretched by the full slowdown only up to this many seconds. Longer timeouts already
+# have a wide margin.
 _SHORT_LIMIT = 300.0
-# Tests on emulated machines slow all clocks, and set this variable to the factor.
+# Environment variable. Tests on emulated machines slow down all clocks, and set it to the factor.
 SLOWED = "KUBEDRILL_SLOWED_CLOCK"
 
 
@@ -56,7 +60,7 @@ def processor_factor(timed: str, name: str) -> float:
     """Return the slowdown of a processor from the time that the shell loop took.
 
     Args:
-        timed: what TIMED printed.
+        timed: the output of the command `TIMED`.
         name: the name of the host, for the error.
     """
     try:
@@ -81,6 +85,7 @@ def this_machine() -> float:
             fastest_seconds = min(fastest_seconds, _time_counting())
         return machine_factor(fastest_seconds)
 
+    # Stop at the first fast measurement. A timeout only means that the host really is slow.
     with contextlib.suppress(TimedOut):
         until(
             measure_again,
@@ -96,6 +101,7 @@ def measure_docker_host(host: DockerHost) -> float:
     """Return the slowdown of Docker's host."""
     if host.is_this_one:
         return this_machine()
+    # Docker is remote. The container that inspected its host has already run the shell benchmark.
     timed = (host.files / docker_host.SPEED).read_text()
     return processor_factor(timed, "Docker's host")
 
@@ -120,32 +126,34 @@ def _time_counting() -> float:
 
 
 def patience(slow: float) -> float:
-    """Return by how much a drill's time limits grow on slow nodes.
+    """Return the factor by which to stretch long timeouts for nodes with the slowdown `slow`.
 
-    These limits measure nothing. They only end a wait for something that does not come.
+    Stretching does not affect any measurement. These timeouts only end a wait for something that
+    never happens.
     """
     return min(slow, MOST_PATIENCE)
 
 
 def limit(seconds: float, slow: float) -> float:
-    """Stretch a time limit that suits real hardware for nodes with the slowdown `slow`."""
+    """Stretch a timeout that suits real hardware for nodes with the slowdown `slow`.
+
+    A short timeout grows by the full slowdown, up to `_SHORT_LIMIT`. A long timeout grows by at
+    most `MOST_PATIENCE`. The larger of the two results applies.
+    """
     as_long_limit = seconds * patience(slow)
     as_short_limit = min(seconds * slow, _SHORT_LIMIT)
     return max(as_long_limit, as_short_limit)
 
 
 def clock_slowdown() -> str:
-    """Return how many times slower than the real one the clock of this run is.
-
-    Empty for the real clock.
-    """
+    """Return the factor by which a test has slowed down the clock, as text; '' if it has not."""
     return os.environ.get(SLOWED, "")
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 of = measure_docker_host
 
-# Released names that have moved to other modules.
+# Names that earlier releases exported from this module, and where each is defined.
 _MOVED = {
     "WORK": "kubedrill._compat.clusters",
     "factor": "kubedrill._compat.clusters",

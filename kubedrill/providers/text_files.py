@@ -1,4 +1,7 @@
-"""Read small files of a running node in one command, and replace a file in one step."""
+"""Read several small files of a running node with one command, and replace a file atomically.
+
+Both work through shell scripts that run in the node, such as for editing a static pod manifest.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,8 @@ from typing import Protocol
 
 from kubedrill.system.shell import Result
 
-# Prints the name and the content of each file. A directory stands for its files, without hidden
-# ones and those of more than 1 MiB.
+# Script that prints one line per file: its path and its content, both in base64. An argument that
+# is a directory stands for the files in it, except hidden files and files larger than 1 MiB.
 READ = r"""
 show() { printf %s "$1" | base64 -w0 && printf ' ' && base64 -w0 "$1" && echo; }
 for path; do
@@ -22,11 +25,11 @@ for path; do
         if [ -f "$file" ] && [ "$(wc -c <"$file")" -le 1048576 ]; then show "$file" || exit; fi
     done
 done"""
-_SECONDS = 120
+_TIMEOUT_SECONDS = 120
 
 
 class Runs(Protocol):
-    """Anything that runs commands like a `Node`. This module needs no more of a node."""
+    """The subset of the `Node` protocol that this module needs: a name, and running commands."""
 
     @property
     def name(self) -> str:
@@ -48,7 +51,7 @@ class Runs(Protocol):
 
 def read(node: Runs, *paths: str) -> dict[str, bytes]:
     """Return the content of files by their paths. Missing files are left out."""
-    output = node.run(["sh", "-c", READ, "sh", *paths], show=False, timeout=_SECONDS).stdout
+    output = node.run(["sh", "-c", READ, "sh", *paths], show=False, timeout=_TIMEOUT_SECONDS).stdout
     files = {}
     for line in output.splitlines():
         name, _, content = line.partition(" ")
@@ -63,15 +66,17 @@ def has_text(path: str, text: str) -> str:
 
 
 def write_script(path: str, text: str) -> str:
-    """Return the script that replaces a file by `text`, which it must get as its standard input.
+    """Return a shell script that atomically replaces the file `path` with its standard input.
 
-    The input ends early if kubedrill is killed, so the script checks it. An existing file keeps its
-    mode. The new file is hidden until it is complete, since the kubelet ignores hidden files.
+    The caller must pass `text` as that input. The script verifies the input's checksum, because the
+    input is cut short if kubedrill is killed. An existing file keeps its mode. The temporary file
+    has a hidden name, so that the kubelet ignores it in the directory of static pod manifests.
     """
     file = PurePosixPath(path)
     hidden = str(file.with_name(f".{file.name}.new"))
     old = shlex.quote(path)
     new = shlex.quote(hidden)
+    # Steps: copy the old file for its mode, write the input, verify, rename. Clean up on failure.
     return (
         f"{{ {{ [ ! -e {old} ] || cp -p {old} {new}; }} && (umask 077; cat >{new}) && "
         f"{has_text(hidden, text)} && mv {new} {old} || {{ rm -f {new}; false; }}; }}"
@@ -79,5 +84,7 @@ def write_script(path: str, text: str) -> str:
 
 
 def write(node: Runs, path: str, text: str) -> None:
-    """Replace a file of a node in one step."""
-    node.run(["sh", "-c", write_script(path, text)], stdin=text, show=False, timeout=_SECONDS)
+    """Replace a file of a node atomically."""
+    node.run(
+        ["sh", "-c", write_script(path, text)], stdin=text, show=False, timeout=_TIMEOUT_SECONDS
+    )

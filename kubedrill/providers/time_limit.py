@@ -1,11 +1,11 @@
-"""Give commands in nodes a time limit, by the program `timeout` (coreutils)."""
+"""Limit how long a command in a node may run, by wrapping it in coreutils' `timeout`."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Sequence
 
-# Exit status of `timeout` when it ended the command, and when it had to kill the command.
+# Exit statuses of `timeout`: 124 if SIGTERM ended the command, 137 if SIGKILL was needed.
 _TIMEOUT_STATUSES = (124, 137)
 
 
@@ -17,12 +17,13 @@ def limited(argv: Sequence[str], seconds: float | None) -> list[str]:
 
 
 def ran_out(status: int, seconds: float | None, began: float) -> bool:
-    """Return whether a command of `limited` ran out of time.
+    """Return whether a command that `limited` wrapped ran out of time.
 
-    A command may also exit with such a status by itself, before its time is over.
+    The exit status alone is not enough, because a command may exit with 124 or 137 by itself.
 
     Args:
-        began: the time.monotonic() before it began.
+        seconds: the limit that was passed to `limited`.
+        began: the value of time.monotonic() just before the command began.
     """
     return (
         seconds is not None and status in _TIMEOUT_STATUSES and time.monotonic() - began >= seconds

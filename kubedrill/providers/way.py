@@ -1,4 +1,8 @@
-"""Check the HTTP proxy that leads into a cluster's network."""
+"""Check the HTTP proxy through which this machine reaches a cluster's nodes.
+
+A cluster has such a proxy if its nodes are pods of another cluster, or containers on a remote
+Docker host. The `proxy` arguments are the proxy's URL.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +16,14 @@ from kubedrill.system import connection_errors
 from kubedrill.system.wait import until
 
 _CONNECT_SECONDS = 2.0
-# Seconds until a port that has just been published answers.
+# Seconds to wait for a newly published port to accept connections.
 _OPEN_SECONDS = 30
 
 
 def is_open_to_all(proxy: str) -> bool:
     """Return whether a proxy serves requests without a password.
 
-    Earlier releases created such proxies for clusters in pods.
+    Earlier releases created such unprotected proxies for clusters whose nodes are pods.
     """
     url = urlsplit(proxy)
     connection = http.client.HTTPConnection(url.hostname or "", url.port, timeout=_CONNECT_SECONDS)
@@ -30,10 +34,10 @@ def is_open_to_all(proxy: str) -> bool:
 
 
 def require_open(proxy: str, closed: KubedrillError) -> None:
-    """Raise if the proxy accepts no connection within half a minute.
+    """Wait up to 30 s until the proxy accepts connections, and raise TimedOut if it does not.
 
     Args:
-        closed: the error that explains an unreachable proxy, and says what to do.
+        closed: an error whose explanation and advice are added to the TimedOut.
     """
     url = urlsplit(proxy)
 

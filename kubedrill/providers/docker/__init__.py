@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 
-# Released names that have moved to other modules.
+# Names that earlier releases exported from this package, and the module that defines each. They are
+# imported on first access.
 _MOVED = {
     "DockerNode": "kubedrill.providers.docker.provider",
     "DockerProvider": "kubedrill.providers.docker.provider",

@@ -1,4 +1,8 @@
-"""Read the settings of Docker's bridge networks. Pure functions."""
+"""Read and choose the settings of Docker bridge networks.
+
+Each cluster of containers gets its own bridge network with a /24 subnet. The functions here are
+pure: their `networks` and `bridges` arguments are network objects as Docker's API returns them.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +10,10 @@ from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Network
 from typing import Any
 
+# Keys in the "Options" of a Docker network.
 MTU = "com.docker.network.driver.mtu"
 _IS_DEFAULT_BRIDGE = "com.docker.network.bridge.default_bridge"
-# Docker's own default, and the largest packet of an Ethernet.
+# Default MTU of Docker and of Ethernet, in bytes.
 _USUAL_MTU = 1500
 
 
@@ -33,22 +38,24 @@ def gateways(bridges: Sequence[Mapping[str, Any]]) -> list[str]:
 
 
 def free_range(subnet: str) -> str:
-    """Return the part of a cluster's /24 for the user's own containers: .64 to .95.
+    """Return the range .64 to .95 of a cluster's /24, in CIDR notation.
 
-    Nodes have addresses below .32 and from .101 (kube/network.py), and Services from .200
-    (kube/components/metallb.py).
+    Docker assigns these addresses to containers that the user attaches to the cluster's network.
+    The range is free because nodes have addresses below .32 and from .101 (kube/network.py), and
+    LoadBalancer Services from .200 (kube/components/metallb.py).
     """
     return f"{IPv4Network(subnet, strict=False)[64]}/27"
 
 
 def options(bridges: Sequence[Mapping[str, Any]], mtu: int) -> dict[str, str]:
-    """Return the options of a new network: a smaller MTU, if this machine needs one.
+    """Return the driver options for a new network, which set an MTU below 1500 if necessary.
 
-    The network's packets must not be larger than those that leave this machine. Docker applies the
-    `mtu` of its daemon.json only to its default bridge, so the value is copied from there.
+    The network's MTU must not exceed that of the host's uplink. Docker applies the `mtu` from its
+    daemon.json only to its default bridge, so that bridge's MTU is taken into account too.
 
     Args:
-        mtu: the largest packet that leaves this machine, in bytes; 0 if it is unknown.
+        bridges: the existing bridge networks.
+        mtu: the MTU of the host's uplink, in bytes; 0 if it is unknown.
     """
     sizes = [mtu]
     for bridge in bridges:

@@ -1,4 +1,10 @@
-"""Find out where Docker runs. If that is another host or a VM, inspect it from a container."""
+"""Find out where the Docker daemon runs, and read the properties of that host.
+
+Nodes are containers, so their kernel, memory and devices are those of Docker's host. If Docker runs
+on this machine, kubedrill reads /proc and /sys directly. If Docker is remote (on another host, or
+in a VM as with Docker Desktop), a temporary container copies those files to a local directory. In
+both cases, a `DockerHost` reads the files.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +23,23 @@ from kubedrill.providers import files, speed
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 
-# Images of kubedrill with a shell, the smallest first.
+# kubedrill's own images that contain a shell, smallest first. Any of them can run the script below.
 _IMAGE_PREFIXES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
 # Directory in the container that collects the copies of the host's files.
 _COPIES = "/copies"
-# Docker Desktop lets containers mount only some paths of its VM. kind mounts this one, too. Unlike
-# an entry of `binds`, this form makes Docker refuse a missing directory instead of creating it.
+# Mount of the host's kernel modules. Docker Desktop lets containers mount only some paths of its
+# VM; kind mounts this path too. Unlike an entry of `binds`, this form makes Docker refuse a missing
+# directory instead of creating it.
 _MODULES_MOUNT = {
     "Type": "bind",
     "Source": "/lib/modules",
     "Target": "/host/lib/modules",
     "ReadOnly": True,
 }
-# Script that copies the files which `DockerHost` reads. Most files of /proc report a size of 0, so
-# they need `cat`. The status of dockerd is saved as that of process 1, because it says which
-# capabilities containers can have.
+# Script that copies the files which `DockerHost` reads. Most files in /proc report a size of 0, so
+# they are copied with `cat`. The status of dockerd is saved as /proc/1/status, because dockerd's
+# capabilities limit those of containers. The last two lines record the free disk space and the
+# duration of a CPU benchmark.
 _COPY_HOST_FILES = f"""
 set -eu
 copy() {{ mkdir -p "{_COPIES}${{2%/*}}"; cat "$1" >"{_COPIES}$2"; }}
@@ -54,7 +62,7 @@ df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE}
 @functools.cache
 @old_parameters(engine="docker")
 def locate(docker: Docker) -> docker_check.DockerLocation:
-    """Return where Docker runs."""
+    """Return whether Docker is remote, and at which address its published ports are reached."""
     return docker_check.locate(docker.info(), bridges.gateways(docker.bridges()))
 
 
@@ -64,7 +72,8 @@ def is_remote(docker: Docker) -> bool:
 
     This process then does not reach containers at their own addresses.
     """
-    return bool(locate(docker).why)
+    why_remote = locate(docker).why
+    return bool(why_remote)
 
 
 @old_parameters(engine="docker")
@@ -76,9 +85,9 @@ def has_image(docker: Docker) -> bool:
 @functools.cache
 @old_parameters(engine="docker")
 def inspect_host(docker: Docker) -> DockerHost:
-    """Return the host on which Docker runs.
+    """Return an object that reads the properties of Docker's host.
 
-    If that is not this host, a container copies its files, which takes a second.
+    If Docker is remote, a container first copies the host's files, which takes about a second.
 
     Raises:
         KubedrillError: Docker has none of kubedrill's images yet, or refuses the container.
@@ -104,11 +113,12 @@ def inspect_host(docker: Docker) -> DockerHost:
 
 def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
     """Return a tar with copies of the files that describe Docker's host."""
-    # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the
-    # devices anyway.
+    # On Docker Desktop, do not mount /dev, just as kind does not. Nodes are privileged there, and
+    # so have the devices anyway.
     binds = [] if is_desktop else ["/dev:/host/dev:ro"]
     host_config = {"network_mode": "host", "pid_mode": "host", "binds": binds}
     argv = ["bash", "-c", _COPY_HOST_FILES]
+    # The BUILDER label marks a temporary container for cleanup; its value names the purpose.
     run_script = functools.partial(
         docker.run_once, image, argv, labels={BUILDER: "look"}, fetch=_COPIES
     )
@@ -118,6 +128,7 @@ def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
         lacks_modules = any("/lib/modules" in line for line in (error.what, *error.evidence))
         if not lacks_modules:
             raise
+        # The host has no /lib/modules, so try again without that mount.
         result, archive = run_script(host=host_config)
     if result.status != 0:
         raise KubedrillError(
@@ -131,9 +142,9 @@ def node_privileges(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
     Args:
-        missing: capabilities that Docker lacks, as far as this host sees them.
+        missing: Linux capabilities that the Docker daemon lacks, as detected on this machine.
     """
-    # A remote host may lack capabilities that cannot be seen from here.
+    # The capabilities of a remote daemon cannot be detected from here, so inspect its host.
     if not missing and is_remote(docker) and has_image(docker):
         host = inspect_host(docker)
         return isolation.node_privileges(host.lacking(), host.proc)
@@ -141,6 +152,7 @@ def node_privileges(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
 
 
 def _find_image(docker: Docker) -> str | None:
+    """Return the tag of the smallest kubedrill image that has a shell; None if there is none."""
     tags: list[str] = []
     for image in docker.images():
         tags += image.get("RepoTags") or ()
@@ -151,7 +163,7 @@ def _find_image(docker: Docker) -> str | None:
     return None
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 is_away = is_remote
 of = inspect_host
 place = locate

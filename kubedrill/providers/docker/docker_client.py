@@ -1,4 +1,11 @@
-"""Call Docker: networks, volumes and containers. For images, see sdk/image_calls.py."""
+"""Wrap the Docker SDK's calls for networks, volumes and containers.
+
+The class `Docker` is kubedrill's client of the Docker daemon. Its base classes provide the
+connection (`self._api`, the SDK's low-level client) and the calls for images (sdk/image_calls.py).
+`with translated()` converts the SDK's exceptions into kubedrill's own errors.
+
+A parameter named `host` holds the keyword arguments of Docker's HostConfig, not a host name.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +33,17 @@ from kubedrill.providers.files import save_file
 from kubedrill.system import background, dry_run
 from kubedrill.system.shell import Result
 
-# Label of containers that only build something.
+# Label of temporary containers, which build, copy or inspect something and are then removed.
 BUILDER = "kubedrill.builder"
 
 
 class Docker(ImageCalls):
-    """Connection to Docker, which the first call opens."""
+    """Client of the Docker daemon. It connects at the first call."""
 
     def _host_config(self, host: Mapping[str, Any]) -> Any:
-        """Build Docker's HostConfig from arguments of the library and from raw keys."""
-        # The library has no arguments for some of Docker's own keys. These begin with a capital:
-        # MaskedPaths.
+        """Build Docker's HostConfig from a mix of SDK arguments and raw API keys."""
+        # The SDK has no arguments for some keys of the API, such as MaskedPaths. Callers pass these
+        # keys under their API names, which begin with a capital letter.
         raw_keys = {key: value for key, value in host.items() if key[0].isupper()}
         arguments = {key: value for key, value in host.items() if key not in raw_keys}
         config = self._api.create_host_config(**{**self._overrides, **arguments})
@@ -78,9 +85,9 @@ class Docker(ImageCalls):
         options: Mapping[str, str] | None = None,
         subnet6: str = "",
     ) -> None:
-        """Create a bridge network with a subnet of its own.
+        """Create a bridge network with the given IPv4 subnet and, optionally, an IPv6 `subnet6`.
 
-        Containers without a fixed address get one from a range that no node uses.
+        Containers without a static address get an address from a range that no node uses.
         """
         free_range = bridges.free_range(subnet)
         pools = [docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=free_range)]
@@ -103,7 +110,7 @@ class Docker(ImageCalls):
             self._api.remove_network(identity)
 
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
-        """Return the volumes with a label ('key' or 'key=value'); all volumes without one."""
+        """Return the volumes with a label ('key' or 'key=value'), or all volumes if it is ''."""
         filters = {"label": label} if label else None
         with translated():
             return list(self._api.volumes(filters=filters)["Volumes"] or [])
@@ -123,12 +130,12 @@ class Docker(ImageCalls):
             self._api.remove_volume(name, force=True)
 
     def volume_folder(self, name: str) -> Path:
-        """Return the directory of a volume, on the machine of Docker."""
+        """Return the directory of a volume on Docker's host."""
         with translated():
             return Path(self._api.inspect_volume(name)["Mountpoint"])
 
     def volume_sizes(self) -> Mapping[str, int]:
-        """Return the size of each volume in MiB. Docker reads all volumes for it."""
+        """Return the size of each volume in MiB. This is slow: Docker scans all volumes."""
         with translated():
             volumes = self._api.df()["Volumes"] or []
         return {
@@ -197,10 +204,13 @@ class Docker(ImageCalls):
         Returns:
             The exit status and output, and a tar of the path in `fetch`, unless there is an `into`.
         """
-        # Docker has no default bridge if its daemon.json says "bridge": "none".
+        # Fall back to the host's network if Docker has no default bridge.
+        # That is the case if its daemon.json says "bridge": "none".
         if host.get("network_mode") == "bridge" and not self.has_network("bridge"):
             host = {**host, **isolation.OF_HOST}
+        # Settle the network mode, and get the HTTP proxy variables that the container needs.
         host, environment = isolation.network(host, self.info)
+        # Under `--dry`, allow only containers that leave nothing behind.
         has_writable_mount = any(not bind.endswith(":ro") for bind in host.get("binds", ()))
         if keep or has_writable_mount:
             dry_run.require_real_run(f"a container of {image} that writes")
@@ -229,8 +239,9 @@ class Docker(ImageCalls):
 
     def _start_and_wait(self, container: str) -> Result:
         self._api.start(container)
-        # No limit: a download may take an hour on a slow line. The programs notice stalled
-        # downloads.
+        # Wait without a timeout: a download may take an hour on a slow connection, and the programs
+        # in the container detect stalled downloads themselves. If this runs as a background job and
+        # the job is cancelled, the container is killed.
         with background.stoppable(lambda: self._kill_if_running(container)):
             status = self._api.wait(container, timeout=None)["StatusCode"]
         stdout = self._api.logs(container, stdout=True, stderr=False)
@@ -238,7 +249,7 @@ class Docker(ImageCalls):
         return docker_stream.decode_result(int(status), stdout, stderr)
 
     def _fetch(self, container: str, path: str, into: Path | None) -> bytes:
-        """Return a tar of a path in a container, or save the file at that path as `into`."""
+        """Return a tar of `path` in a container, or save that file as `into` and return b''."""
         pieces = self._api.get_archive(container, path)[0] if path else ()
         if into:
             save_file(pieces, into)
@@ -250,7 +261,11 @@ class Docker(ImageCalls):
             self.act("kill", name)
 
     def remove_builders(self, volume: str = "") -> None:
-        """Remove the containers that killed builds left; with `volume`, only those that use it."""
+        """Remove the temporary containers that killed runs left behind.
+
+        Args:
+            volume: if given, remove only the containers that mount this volume.
+        """
         for container in self.containers(BUILDER):
             if not volume or volume in [mount.get("Name") for mount in container["Mounts"]]:
                 self.remove_container(container["Id"])
@@ -261,7 +276,7 @@ class Docker(ImageCalls):
             return dict(self._api.inspect_container(name))
 
     def act(self, action: str, name: str, **arguments: Any) -> None:
-        """Start, stop, kill, pause, unpause or restart a container."""
+        """Call the SDK method `action`, such as 'start', 'stop' or 'pause', on a container."""
         with translated():
             getattr(self._api, action)(name, **arguments)
 
@@ -284,8 +299,8 @@ class Docker(ImageCalls):
         with stopped_is_not_found(), translated():
             created = self._api.exec_create(name, list(argv), environment=dict(environment or {}))
             exec_id = created["Id"]
-            # The library's exec_start loses data that arrives with the response's header. A plain
-            # request does not.
+            # Send the request directly. The SDK's exec_start loses output that arrives together
+            # with the response's headers.
             url = f"{self._api.base_url}/v{self._api.api_version}/exec/{exec_id}/start"
             response = self._api.post(url, json={"Detach": False, "Tty": False})
             if not response.ok:
@@ -343,5 +358,5 @@ class Docker(ImageCalls):
             return str(self._api.logs(name).decode(errors="replace"))
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Engine = Docker

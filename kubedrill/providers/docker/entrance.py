@@ -1,7 +1,12 @@
 """Run an HTTP proxy in a cluster's network, for a host that cannot reach that network directly.
 
-The proxy is a container with the program `entrance` (images/components/entrance). Clusters in pods
-use the same program.
+If Docker runs in a VM or on another host, this machine cannot connect to the addresses of nodes.
+The cluster then gets one extra container, which runs kubedrill's proxy program `entrance`
+(images/components/entrance) and publishes its port. Clusters whose nodes are pods use the same
+program.
+
+A `DockerLocation` says why Docker counts as remote (`why`), on which address of its host ports are
+published (`publish`), and at which address this machine reaches them (`host`).
 """
 
 from __future__ import annotations
@@ -20,11 +25,12 @@ from kubedrill.providers.docker import refusals
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import dry_run
 
-# Label of the container: the cluster's name. It is not a node, and so lacks the label of nodes.
+# Label of the proxy's container, with the cluster's name as its value. The container is not a node,
+# so it does not carry the label of nodes.
 LABEL = docker_labels.ENTRANCE
 _PROGRAM = "entrance"
 _PORT = 3128
-# Last part of the proxy's address. The gateway is 1, the load balancer 2, and nodes begin at 11.
+# Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
 _HOST_NUMBER = 3
 
 
@@ -32,7 +38,7 @@ _HOST_NUMBER = 3
 def url(location: DockerLocation) -> str:
     """Return the URL for a new proxy, with a free port.
 
-    The URL has a password, because others may reach the port, too.
+    The URL includes a random password, because other machines may be able to reach the port.
     """
     return f"http://lab:{secrets.token_hex(16)}@{location.host}:{facts.free_port()}"
 
@@ -44,12 +50,13 @@ def ensure(
     """Start the proxy of a cluster unless it exists, and wait until this host reaches it.
 
     Args:
-        proxy: the result of `url`.
-        image: the node image, which has the program.
+        proxy: the proxy's URL, as `url` returned it.
+        image: the node image, which contains the proxy program.
 
     Raises:
         KubedrillError: this host does not reach the port.
     """
+    # `reopen` returns True if the container already exists.
     if reopen(docker, cluster):
         return
     proxy_url = urlsplit(proxy)
@@ -71,7 +78,7 @@ def ensure(
     try:
         docker.act("start", name)
     except KubedrillError:
-        # A container that never started would pass for the proxy next time.
+        # Remove the container, or the next call would mistake it for a working proxy.
         docker.remove_container(name)
         raise
     unreachable = KubedrillError(
@@ -79,6 +86,7 @@ def ensure(
         evidence=[location.why],
         todo=[f"let your machine reach port {proxy_url.port} of {proxy_url.hostname}"],
     )
+    # Wait until the port accepts connections. On timeout, `unreachable` explains the failure.
     way.require_open(proxy, unreachable)
 
 
@@ -89,6 +97,7 @@ def reopen(docker: Docker, cluster: str) -> bool:
     for container in containers:
         if container["State"] == "running":
             continue
+        # Under `--dry`, the command ends here.
         dry_run.stop_before_change(details=[f"first it would start the proxy of {cluster}"])
         try:
             docker.act("start", container["Id"])

@@ -1,6 +1,8 @@
-"""Find guests: the user's own containers in a cluster's network, or with one of its volumes.
+"""Find the user's own containers that use a cluster's Docker network or one of its volumes.
 
-kubedrill never removes a guest.
+This module calls such containers "guests". A guest can occupy a node's IP address, or block the
+removal of a network or volume. kubedrill reports guests and may disconnect them, but never removes
+them.
 """
 
 from __future__ import annotations
@@ -54,7 +56,7 @@ def disconnect(docker: Docker, cluster: str) -> list[str]:
 
 
 def _foreign_containers(docker: Docker, cluster: str) -> dict[str, Mapping[str, Any]]:
-    """Return all containers that are no part of a cluster, by name."""
+    """Return all containers that do not belong to this cluster, by name."""
     containers = {}
     for container in docker.containers():
         if container["Names"] and not _is_part_of(cluster, container):
@@ -65,6 +67,7 @@ def _foreign_containers(docker: Docker, cluster: str) -> dict[str, Mapping[str, 
 
 
 def _is_part_of(cluster: str, container: Mapping[str, Any]) -> bool:
+    """Return whether a container is a node or proxy of the cluster, or a temporary container."""
     labels = container.get("Labels") or {}
     is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
     is_proxy_or_helper = cluster in (labels.get(ENTRANCE), labels.get(HELPS))

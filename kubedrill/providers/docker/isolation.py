@@ -1,4 +1,9 @@
-"""Choose the flags that let a container act as a machine."""
+"""Choose the security, runtime and network options of the containers that kubedrill creates.
+
+There are two kinds of containers. A node runs systemd and a kubelet, and needs extensive
+privileges. A build container is a temporary container that, for example, compiles or downloads a
+component. The options are arguments of Docker's HostConfig, in the spelling of the Docker SDK.
+"""
 
 from __future__ import annotations
 
@@ -10,15 +15,15 @@ from typing import Any
 from kubedrill.host import facts, proxy
 from kubedrill.host.docker.capabilities import PROC, kernel_capabilities
 
-# Capabilities since Linux 5.8, which SYS_ADMIN includes (capabilities(7)). Docker 20.10 does not
-# know their names.
+# Capabilities that Linux 5.8 and later split off from SYS_ADMIN, which still includes them
+# (capabilities(7)). They are never requested by name, because Docker 20.10 does not know them.
 _IN_SYS_ADMIN = ("PERFMON", "BPF", "CHECKPOINT_RESTORE")
 # Additional argument for a build container that downloads something. Other build containers have no
 # network.
 ONLINE: Mapping[str, Any] = {"network_mode": "bridge"}
 # Arguments for a build container that uses the network of Docker's host instead.
 OF_HOST: Mapping[str, Any] = {"network_mode": "host", "userns_mode": "host"}
-# Runtimes that run a container as plain processes of this kernel, as a node needs it.
+# Runtimes that run a container as ordinary processes on the host's kernel, which nodes require.
 _PLAIN_RUNTIMES = ("runc", "crun", "io.containerd.runc.v2")
 
 
@@ -39,7 +44,7 @@ def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
 def network(
     host: Mapping[str, Any], docker_info: Callable[[], Mapping[str, Any]] = dict
 ) -> tuple[Mapping[str, Any], Mapping[str, str]]:
-    """Choose the network of a build container, and its environment: this host's HTTP proxy.
+    """Choose the network mode of a build container, and its HTTP proxy variables.
 
     Args:
         host: arguments of Docker's HostConfig. Without a network_mode, the container gets no
@@ -51,6 +56,7 @@ def network(
     """
     if "network_mode" not in host:
         return {**host, "network_mode": "none"}, {}
+    # Any network can reach this machine's HTTP proxy, unless the proxy is on a loopback address.
     if not proxy.is_local():
         return host, proxy.variables()
 
@@ -62,8 +68,9 @@ def network(
     if facts.is_linux() and has_same_kernel and not is_desktop:
         return in_host_network, proxy.variables()
 
-    # Docker is in a VM or on another host. colima gives dockerd the address under which the VM
-    # reaches the proxy. Docker Desktop passes containers' traffic to the proxy by itself.
+    # Docker is in a VM or on another host, where this machine's loopback address is of no use. Use
+    # the proxy that dockerd is configured with: colima sets it to the address at which the VM
+    # reaches the proxy. Docker Desktop routes containers' traffic to the proxy by itself.
     dockers_proxy = proxy.of_docker(info)
     environment = proxy.as_variables(dockers_proxy)
     if proxy.is_loopback(dockers_proxy):
@@ -82,7 +89,7 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
             without CAP_, such as 'SYS_RESOURCE'.
         proc: /proc of Docker's host.
     """
-    # A Docker daemon that maps its users to others (userns-remap) could otherwise give neither
+    # Opt out of user namespaces. Otherwise a daemon with userns-remap could grant neither
     # privileges nor devices of the host.
     common: dict[str, Any] = {"cgroupns": "private", "userns_mode": "host"}
     # daemon.json may forbid new privileges, which pods with setuid programs or file capabilities
@@ -94,8 +101,9 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
     capabilities = [name for name in kernel_capabilities(proc=proc) if name not in unusable]
     return {
         **common,
-        # 'ALL' without the missing ones would not do: Docker 28 refuses to drop what it cannot
-        # give, and Docker 20.10 tries to give what it lacks.
+        # Drop everything and add an explicit list. Adding 'ALL' and dropping the missing
+        # capabilities fails: Docker 28 refuses to drop a capability that it lacks, and Docker 20.10
+        # tries to grant it anyway.
         "cap_drop": ["ALL"],
         "cap_add": capabilities,
         "security_opt": ["seccomp=unconfined", "apparmor=unconfined", allow_new_privileges],
@@ -106,5 +114,5 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
     }
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 isolation = node_privileges

@@ -1,8 +1,11 @@
-"""Store a cluster's metadata as labels of its network and volumes.
+"""Name and label the Docker objects of a cluster, and store the cluster's metadata in labels.
 
-Labels cannot be changed. Each change creates a new, empty volume that carries all metadata as
-labels. The volume with the highest number counts, so an interrupted change has either happened or
-not.
+kubedrill finds a cluster's containers, volumes and network by their Docker labels. The metadata
+(key-value strings with the cluster's settings and state) start as labels of the network.
+
+Docker labels are immutable. So each change of the metadata creates a new, empty "change volume"
+that carries all metadata as labels. The change volume with the highest number is the current one,
+which makes a change atomic even if kubedrill is interrupted.
 """
 
 from __future__ import annotations
@@ -15,25 +18,29 @@ from kubedrill.errors import NotFound
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker.docker_client import Docker
 
-# Label with the number of a change.
+# Label of a change volume: its sequence number.
 CHANGE = "kubedrill.change"
+# Label of a cluster's nodes, volumes and network: the cluster's name.
 CLUSTER = "kubedrill.cluster"
+# Labels of a node: its role and its IPv4 address.
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
-# Label of a node that has an IPv6 address, too: that address.
+# Label of a node in a network with IPv6: its IPv6 address.
 ADDRESS6 = "kubedrill.address6"
 # Prefix of the labels that hold a cluster's metadata.
 META = "kubedrill.meta."
-# Label with the name of the checkpoint that a volume or image belongs to.
+# Label of the volumes and images of a checkpoint (a saved copy of a cluster): its name.
 CHECKPOINT = "kubedrill.checkpoint"
-# Label with the host name of the lost node whose disk a volume was.
+# Label of a volume that preserves the disk of a node that was removed outside kubedrill: the node's
+# host name.
 LOST = "kubedrill.lost"
-# Label of the volume with the layers of a cluster's loaded images.
+# Label of the volume with the layers of container images that were loaded into a cluster.
 IMAGES = "kubedrill.images"
 # Label of a helper container, which works on a cluster's disks for a moment and is not a node: the
 # cluster's name.
 HELPS = "kubedrill.helps"
-# Label of the container with a cluster's proxy: the cluster's name.
+# Label of the HTTP proxy through which a cluster on a remote Docker host is reached: the cluster's
+# name.
 ENTRANCE = "kubedrill.entrance"
 
 
@@ -88,10 +95,12 @@ def _change_volume(cluster: str, number: int) -> str:
 
 
 def is_node(container: Mapping[str, Any]) -> bool:
-    """Return whether a container with a cluster's label is a node, that is, has a node's disk.
+    """Return whether a container with a cluster's label really is a node.
 
-    A container of the user has that label too, if its image was committed from a node.
+    The label alone is not enough: if the user commits a node to an image, containers from that
+    image inherit the label. Only a node has a kubedrill volume mounted at /var.
     """
+    # Without information about mounts, trust the label.
     if "Mounts" not in container:
         return True
     for mount in container["Mounts"] or ():
@@ -121,7 +130,7 @@ def disk(node: str) -> str:
 
 
 def loaded_images(cluster: str) -> str:
-    """Return the name of the volume that all nodes of a cluster share."""
+    """Return the name of the volume in which all nodes of a cluster share loaded images."""
     return f"kubedrill-{cluster}.images"
 
 
@@ -131,7 +140,7 @@ def volume_names(docker: Docker, cluster: str) -> list[str]:
 
 
 def disks(docker: Docker, cluster: str) -> list[str]:
-    """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
+    """Return the names of the nodes' /var volumes, even if a node's container is gone."""
     labels_of_other_volumes = {CHECKPOINT, CHANGE, LOST, IMAGES}
     volumes = docker.volumes(f"{CLUSTER}={cluster}")
     return [

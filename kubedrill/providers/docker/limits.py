@@ -1,4 +1,8 @@
-"""Limit the memory and the cores of a node's container. Pure functions."""
+"""Translate a node's memory and CPU limits into settings of its Docker container.
+
+The user may set these limits in the cluster's configuration. The `info` arguments are the output of
+`docker info`. Nothing here calls Docker.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ _MEBIBYTE = 2**20
 
 @dataclass(frozen=True)
 class Limits:
-    """Memory in MiB, and cores. 0 is no limit."""
+    """Limits of one node: `memory` in MiB and `cpus` in cores. 0 means no limit."""
 
     memory: int = 0
     cpus: float = 0
@@ -19,13 +23,13 @@ class Limits:
     def capped_to_host(self, info: Mapping[str, Any]) -> Limits:
         """Return the limits, reduced to what Docker's host has according to `docker info`.
 
-        Files of minikube may come from a larger machine.
+        The limits may have been imported from a minikube configuration for a larger machine.
         """
         host_memory = info["MemTotal"] // _MEBIBYTE
         return Limits(min(self.memory, host_memory), min(self.cpus, info["NCPU"]))
 
     def unenforced(self, info: Mapping[str, Any]) -> list[str]:
-        """Return the limits that Docker would ignore, since its kernel lacks their controller."""
+        """Return the limits that Docker would ignore for lack of a cgroup controller."""
         ignored = []
         if self.memory and not info.get("MemoryLimit", True):
             ignored.append("memory")
@@ -47,7 +51,7 @@ class Limits:
     def environment(self) -> dict[str, str]:
         """Return the variables that tell the node's kubelet about the limits.
 
-        images/files/usr/local/sbin/kubedrill-size reads them.
+        The script images/files/usr/local/sbin/kubedrill-size reads them inside the node.
         """
         sizes = {"KUBEDRILL_MEMORY": self.memory, "KUBEDRILL_MILLICORES": round(self.cpus * 1000)}
         return {name: str(size) for name, size in sizes.items() if size}

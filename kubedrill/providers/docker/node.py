@@ -1,4 +1,12 @@
-"""Control a node that is a container."""
+"""Implement the `Node` protocol (providers/base.py) for a Docker container.
+
+The container runs systemd and acts as one machine of a cluster. Its disk is a Docker volume that is
+mounted at /var. A command runs through a pooled, long-lived shell (`Shells`) if one is available,
+because that is faster, and through Docker's exec API otherwise. Pooled shells do not survive a stop
+or pause, so `Shells.forget` closes them first.
+
+Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +35,12 @@ from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system import dry_run
 from kubedrill.system.shell import Result, pasteable
 
-# Seconds. A busy node needs a while to shut down in order. After this time Docker kills it.
+# Seconds that a node gets to shut down cleanly before Docker kills it. A busy node needs a while.
 _STOP_SECONDS = 40
-# Script that takes a node's network down before the node is killed. Otherwise the kernel would
-# close the sockets of the killed processes, and tell their peers. If kubedrill itself is killed
-# before the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5) makes systemd
-# reboot it.
+# Script that takes a node's network interfaces down before the node is killed. Otherwise the kernel
+# would close the sockets of the killed processes and notify their peers, which a power cut does not
+# do. The first line is a safety net in case kubedrill dies before it kills the node: after 20 s,
+# signal 39 (SIGRTMIN+5) makes systemd reboot the node, which restores its network.
 _UNPLUG = (
     "setsid --fork sh -c 'sleep 20; kill -39 1' </dev/null >/dev/null 2>&1; "
     'cd /sys/class/net && for link in eth*; do ip link set "$link" down || exit; done'
@@ -40,7 +48,11 @@ _UNPLUG = (
 
 
 class DockerNode(NamedNode):
-    """Node that is a container."""
+    """Node that is a Docker container.
+
+    Args:
+        observer: callback that logs each command for --show-commands.
+    """
 
     @old_parameters(engine="docker")
     def __init__(
@@ -75,6 +87,7 @@ class DockerNode(NamedNode):
         """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
+        # Wrap the command in coreutils' `timeout`.
         command = limited(argv, timeout)
         began_at = time.monotonic()
         input_bytes = None if stdin is None else stdin.encode()
@@ -82,6 +95,7 @@ class DockerNode(NamedNode):
         if result is None:
             result = self._run_with_docker_exec(command, stdin)
         if ran_out(result.status, timeout, began_at):
+            # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
         if check and result.status != 0:
             raise CommandFailed(self._pasteable(argv), result.status, result.output, self._name)
@@ -90,19 +104,19 @@ class DockerNode(NamedNode):
     def _run_in_open_shell(self, command: Sequence[str], stdin: bytes | None) -> Result | None:
         """Run a command in a shell that stays open in the node; None if there is no such shell."""
         result = self._shells.run(
-            self._name, command, self._environment(), stdin, self._require_running
+            self._name, command, self._environment(), stdin, look=self._require_running
         )
         if result is not None and result.status == KILLED:
-            self.state()  # raises an error of its own if Docker has ended
+            self.state()  # raises DaemonUnavailable if the shell died because Docker stopped
         return result
 
     def _require_running(self) -> None:
         """Raise if the node is not running.
 
         Raises:
-            NotFound: the node is stopped. Its disk could still be written to.
-            KubedrillError: the node is paused. A command that has begun continues when the node is
-                resumed.
+            NotFound: the node is stopped.
+            KubedrillError: the node is paused. A command that has already begun continues when the
+                node is resumed.
         """
         if (state := self.state()) != "running":
             raise self._build_state_error(state)
@@ -110,8 +124,10 @@ class DockerNode(NamedNode):
     def _run_with_docker_exec(self, command: list[str], stdin: str | None) -> Result:
         """Run a command through Docker's API. Standard input goes through a file in the node."""
         if stdin is not None:
-            self._require_running()  # in a stopped node, nobody would remove the file
+            # Docker would write the file even into a stopped node, where nothing would remove it.
+            self._require_running()
             path = f"/var/lib/kubedrill/stdin-{uuid.uuid4().hex}"
+            # Allowed under `--dry`, since the command removes the file again.
             with dry_run.leaving_no_trace():
                 self.write([File(path, stdin, 0o600)])
             command = ["sh", "-c", f'exec <{path}; rm {path}; exec "$@"', "sh", *command]
@@ -124,6 +140,7 @@ class DockerNode(NamedNode):
                 raise self._build_state_error("paused") from error
             raise
         if result.status == 0:
+            # A successful command shows that the node has booted, so pooled shells may be opened.
             self._shells.has_booted(self._name)
         return result
 
@@ -135,8 +152,8 @@ class DockerNode(NamedNode):
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
         result = self._run_in_open_shell(unpack, archive)
         if result is None:
-            # Files in /run cannot be written this way: Docker unpacks under the tmpfs that covers
-            # it.
+            # No pooled shell is available, so let Docker unpack the archive. This cannot write
+            # files in /run: Docker would unpack them underneath the tmpfs that is mounted there.
             self._docker.put_archive(self._name, "/", archive)
         elif result.status != 0:
             raise CommandFailed(self._pasteable(unpack), result.status, result.output, self._name)
@@ -144,7 +161,7 @@ class DockerNode(NamedNode):
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
-        self._may_write(path, is_needed=True)
+        self._may_write(path, is_needed=True)  # raises if the path is inside a user's mount
         self._docker.put_archive(self._name, "/", tar_stream(source, path))
 
     @cached_property
@@ -152,7 +169,7 @@ class DockerNode(NamedNode):
         return mounts.of_container(self._docker.inspect_container(self._name)["HostConfig"])
 
     def _may_write(self, path: str, *, is_needed: bool) -> bool:
-        """Return whether a path is outside the user's mounts.
+        """Return whether a path is outside all host directories that the user has mounted.
 
         Raises:
             KubedrillError: the path is inside a mount, and the file is needed.
@@ -201,7 +218,7 @@ class DockerNode(NamedNode):
 
     @dry_run.forbidden
     def stop(self) -> None:
-        """Shut the node down in order."""
+        """Shut the node down cleanly."""
         self._shells.forget(self._name)
         self._docker.act("stop", self._name, timeout=_STOP_SECONDS)
 
@@ -223,13 +240,13 @@ class DockerNode(NamedNode):
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would.
+        """Stop the node immediately, as a power cut would.
 
         The node sends no more packets, not even to close a connection.
         """
         if self.state() == "paused":
             self.resume()
-        with contextlib.suppress(NotFound):  # a node that is between two boots has no network
+        with contextlib.suppress(NotFound):  # a rebooting node has no network to take down
             self.run(["sh", "-c", _UNPLUG])
         self._shells.forget(self._name)
         self._docker.act("kill", self._name)
@@ -285,4 +302,5 @@ class DockerNode(NamedNode):
         return environment
 
     def _pasteable(self, argv: Sequence[str]) -> str:
+        """Return a `docker exec` line with which the user can repeat a failed command."""
         return pasteable(["docker", "exec", self._name, *argv])

@@ -1,4 +1,14 @@
-"""Choose the address of Docker's host for a cluster's ports, and forward them through ssh."""
+"""Decide on which address of Docker's host a cluster's ports are published.
+
+The user can publish ports of nodes in the cluster's configuration. If Docker is remote, the cluster
+also has an HTTP proxy with a published port, through which kubedrill reaches the nodes. If Docker
+is reached by ssh://, these ports are forwarded to this machine through an ssh tunnel.
+
+A `DockerLocation` has these fields: `publish` is the address on which Docker's host listens, `host`
+is the address to which this machine connects, `ssh` is Docker's ssh:// address or '', and `why` is
+the reason why Docker counts as remote. `metadata` are the strings stored with a cluster;
+`metadata[PROXY]` is the URL of its proxy.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +21,8 @@ from kubedrill.host.docker import ssh_ports
 from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 
-# Metadata key: host ports that the user wants on the loopback address alone, such as '8080/tcp
-# 53/udp'.
+# Metadata key for the host ports that must listen only on the loopback address. Example value:
+# '8080/tcp 53/udp'.
 LOOPBACK = "loopback-ports"
 
 
@@ -25,7 +35,11 @@ def published_by(spec: ClusterSpec) -> list[PortMapping]:
 
 
 def settings(spec: ClusterSpec, location: DockerLocation) -> dict[str, str]:
-    """Return the metadata that keep ports with a listenAddress on the loopback address."""
+    """Return the metadata that record which ports of a new cluster must stay on loopback.
+
+    These are the ports for which the user has set a listenAddress. No record is needed if Docker
+    publishes all ports on the loopback address anyway.
+    """
     loopback_ports = [
         f"{port.host_port}/{port.protocol}" for port in published_by(spec) if port.listen_address
     ]
@@ -38,7 +52,8 @@ def locate_cluster(location: DockerLocation, metadata: Mapping[str, str]) -> Doc
     """Return how an existing cluster is reached, which may differ from how a new one would be."""
     proxy_host = urlsplit(metadata.get(PROXY, "")).hostname or LOCALHOST
     if location.ssh and proxy_host != LOCALHOST:
-        # With ssh://, earlier releases used no tunnel, and published ports on all addresses.
+        # An earlier release created this cluster. It used no ssh tunnel, and published ports on all
+        # addresses.
         return DockerLocation(location.why, proxy_host, "0.0.0.0")
     return location
 
@@ -51,7 +66,7 @@ def address(location: DockerLocation, metadata: Mapping[str, str], port: int, pr
 
 
 def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str]) -> None:
-    """If Docker is reached by ssh://, forward the proxy's port and the user's TCP ports here."""
+    """Forward the proxy's port and the user's TCP ports to this machine, if Docker uses ssh://."""
     if not locate_cluster(location, metadata).ssh:
         return
     published = published_by(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
@@ -61,7 +76,7 @@ def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str])
 
 
 def describe(location: DockerLocation, metadata: Mapping[str, str], spec: ClusterSpec) -> list[str]:
-    """Return a line for each published port: where it is open, and for whom."""
+    """Return a line for each published port that tells the user its address and who can connect."""
     location = locate_cluster(location, metadata)
     lines = []
     for port in published_by(spec):
@@ -83,7 +98,8 @@ def _describe_endpoint(
     listen_address = address(location, metadata, number, port.protocol)
     if listen_address != LOCALHOST:
         return f"{location.host}:{number}, open to {_describe_audience(listen_address)}"
-    # ssh forwards only TCP.
+    # The port is on the loopback address of Docker's host. This machine reaches it only if Docker
+    # is local, or through the ssh tunnel, which forwards only TCP.
     if location.publish != LOCALHOST or (location.ssh and port.protocol != "tcp"):
         return f"{LOCALHOST}:{number} of Docker's host, which this machine does not reach"
     if location.ssh:

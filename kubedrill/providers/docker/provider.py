@@ -1,4 +1,17 @@
-"""Create and remove nodes that are containers."""
+"""Implement the `Provider` protocol (providers/base.py) with Docker containers as nodes.
+
+This is the default backend of `up` and `down`. A cluster consists of a bridge network, a privileged
+container for each node, and a volume for each node's /var (its "disk"). Docker labels tie them
+together.
+
+Terms:
+- Metadata: key-value strings with the cluster's settings and state, stored as Docker labels.
+- Image store: a read-only volume with the container images of one Kubernetes version.
+- Proxy (module `entrance`): an extra container through which this machine reaches the nodes if
+  Docker runs in a VM or on another host.
+- Checkpoint: a saved copy of all nodes, from which the cluster can be restored.
+- Guest: a container of the user that uses the cluster's network or one of its volumes.
+"""
 
 from __future__ import annotations
 
@@ -42,8 +55,8 @@ from kubedrill.system.wait import until
 
 # Directory in a node under which the image stores are mounted.
 STORES = "/opt/kubedrill/stores"
-# Metadata key of clusters that were created on a slow host: how many times slower than real
-# hardware it is.
+# Metadata key that is set only on a slow (emulated) host: how many times slower than real hardware
+# the host is. Timeouts are stretched accordingly.
 SLOWNESS = "slowness"
 # Metadata key of clusters whose network has IPv6, too.
 IPV6 = "ipv6"
@@ -53,6 +66,7 @@ _IPV6_SYSCTLS = {
     "net.ipv6.conf.default.disable_ipv6": "0",
     "net.ipv6.conf.all.forwarding": "1",
 }
+# How long `remove_cluster` keeps retrying.
 _REMOVE_SECONDS = 60
 
 
@@ -60,7 +74,8 @@ class DockerProvider:
     """Provider of clusters of containers.
 
     Args:
-        missing: capabilities that Docker lacks, and so cannot give to a node.
+        missing: Linux capabilities that the Docker daemon lacks, and so cannot give to a node.
+        observer: callback that logs each command in a node for --show-commands.
     """
 
     @old_parameters(engine="docker")
@@ -109,7 +124,8 @@ class DockerProvider:
         """Return the metadata of a new cluster: IPv6, and a proxy if this machine needs one."""
         metadata = {}
         location = daemon_host.locate(self._docker)
-        if location.why:  # there is a reason why nodes cannot be reached directly
+        is_remote = bool(location.why)
+        if is_remote:
             metadata[PROXY] = entrance.url(location)
             metadata |= ports.settings(spec, location)
         if spec.ip_family != "ipv4":
@@ -117,23 +133,23 @@ class DockerProvider:
         return metadata
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes with image stores that a cluster's nodes mount."""
+        """Return the image stores that a cluster's nodes mount, as {Kubernetes version: volume}."""
         stores: dict[str, str] = {}
         for name in docker_labels.nodes(self._docker, cluster):
             stores |= stores_of(self._docker, name)
         return stores
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all clusters of which any part exists."""
-        parts = list(self._docker.networks(CLUSTER))
-        parts += filter(docker_labels.is_node, self._docker.containers(CLUSTER))
-        parts += self._docker.volumes(CLUSTER)
-        return sorted({part["Labels"][CLUSTER] for part in parts})
+        """Return the names of all clusters that have a network, a node or a volume."""
+        docker_objects = list(self._docker.networks(CLUSTER))
+        docker_objects += filter(docker_labels.is_node, self._docker.containers(CLUSTER))
+        docker_objects += self._docker.volumes(CLUSTER)
+        return sorted({item["Labels"][CLUSTER] for item in docker_objects})
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the cluster's network.
 
-        Its labels hold the cluster's metadata, and how slow this host is.
+        The network's labels store the cluster's metadata, including the host's measured slowdown.
         """
         host = daemon_host.inspect_host(self._docker)
         slowdown = speed.measure_docker_host(host)
@@ -150,6 +166,7 @@ class DockerProvider:
                 docker_labels.network(cluster), network.subnet, gateway, labels, options, subnet6
             )
         except KubedrillError as error:
+            # Without IPv6, or if Docker is down, the original error is the best explanation.
             if not subnet6 or isinstance(error, DaemonUnavailable):
                 raise
             raise MissingPrerequisite(
@@ -180,9 +197,9 @@ class DockerProvider:
         docker_labels.change(self._docker, cluster, metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return the slowdown that this host had when it created the cluster."""
+        """Return how many times slower than real hardware the host was at cluster creation."""
         if cluster not in self._slowness:
-            self.network(cluster)
+            self.network(cluster)  # fills the cache from the cluster's metadata
         return self._slowness.get(cluster, 1.0)
 
     def used_subnets(self) -> Sequence[str]:
@@ -190,7 +207,7 @@ class DockerProvider:
         return self._docker.all_subnets()
 
     def kept_open(self) -> contextlib.AbstractContextManager[None]:
-        """Keep shells in nodes open during this context."""
+        """Return a context in which commands in nodes reuse open shells, which is faster."""
         return self._shells.kept()
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
@@ -198,7 +215,7 @@ class DockerProvider:
         limits = Limits()
         if spec.memory or spec.cpus:
             limits = Limits(spec.memory, spec.cpus).capped_to_host(self._docker.info())
-        self._shells.forget(spec.name)  # shells of an earlier node with this name
+        self._shells.forget(spec.name)  # close the shells of an earlier node with this name
         mounts.require_usable(self._docker, {spec.name: spec.mounts}, "the node was not created")
         metadata = self._ensure_proxy(cluster, spec.image)
 
@@ -209,6 +226,7 @@ class DockerProvider:
         self._docker.create_volume(disk, {CLUSTER: cluster})
 
         host_config = self._host_config(spec, metadata) | limits.host_config()
+        # Nodes with a kubelet share one volume for the images that are loaded into the cluster.
         if spec.role in KUBERNETES and spec.stores:
             shared_volume = docker_labels.loaded_images(cluster)
             self._docker.create_volume(
@@ -222,8 +240,8 @@ class DockerProvider:
             is_created = True
             self._docker.act("start", spec.name)
         except KubedrillError as error:
-            # A container that existed before belongs to somebody else, and so does its disk, which
-            # is then in use.
+            # Remove only what this call created. If the name was already taken, that container
+            # belongs to somebody else; Docker then refuses to remove the disk that it uses.
             if is_created:
                 self._docker.remove_container(spec.name)
             if is_new_disk:
@@ -264,7 +282,7 @@ class DockerProvider:
         """Start the cluster's proxy if it needs one.
 
         Returns:
-            The cluster's metadata; nothing if this machine reaches containers directly.
+            The cluster's metadata. Empty if Docker is local, in which case no proxy is needed.
         """
         with self._proxy_lock:  # nodes are created at the same time
             network = self.network(cluster) if daemon_host.is_remote(self._docker) else None
@@ -290,12 +308,13 @@ class DockerProvider:
         The user's own containers stay. They are disconnected from the network.
 
         Raises:
-            DisksInUse: all is removed but the volumes that containers of the user mount.
+            DisksInUse: containers of the user mount some volumes. Everything else was removed.
             TimedOut: something could not be removed. The evidence says what, and why.
         """
         removed: list[str] = []
-        # Docker may still be working on requests of a killed run. A container that it creates now
-        # keeps its volume and its network in use until the next round removes the container.
+        # Retry until everything is gone. Docker may still be working on requests of a killed
+        # kubedrill process, and a container that appears late blocks its volume and network until
+        # the next attempt removes it.
         until(
             lambda: self._remove_all(cluster, removed),
             lambda failures: (not failures, "; ".join(failures)),
@@ -303,6 +322,7 @@ class DockerProvider:
             every=0.3,
             what=f"the removal of {cluster}",
         )
+        # Close the cluster's ssh tunnel, if Docker is reached by ssh://.
         if ssh := daemon_host.locate(self._docker).ssh:
             ssh_ports.end(ssh, cluster)
         users_by_volume = {}
@@ -318,7 +338,7 @@ class DockerProvider:
         return self._disks.lost(cluster)
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Rename the volume of a lost node."""
+        """Move the data of a removed node to another volume, so a new node gets an empty disk."""
         return self._disks.set_aside(cluster, node)
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
@@ -326,7 +346,7 @@ class DockerProvider:
         return self._checkpoints.save(cluster, checkpoint)
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Replace all nodes of a cluster by those of a checkpoint."""
+        """Restore a checkpoint: replace all nodes of a cluster with the saved nodes."""
         self._checkpoints.put_back(cluster, checkpoint)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
@@ -345,6 +365,7 @@ class DockerProvider:
         """
         docker = self._docker
         failures: list[str] = []
+        # Temporary containers of a killed checkpoint operation would keep volumes in use.
         self._checkpoints.drop_helpers(cluster)
         entrance.remove(docker, cluster)
 
@@ -370,14 +391,15 @@ class DockerProvider:
                 name for name in volumes if not guests.users_of(docker, cluster, name)
             ]
             list(pool.map(remove_volume, unused_volumes))
-        # After the nodes: a restored node uses such an image.
+        # Remove checkpoint images after the nodes, because a restored node runs from such an image.
         for image in images_of(docker, cluster):
-            # By its name: Docker then keeps the layers if an image of the user is based on them.
+            # Remove by tag, not by ID, so that Docker keeps layers on which a user's image is
+            # based.
             tags = [tag for tag in image["RepoTags"] or () if "<none>" not in tag]
             for name in tags or [image["Id"]]:
                 try_to_remove("checkpoint", name, functools.partial(docker.remove_image, name))
         for network in docker.networks(f"{CLUSTER}={cluster}"):
-            # If this fails, the network's removal says what is in the way.
+            # Ignore errors here: removing the network then fails, and reports what blocks it.
             with contextlib.suppress(KubedrillError):
                 removed += guests.disconnect(docker, cluster)
             remove_network = functools.partial(docker.remove_network, network["Id"])
@@ -391,6 +413,7 @@ class DockerProvider:
         for version, volume in spec.stores.items():
             binds.append(f"{volume}:{STORES}/{version}:ro")
         mounted_by_user = {node_paths.normal(node_path) for _, node_path, _ in spec.mounts}
+        # Mount the host directories that every node needs, such as /lib/modules.
         for path in mounts.OF_EVERY_NODE:
             if docker_host.has(path) and path not in mounted_by_user:
                 binds.append(f"{path}:{path}:ro")
@@ -403,12 +426,11 @@ class DockerProvider:
 
         config = {
             **daemon_host.node_privileges(self._docker, self._missing_capabilities),
-            # If Docker's settings ask for an init of its own, systemd would not be the first
-            # process.
+            # systemd must be PID 1, even if daemon.json enables Docker's own init process.
             "init": False,
             "binds": binds,
             "Mounts": mounts.for_docker(spec.mounts),
-            # /tmp is on the container's own disk, and so in a checkpoint: pods store data there.
+            # /tmp is deliberately no tmpfs: pods store data there, which checkpoints must include.
             "tmpfs": {"/run": ""},
             # The kubelet needs a kernel log. If the host has none, the entrypoint provides a
             # substitute.

@@ -1,4 +1,9 @@
-"""Explain why Docker does not create or start a container of a cluster, and what helps."""
+"""Turn Docker's refusal to create or start a cluster's container into an error with advice.
+
+Docker's own messages rarely say what to do, so this module matches them against known causes. A
+"guest" is a container of the user that is attached to the cluster's network; it may have taken the
+static IP address of a node.
+"""
 
 from __future__ import annotations
 
@@ -10,26 +15,26 @@ from kubedrill.providers.docker import bridges, guests
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import Docker
 
-_AGAIN = "then run the command again"
+_THEN_RETRY = "then run the command again"
 # Patterns in the messages of Docker and runc, and the advice for each.
 _ADVICE = {
     r"port is already allocated|bind: address already in use|ports are not available": (
         "another process or container has this port of the host: "
-        f"stop it, or choose another hostPort; {_AGAIN}"
+        f"stop it, or choose another hostPort; {_THEN_RETRY}"
     ),
     r"already in use by container": (
-        f"another container has this name: rename it (docker rename), {_AGAIN}"
+        f"another container has this name: rename it (docker rename), {_THEN_RETRY}"
     ),
     r"not a directory|directory onto a file": (
         "mount a directory on a directory, and a file on a file: see `mounts`"
     ),
     r"mounts denied|not shared from the host": (
-        f"share the mount's hostPath with Docker's VM, {_AGAIN}"
+        f"share the mount's hostPath with Docker's VM, {_THEN_RETRY}"
     ),
     r"invalid mount|mount point|error mounting|bind source path": (
         "check hostPath and nodePath of the node's `mounts`"
     ),
-    r"no space left": f"make room on Docker's disk (docker system df, invoke prune), {_AGAIN}",
+    r"no space left": f"make room on Docker's disk (docker system df, invoke prune), {_THEN_RETRY}",
     r"no such image": "run: invoke build",
 }
 
@@ -46,7 +51,9 @@ def explain(
     Args:
         address: the container's fixed address.
         headline: the first line of the new error.
+        error: the original error, with Docker's message as its `evidence`.
     """
+    # The original error already has advice (`todo`), so keep that advice.
     if error.todo:
         return Refused(headline, evidence=[error.what, *error.evidence], todo=error.todo)
     evidence = list(error.evidence) or [error.what]
@@ -57,7 +64,7 @@ def explain(
             command = _build_move_command(docker, cluster, guest, address)
             return Refused(
                 f"{headline}: your container {guest} has its address, {address}",
-                todo=[f"give {guest} an address that no node needs: {command}", _AGAIN],
+                todo=[f"give {guest} an address that no node needs: {command}", _THEN_RETRY],
             )
     return Refused(headline, evidence=evidence, todo=[_choose_advice(message)])
 
@@ -65,7 +72,7 @@ def explain(
 def _build_move_command(docker: Docker, cluster: str, guest: str, address: str) -> str:
     """Return the command that moves a container of the user from a node's address to a free one."""
     network = docker_labels.network(cluster)
-    free_address = "ADDRESS"
+    free_address = "ADDRESS"  # a placeholder for the user, in case the whole range is taken
     for candidate in IPv4Network(bridges.free_range(f"{address}/24")):
         if not guests.find_by_address(docker, cluster, str(candidate)):
             free_address = str(candidate)

@@ -1,6 +1,8 @@
-"""Test whether Docker starts a container with the privileges or the mounts of a node.
+"""Test whether Docker would start a container with the privileges or the mounts of a node.
 
-A Docker daemon that responds may still refuse such a container.
+A daemon that responds may still refuse such a container. The test gives the user a clear error
+before a cluster is half created. It starts a container from an empty image, so nothing is
+downloaded and nothing actually runs.
 """
 
 from __future__ import annotations
@@ -18,8 +20,8 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import dry_run
 
 _IMAGE = "kubedrill/trial:empty"
-# The image lacks this program. Docker looks for it last, so an error about the program means that
-# Docker accepted everything else.
+# Entrypoint of the test container, which deliberately does not exist. Docker looks for the
+# entrypoint last, so an error about this path means that Docker accepted everything else.
 _PROGRAM = "/kubedrill-trial"
 
 
@@ -28,19 +30,23 @@ def refusal(docker: Docker, missing: frozenset[str]) -> str:
     """Return why Docker refuses containers with the privileges of a node; '' if it starts them.
 
     The reason may be a company's policy, or a proxy that filters the requests to Docker's socket.
+
+    Args:
+        missing: Linux capabilities that the daemon lacks, which are therefore not requested.
     """
     try:
         return _try_container(docker, daemon_host.node_privileges(docker, missing))
     except DaemonUnavailable:
         raise
-    except KubedrillError as error:  # Docker refuses the container that examines its host, too
+    except KubedrillError as error:
+        # `node_privileges` inspects a remote host with a container, and Docker refused that one.
         return " ".join(error.evidence) or error.what
 
 
 def mount_refusal(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
-    """Return why Docker refuses the Mounts of a HostConfig.
+    """Return Docker's error message if it refuses one of these HostConfig "Mounts".
 
-    Empty if it accepts them, or refuses something else.
+    Returns '' if Docker accepts the mounts, or refuses the container for an unrelated reason.
     """
     reason = _try_container(docker, {"Mounts": list(mounts)})
     return reason if any(mount["Source"] in reason for mount in mounts) else ""
@@ -51,7 +57,7 @@ def _try_container(docker: Docker, host_config: Mapping[str, Any]) -> str:
     try:
         if not docker.has_image(_IMAGE):
             if dry_run.is_on():
-                return ""  # the image would stay
+                return ""  # skip the test: `--dry` must not leave the test image behind
             _import_empty_image(docker)
         docker.run_once(_IMAGE, [_PROGRAM], host=host_config, labels={BUILDER: "trial"})
     except DaemonUnavailable:

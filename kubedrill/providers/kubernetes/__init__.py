@@ -2,7 +2,8 @@
 
 The existing cluster is the "host cluster". The cluster whose nodes are its pods is a "lab".
 
-Each node is a privileged pod. images/pod/computer.sh boots a machine inside the pod, which can be
-killed, frozen and started again. The pods have a network of their own, in which nodes have the same
-addresses as with other providers. Users reach the nodes through an HTTP proxy, the pod `entrance`.
+Each node is a privileged pod. The script images/pod/computer.sh boots a machine inside the pod,
+which can be killed, frozen and started again while the pod keeps running. The pods share a private
+network, in which nodes have the same addresses as with other providers. Users reach the nodes
+through an HTTP proxy, which runs in the pod named `entrance`.
 """

@@ -1,4 +1,12 @@
-"""Run kubectl in the host cluster: the existing cluster whose pods are the nodes of a "lab"."""
+"""Run kubectl against the existing cluster that hosts a kubedrill cluster as pods.
+
+With `--provider kubernetes`, each node is a pod in an existing Kubernetes cluster, the "host
+cluster". The nested cluster is called a "lab" here, and occupies one namespace. This machine
+reaches the lab's nodes through an HTTP proxy behind a NodePort Service.
+
+`HostCluster` holds the access to a host cluster, and `ClusterLocation` adds the namespace of one
+lab.
+"""
 
 from __future__ import annotations
 
@@ -19,16 +27,15 @@ from kubedrill.providers import way
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
-# Port of every kubelet. A node that answers there, or refuses, can probably be reached at its node
-# ports, too.
+# The kubelet's port, used to test whether this machine can reach a node. If the node accepts or
+# refuses a connection there, its NodePorts are probably reachable too.
 _KUBELET_PORT = 10250
 _CONNECT_SECONDS = 2.0
-# Seconds until a namespace is gone.
+# Seconds to wait for the deletion of a namespace.
 _REMOVE_SECONDS = 120
-# For pods on hosts that are lost: nobody confirms their end.
+# Flags for deleting pods on an unreachable node, whose kubelet never confirms the deletion.
 _FORCE = ("--force", "--grace-period=0")
-# The ports that Kubernetes gives to Services on all nodes, unless an administrator has changed
-# them.
+# Kubernetes' default range of NodePorts.
 _NODE_PORTS = range(30000, 32768)
 
 
@@ -37,7 +44,8 @@ class HostCluster:
     """Access to the cluster that runs a lab.
 
     Args:
-        files: the kubeconfigs, in kubectl's order.
+        context: the kubeconfig context of the host cluster.
+        files: the kubeconfig files, in the order in which kubectl merges them.
         image: the image of the lab's nodes.
     """
 
@@ -46,13 +54,13 @@ class HostCluster:
     image: str = ""
 
     def to_json(self) -> str:
-        """Return a text that `from_json` can read. It holds no secret."""
+        """Serialize this object for `from_json`. The text contains no credentials."""
         files = [str(file) for file in self.files]
         return json.dumps({"context": self.context, "files": files, "image": self.image})
 
     @classmethod
     def from_json(cls, text: str) -> HostCluster:
-        """Return what `to_json` wrote."""
+        """Create an instance from the output of `to_json`."""
         stored = json.loads(text)
         files = tuple(Path(file) for file in stored["files"])
         return cls(stored["context"], files, stored["image"])
@@ -89,8 +97,9 @@ class HostCluster:
         """Choose the URL at which this machine will reach the proxy of a new lab.
 
         Returns:
-            The URL of a port that is probably free, at a node that answers if any does. It has a
-            password, because the port is open on every host.
+            A URL with a random NodePort, which is probably free, on a reachable node (or on any
+            Ready node if none responds). The URL includes a password, because a NodePort is open
+            on every node.
 
         Raises:
             KubedrillError: no node is Ready.
@@ -144,10 +153,11 @@ def _responds(address: str) -> bool:
 
 @dataclass(frozen=True)
 class ClusterLocation:
-    """Where a lab is. This host keeps it in a file, to find the lab again.
+    """Host cluster, namespace and subnet of a lab, which are saved in a file on this machine.
 
     Args:
-        slow: how many times slower than real hardware its nodes are; 0 if there were none yet.
+        slow: how many times slower than real hardware the lab's nodes are; 0 until that has been
+            measured.
     """
 
     host: HostCluster
@@ -172,7 +182,7 @@ class ClusterLocation:
         return self.host.get(f"--namespace={self.namespace}", *arguments)
 
     def delete_pod(self, name: str) -> None:
-        """Delete a pod, and wait until it is gone. A missing one is no error."""
+        """Delete a pod, by force if it does not go within a minute. A missing pod is no error."""
         delete = ("delete", "pod", name, "--ignore-not-found")
         if self.kubectl(*delete, "--timeout=60s", check=False).status != 0:
             self.kubectl(*delete, *_FORCE)
@@ -183,6 +193,7 @@ class ClusterLocation:
         delete = ("delete", "namespace", self.namespace, *flags)
         timeout = _REMOVE_SECONDS + 30
         if self.host.kubectl(*delete, check=False, timeout=timeout).status != 0:
+            # Pods on an unreachable node block the deletion. Force them out, and try again.
             self.kubectl("delete", "pods", "--all", *_FORCE)
             self.host.kubectl(*delete, timeout=timeout)
 
@@ -195,14 +206,15 @@ class ClusterLocation:
             "subnet": self.subnet,
             "slow": self.slow,
         }
-        # The name is random, because several nodes may store their speed at once.
+        # Write atomically. The temporary name is random, because threads that create nodes may save
+        # the file at the same time.
         temporary = file.with_suffix(f".{secrets.token_hex(4)}")
         temporary.write_text(json.dumps(stored))
         temporary.replace(file)
 
 
 def load(file: Path) -> ClusterLocation:
-    """Return where a lab is."""
+    """Read a lab's location from a file that `ClusterLocation.save` wrote."""
     try:
         stored = json.loads(file.read_text())
     except FileNotFoundError:
@@ -212,7 +224,7 @@ def load(file: Path) -> ClusterLocation:
 
 
 def require_way(proxy: str) -> None:
-    """Raise if this machine does not reach the proxy of a lab."""
+    """Wait until the lab's proxy, given by its URL, accepts connections. Raise if it does not."""
     unreachable = KubedrillError(
         "your machine does not reach node ports of the host cluster",
         todo=["open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"],
@@ -220,5 +232,5 @@ def require_way(proxy: str) -> None:
     way.require_open(proxy, unreachable)
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Lab = ClusterLocation

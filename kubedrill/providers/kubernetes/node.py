@@ -1,7 +1,12 @@
-"""Control a node that is a pod.
+"""Implement the `Node` protocol (providers/base.py) for a node that runs inside a pod.
 
-The node is a machine that images/pod/computer.sh boots inside the pod. So the pod keeps running
-while the node is stopped, and a command runs either in the pod itself or inside the node.
+With `--provider kubernetes`, each node of a cluster lives in a privileged pod of another, existing
+cluster. The script images/pod/computer.sh boots the node inside the pod, and has subcommands such
+as `state`, `run`, `stop` and `kill`. The pod keeps running while the node is stopped. Commands
+arrive by `kubectl exec`, and run either in the pod itself or, through `computer.sh run`, inside the
+node.
+
+Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
 """
 
 from __future__ import annotations
@@ -22,16 +27,20 @@ from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, pasteable
 
-# Exit status of computer.sh if the node is in another state than the command needs.
+# Exit status of computer.sh if the node's state does not allow the command. The last word on stderr
+# is then the actual state.
 _WRONG_STATE = 213
 _COMPUTER_SH = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
-# Script that takes the node's network card down. The network namespace outlives the node, and the
-# kernel would close its connections and refuse new ones. Each boot creates a new card. This is not
-# in computer.sh, since a cluster keeps the script with which it was created.
+# Script that takes down the node's network interface, which is named `card`, so that a stopped node
+# is silent. The network namespace outlives the node, and the kernel would otherwise close its
+# connections and refuse new ones. Each boot creates a new interface. This is not part of
+# computer.sh, because an existing cluster keeps the version of that script with which it was
+# created.
 _UNPLUG = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
-# Seconds. A busy node needs a while to shut down in order; computer.sh then kills it.
+# Timeout of a computer.sh action. A busy node needs a while to shut down cleanly; computer.sh kills
+# the node if that takes too long.
 _ACTION_SECONDS = 120
-# What kubectl says of a pod that is gone, and of one whose container does not run.
+# Fragments of kubectl's errors if the pod is gone (`{}` is its name), and if its container is down.
 _POD_IS_GONE = (
     'pods "{}" not found',
     "namespaces ",
@@ -39,12 +48,17 @@ _POD_IS_GONE = (
     "does not have a host assigned",
 )
 _POD_IS_DOWN = ("container not found", "completed pod", "is not running")
-# The line that kubectl adds if the command failed, and not kubectl itself.
+# Last line of stderr if the command itself failed. Without this line, the failure is kubectl's.
 _EXIT_CODE_LINE = "command terminated with exit code {}\n"
 
 
 class PodNode(NamedNode):
-    """Node that is a pod."""
+    """Node that runs inside a pod.
+
+    Args:
+        lab: the host cluster and namespace of the pod.
+        observer: callback that logs each command for --show-commands.
+    """
 
     def __init__(
         self, lab: ClusterLocation, name: str, role: Role, address: str, observer: Observer
@@ -80,6 +94,7 @@ class PodNode(NamedNode):
         if result.status == _WRONG_STATE and result.stderr.startswith("computer: "):
             raise self._build_state_error(result.stderr.split()[-1])
         if ran_out(result.status, timeout, began):
+            # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
         if check and result.status != 0:
             raise CommandFailed(self._pasteable(argv), result.status, result.output, self._name)
@@ -123,7 +138,8 @@ class PodNode(NamedNode):
     def stream_tree(self, path: str) -> Iterator[bytes]:
         """Yield the tar of `read_tree` in pieces."""
         tree = PurePosixPath(path)
-        # After a restart of the pod's container, the disk is missing for a moment.
+        # After a restart of the pod's container, the node's disk is not mounted for a moment. The
+        # script reports that with status 9, to tell it apart from a missing path.
         test_path = 'mountpoint --quiet /var || exit 9; test -e "$1"'
         status = self._run_in_pod(["sh", "-c", test_path, "sh", path], check=False).status
         if status == 9:
@@ -139,7 +155,7 @@ class PodNode(NamedNode):
 
     @dry_run.forbidden
     def stop(self) -> None:
-        """Shut the node down in order."""
+        """Shut the node down cleanly."""
         self._act("stop", f'"$@" && {_UNPLUG}')
 
     @dry_run.forbidden
@@ -149,7 +165,7 @@ class PodNode(NamedNode):
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would.
+        """Stop the node immediately, as a power cut would.
 
         The node sends no more packets, not even to close a connection.
         """
@@ -180,6 +196,7 @@ class PodNode(NamedNode):
         if terminal:
             return shell.attached(self.shell_argv(command))
         argv = self._exec_argv(["--stdin"], self._inside_node(command))
+        # `added` is kubectl's own line about the exit code, which is removed from the output.
         return shell.attached(argv, added=_EXIT_CODE_LINE)
 
     def _exec_argv(self, flags: Sequence[str], command: Sequence[str]) -> list[str]:
@@ -193,7 +210,11 @@ class PodNode(NamedNode):
         return [*_COMPUTER_SH, "run", *command]
 
     def _act(self, action: str, script: str = "") -> None:
-        """Run an action of computer.sh. If there is a script, it runs the action as "$@"."""
+        """Run a subcommand of computer.sh, such as 'stop'.
+
+        Args:
+            script: optional shell code to run instead, in which "$@" stands for the subcommand.
+        """
         wrapper = ["sh", "-c", script, "sh"] if script else []
         result = self._run_in_pod(
             [*wrapper, *_COMPUTER_SH, action], check=False, timeout=_ACTION_SECONDS
@@ -211,6 +232,7 @@ class PodNode(NamedNode):
         return self._lab.host.argv(f"--namespace={self._lab.namespace}", *arguments)
 
     def _pasteable(self, argv: Sequence[str]) -> str:
+        """Return a `kubectl exec` line that names a failed command in an error."""
         return pasteable(["kubectl", "exec", self._name, "--", *argv])
 
     def _run_in_pod(
@@ -237,6 +259,7 @@ class PodNode(NamedNode):
     def _pipe(
         self, command: Sequence[str], *, source: Path | None = None, sink: Path | None = None
     ) -> None:
+        """Run a command in the pod, with stdin from the file `source` or stdout to `sink`."""
         flags = ["--stdin"] if source else []
         result = shell.pipe(self._exec_argv(flags, command), source=source, sink=sink)
         if result.stderr.endswith(_EXIT_CODE_LINE.format(result.status)):

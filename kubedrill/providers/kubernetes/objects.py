@@ -1,6 +1,12 @@
-"""Build the Kubernetes objects of a lab: a cluster whose nodes are pods of a host cluster.
+"""Build and interpret the Kubernetes objects of a cluster whose nodes are pods.
 
-Pure functions.
+With `--provider kubernetes`, each node is a privileged pod in an existing cluster, the "host
+cluster". The nested cluster is called a "lab" here. Its namespace contains the nodes' pods, an HTTP
+proxy named `entrance` through which users reach the nodes, a ConfigMap with the lab's metadata (its
+stored settings), and a ConfigMap with the script computer.sh, which is the entrypoint of all these
+pods.
+
+The functions here do not call the API.
 """
 
 from __future__ import annotations
@@ -27,22 +33,22 @@ ADDRESS = "kubedrill.address"
 # Name of the Deployment and Service of the proxy through which users reach a lab, and its port.
 ENTRANCE = "entrance"
 PORT = 3128
-# Last part of the proxy's address. The gateway is 1, the load balancer 2, and nodes begin at 11.
+# Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
 _PROXY_HOST_NUMBER = 3
 # Names of ConfigMaps: the network with its metadata, and the script that boots a node in a pod.
 NETWORK = "network"
 SCRIPT = "computer"
 _RBAC = "rbac.authorization.k8s.io"
-# Cores and MiB that a node asks for, so that the scheduler spreads many of them: about what idle
-# nodes use.
+# Resource requests of a node's pod by role, as (cores, MiB). They are about what an idle node uses,
+# and make the scheduler spread many nodes over the host cluster.
 _REQUESTS: Mapping[str, tuple[float, int]] = {
     "control-plane": (0.2, 900),
     "etcd": (0.1, 300),
     "worker": (0.05, 300),
     "load-balancer": (0.05, 64),
 }
-# Karpenter and the cluster-autoscaler would move these pods to save a host, and a node's disk ends
-# with its pod.
+# Annotations that keep Karpenter and the cluster-autoscaler from evicting a pod to scale down. A
+# node's disk is an emptyDir, and would be lost with the pod.
 _DO_NOT_EVICT = {
     "karpenter.sh/do-not-disrupt": "true",
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
@@ -50,7 +56,7 @@ _DO_NOT_EVICT = {
 
 
 def home(cluster: str, namespace: str) -> Object:
-    """Return the namespace of a lab. Its label lets it have privileged pods."""
+    """Return the Namespace object of a lab, labeled to allow privileged pods."""
     labels = {CLUSTER: cluster, "pod-security.kubernetes.io/enforce": "privileged"}
     return {
         "apiVersion": "v1",
@@ -66,7 +72,7 @@ def network_map(network: NetworkSpec) -> Object:
 
 
 def network_of(found: Mapping[str, Any]) -> NetworkSpec:
-    """Return the network that a ConfigMap of `network_map` describes."""
+    """Parse a ConfigMap that `network_map` built into the lab's subnet and metadata."""
     data = found["data"]
     return NetworkSpec(data["subnet"], json.loads(data["metadata"]))
 
@@ -83,7 +89,9 @@ def namespace_objects(
     """Return everything that a lab needs besides its nodes.
 
     Args:
-        node_port: port of the proxy on all nodes of the host cluster; None for any.
+        script: the text of computer.sh.
+        image: the node image, which also contains the proxy program.
+        node_port: the NodePort of the proxy; None lets Kubernetes choose.
         constraints: whether the host cluster has OpenShift's SecurityContextConstraints. The lab's
             pods then get permission to use the one that lets them be privileged.
     """
@@ -162,13 +170,14 @@ def _proxy_deployment(namespace: str, network: NetworkSpec, image: str) -> Objec
 def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
     """Return the pod that is a node.
 
-    Nodes of the same role go to different hosts, as far as there are any.
+    Where possible, pods of the same role are spread over different nodes of the host cluster.
     """
     labels = {ROLE: spec.role, ADDRESS: spec.address}
     cores, memory = _REQUESTS[spec.role]
     container = _container(namespace, subnet, spec.address, spec.image, "serve")
     container["env"] += [
         {"name": "KUBEDRILL_ROLE", "value": spec.role},
+        # The Kubernetes version whose preloaded container images the node uses.
         {"name": "KUBEDRILL_STORE", "value": next(iter(spec.stores), "")},
     ]
     container["resources"] = {"requests": {"cpu": f"{1000 * cores:.0f}m", "memory": f"{memory}Mi"}}
@@ -192,7 +201,7 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
 
 
 def requests(spec: ClusterSpec) -> tuple[float, float]:
-    """Return the cores and GiB that the nodes of a lab ask for."""
+    """Return the total resource requests of a lab's nodes, as (cores, GiB)."""
     counts = {
         "control-plane": spec.control_planes,
         "worker": spec.workers,
@@ -237,9 +246,10 @@ def why_waiting(pod: Mapping[str, Any]) -> str:
 
 
 def lacks(why: str) -> str:
-    """Classify a result of `why_waiting`: the pod lacks its 'image', or 'room' on a host.
+    """Return what a waiting pod lacks, given the text from `why_waiting`.
 
-    Returns '' for any other reason.
+    Returns:
+        'image' if its image cannot be pulled, 'room' if it is unschedulable, and '' otherwise.
     """
     if any(word in why for word in ("ImagePull", "ErrImage", "InvalidImageName")):
         return "image"
@@ -247,13 +257,14 @@ def lacks(why: str) -> str:
 
 
 def is_local(image: str) -> bool:
-    """Return whether an image is in no registry."""
+    """Return whether an image must be loaded into hosts by hand, because no registry has it."""
     return image.startswith("kubedrill.local/")
 
 
 def _container(namespace: str, subnet: str, address: str, image: str, task: str) -> Object:
-    # Each lab's network has an ID of its own. So the traffic of two labs never mixes, even if a pod
-    # gets the address of another lab's former pod.
+    """Return a privileged container that runs computer.sh with the subcommand `task`."""
+    # The ID of the lab's overlay network is 24 bits of a hash of the namespace, and never 0. With
+    # separate IDs, the traffic of two labs never mixes, even if a pod IP is reused by another lab.
     wire_id = int(hashlib.sha256(namespace.encode()).hexdigest()[:6], 16) or 1
     variables = {
         "ADDRESS": address,
@@ -280,9 +291,9 @@ def _container(namespace: str, subnet: str, address: str, image: str, task: str)
 def _pod_spec(container: Object, volumes: list[Object]) -> Object:
     return {
         "enableServiceLinks": False,
-        # The image was built for this host's processor.
+        # The image was built for this machine's CPU architecture.
         "nodeSelector": {"kubernetes.io/os": "linux", "kubernetes.io/arch": facts.architecture()},
-        # The resolvers of the host, not those of its cluster.
+        # Use the DNS resolvers of the underlying node, not the host cluster's DNS.
         "dnsPolicy": "Default",
         "terminationGracePeriodSeconds": 1,
         "containers": [container],
@@ -298,5 +309,5 @@ def _address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 furniture = namespace_objects

@@ -1,6 +1,11 @@
-"""Create and remove nodes that are pods.
+"""Implement the `Provider` protocol (providers/base.py) with pods as nodes.
 
-A "lab" is a cluster of such nodes. It has a namespace of its own in the host cluster.
+With `--provider kubernetes`, `up` creates each node as a privileged pod in an existing cluster, the
+"host cluster". The nested cluster is called a "lab" here, and has its own namespace. This machine
+reaches the lab's nodes through an HTTP proxy, the Deployment `entrance`.
+
+A lab's metadata (key-value strings with its settings and state) are stored in a ConfigMap. A small
+JSON file on this machine records the lab's host cluster and namespace.
 """
 
 from __future__ import annotations
@@ -34,20 +39,19 @@ from kubedrill.system.wait import CheckResult, until
 
 # Metadata key of a lab: its host cluster, as HostCluster.to_json writes it.
 HOST = "host-cluster"
-# Seconds until a pod runs. The host may have to pull an image of more than a gigabyte.
+# Seconds to wait for a pod to run. Its node may have to pull an image of more than a gigabyte.
 _START_SECONDS = 900
-# Seconds for which a registry may fail.
+# Seconds to tolerate image pull errors.
 _PULL_SECONDS = 120
-# Seconds in which a full host cluster may get a new node.
+# Seconds to tolerate an unschedulable pod, during which an autoscaler may add a node.
 _ROOM_SECONDS = 300
-# Seconds for which the host cluster may refuse pods, since it completes a new namespace step by
-# step.
+# Seconds to tolerate rejected pods, since controllers take a while to set up a new namespace.
 _REFUSAL_SECONDS = 60
 _NO_POD = "the pod is not there yet"
 _SEE_DOCTOR = (
     "see what the host cluster must allow: invoke doctor --provider kubernetes --context CTX"
 )
-# What the API says if the next try may succeed: the controller manager gives a new namespace its
+# Transient API error: the controller manager has not yet created the new namespace's
 # ServiceAccount.
 _NO_SERVICE_ACCOUNT_YET = 'serviceaccount "default" not found'
 
@@ -64,9 +68,10 @@ class KubernetesProvider:
     """Provider of clusters whose nodes are pods of another cluster.
 
     Args:
-        home: the directory with a file for each lab.
-        host: the host cluster of labs whose metadata name none.
-        files: returns the user's kubeconfigs.
+        observer: callback that logs each command in a node for --show-commands.
+        home: the directory that holds the JSON file of each lab.
+        host: the default host cluster, for labs whose metadata do not name a host cluster.
+        files: function that returns the paths of the user's kubeconfigs.
     """
 
     def __init__(
@@ -81,22 +86,27 @@ class KubernetesProvider:
         self._host = host
         self._list_kubeconfigs = files
         self._home = home or paths.state() / "kubernetes"
+        # Set to abort all threads that are waiting for pods (see `kept_open`).
         self._given_up = threading.Event()
 
     def check(self) -> None:
-        """Do nothing: which cluster is the host is only known with a lab."""
+        """Do nothing: there is no host cluster to check until a lab names one."""
 
     def check_for(self, spec: ClusterSpec) -> None:
-        """Do nothing: `create_network` asks the host cluster."""
+        """Do nothing: `create_network` detects problems with the host cluster."""
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the host cluster, and the URL at which this host will reach the lab."""
+        """Return the metadata of a new lab: its host cluster, and the URL of its proxy."""
         kubeconfigs = tuple(file.absolute() for file in self._list_kubeconfigs())
         host = HostCluster(spec.host_cluster.context, kubeconfigs, image)
         return {HOST: host.to_json(), PROXY: host.entrance()}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the Kubernetes version whose images are in the image of a lab's pods."""
+        """Return the lab's Kubernetes version, mapped to a placeholder.
+
+        Other providers map each version to a volume with its container images. A lab has no such
+        volume, because these images are built into the image of its pods.
+        """
         network = self.network(cluster)
         return {network.metadata[VERSION]: "in the image"} if network else {}
 
@@ -122,12 +132,13 @@ class KubernetesProvider:
                     f"the network {network.subnet} overlaps {subnet}, which another cluster uses"
                 )
         lab = ClusterLocation(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
-        # First, so that `remove_cluster` finds what a killed run leaves.
+        # Save the file first, so that `remove_cluster` can clean up if this process is killed.
         lab.save(self._file(cluster))
         port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
-            _create(lab, objects.home(cluster, lab.namespace))
+            _create(lab, objects.home(cluster, lab.namespace))  # the Namespace
+            # On OpenShift, the pods need permission to use a SecurityContextConstraint.
             constraints = kubectl.has_constraints(host.kubectl)
             manifests = objects.namespace_objects(
                 lab.namespace, network, script, host.image, port, constraints=constraints
@@ -174,7 +185,11 @@ class KubernetesProvider:
 
     @contextlib.contextmanager
     def kept_open(self) -> Iterator[None]:
-        """Wait for new pods only as long as nothing in this context fails."""
+        """Abort all pending waits for pods if the code in this context raises.
+
+        Other providers keep connections to nodes open in this context. This provider has none to
+        keep.
+        """
         try:
             yield
         except BaseException:
@@ -195,7 +210,7 @@ class KubernetesProvider:
             try:
                 return self._boot(cluster, lab, network, spec)
             except KubedrillError:
-                with contextlib.suppress(KubedrillError):  # the first error tells more
+                with contextlib.suppress(KubedrillError):  # report the original error instead
                     lab.delete_pod(spec.name)
                 raise
         except KubedrillError as error:
@@ -219,9 +234,10 @@ class KubernetesProvider:
         _await_pod(lab, f"--field-selector=metadata.name={spec.name}", self._given_up)
         _await_pod(lab, f"--selector=app={objects.ENTRANCE}", self._given_up)
         if PROXY in network.metadata:
-            host_cluster.require_way(network.metadata[PROXY])
+            host_cluster.require_way(network.metadata[PROXY])  # raises if it is unreachable
         node = PodNode(lab, spec.name, spec.role, spec.address, self._observer)
         node.start()
+        # Measure the lab's slowdown once, on its first node.
         if not lab.slow:
             measured_lab = replace(lab, slow=speed.measure_processor(node))
             measured_lab.save(self._file(cluster))
@@ -270,11 +286,12 @@ class KubernetesProvider:
 
 
 def _create_pod(lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec) -> None:
-    """Create the pod of a node. A lost pod of the same name is deleted first."""
+    """Create the pod of a node, after deleting an evicted or terminating pod of the same name."""
     namesakes = lab.get("pods", f"--field-selector=metadata.name={spec.name}")
     if any(objects.is_lost(pod) for pod in namesakes):
         lab.delete_pod(spec.name)
-    # All nodes use the image of the first ones. That of a newer kubedrill lacks container images.
+    # Always use the image with which the lab was created. The image of a newer kubedrill may lack
+    # container images that the lab needs.
     spec = replace(spec, image=lab.host.image or spec.image)
     _create(lab, objects.node_pod(lab.namespace, network.subnet, spec))
 
@@ -288,6 +305,7 @@ def _create(lab: ClusterLocation, manifest: Object) -> None:
         text = json.dumps(manifest)
         return lab.host.kubectl(*flags, "create", "--filename=-", stdin=text, check=False)
 
+    # Retry while the namespace has no ServiceAccount. Any other result ends the wait.
     result = until(
         create,
         lambda attempt: (_NO_SERVICE_ACCOUNT_YET not in attempt.stderr, attempt.stderr),
@@ -318,6 +336,7 @@ def _await_pod(lab: ClusterLocation, selector: str, given_up: threading.Event) -
 
     Args:
         selector: the flag of kubectl that selects the pod.
+        given_up: an event that aborts the wait when it is set.
     """
     waiting_reason = ""
     obstacle = ""
@@ -334,6 +353,7 @@ def _await_pod(lab: ClusterLocation, selector: str, given_up: threading.Event) -
         return not waiting_reason, waiting_reason
 
     def explain_delay() -> KubedrillError | None:
+        """Return why the pod is delayed, and track for how long the same obstacle has lasted."""
         nonlocal obstacle, obstacle_since
         refusal = _find_refusal(lab) if waiting_reason == _NO_POD else ""
         current_obstacle = "refusal" if refusal else objects.lacks(waiting_reason)
@@ -362,7 +382,8 @@ def _build_obstacle_error(
     """Return the error for a pod that does not start. A `Hopeless` error ends the wait.
 
     Args:
-        obstacle: 'refusal', 'room' or 'image'.
+        obstacle: 'refusal' (the API rejects the pod), 'room' (the pod is unschedulable) or
+            'image' (the image cannot be pulled).
         reason: the message of Kubernetes.
         seconds: how long the obstacle has lasted.
     """

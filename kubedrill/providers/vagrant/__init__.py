@@ -1,4 +1,4 @@
-"""Create nodes as VMs.
+"""Create nodes as VMs, with Vagrant and either libvirt or VirtualBox.
 
 Start with `provider.py`.
 """
@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 
-# Released names that have moved to other modules.
+# Names that earlier releases exported from this package, and the module that defines each. They are
+# imported on first access.
 _MOVED = {
     "DRIVER": "kubedrill.providers.vagrant.provider",
     "DRIVERS": "kubedrill.providers.vagrant.provider",

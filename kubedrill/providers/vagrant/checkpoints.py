@@ -1,8 +1,11 @@
-"""Store the checkpoints of a cluster of VMs in the cluster's directory.
+"""Save and restore the checkpoints of a cluster of VMs.
 
-A checkpoint is a directory with a copy of each VM's disk, and an index that says how the VMs were
-created. The index is written last: without it, the checkpoint does not exist. A hypervisor's own
-snapshots would be lost with their VM.
+A checkpoint is a named copy of a stopped cluster; the commands `checkpoint` and `restore` use this
+module. It lives in the cluster's Vagrant directory, and consists of a subdirectory with a copy of
+each VM's disk, and a JSON "index" that says how the VMs were created. The index is written last:
+without it, the checkpoint does not exist.
+
+The hypervisor's own snapshots are not used, because they would be lost with their VM.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ _PREFIX = "checkpoint-"
 
 @dataclass(frozen=True)
 class CheckpointFiles:
-    """Files of one checkpoint, which may be missing.
+    """Paths and operations of one checkpoint, which need not exist yet.
 
     Args:
         cluster_directory: holds the Vagrantfile, and all checkpoints.
@@ -35,7 +38,7 @@ class CheckpointFiles:
 
     @property
     def index(self) -> Path:
-        """File that completes the checkpoint. `invoke prune` keeps the builds that it names."""
+        """Path of the index. `invoke prune` keeps the boxes and disks that an index mentions."""
         return self.cluster_directory / f"{_PREFIX}{self.name}.json"
 
     @property
@@ -52,7 +55,7 @@ class CheckpointFiles:
         return from_json(self.index.read_text())
 
     def summary(self) -> Checkpoint:
-        """Return what users see of the checkpoint."""
+        """Return the checkpoint's name, time, nodes, size and network."""
         cluster = self.cluster()
         index = json.loads(self.index.read_text())
         nodes = tuple(sorted(vm.name for vm in cluster.vms))
@@ -60,7 +63,7 @@ class CheckpointFiles:
         return Checkpoint(self.name, index["taken"], nodes, index["mebibytes"], network)
 
     def save(self, cluster: VmCluster, hypervisor: Hypervisor) -> Checkpoint:
-        """Copy the disks of a stopped cluster. If that fails, nothing is left."""
+        """Copy the disks of a stopped cluster. On failure, remove the incomplete checkpoint."""
         if not cluster.vms:
             raise NotFound(f"the cluster {cluster.name} has no nodes", todo=["see: invoke status"])
         if self.index.exists():
@@ -78,14 +81,14 @@ class CheckpointFiles:
                 evidence=running,
                 todo=[f"run: invoke stop --name {cluster.name}"],
             )
-        self.remove()  # the remains of a killed run
+        self.remove()  # whatever an interrupted save has left
         self.directory.mkdir()
         try:
             for vm in cluster.vms:
                 hypervisor.save_disk(vm.domain, self.disk(vm))
                 _copy_host_key(vm, self.cluster_directory, self.directory)
             index = {
-                "kept": asdict(cluster),
+                "kept": asdict(cluster),  # the key that `from_json` reads
                 "taken": time.time(),
                 "mebibytes": facts.mebibytes(self.directory),
             }
@@ -98,9 +101,9 @@ class CheckpointFiles:
         return self.summary()
 
     def require_restorable(self) -> None:
-        """Raise if the checkpoint is missing, or a file that its VMs need.
+        """Raise if the checkpoint is missing, or if a file that its VMs need is missing.
 
-        A restore would destroy the nodes.
+        Without this check, a restore would destroy the current nodes and then fail.
         """
         cluster = self.cluster_directory.name
         if not self.index.exists():
@@ -110,6 +113,8 @@ class CheckpointFiles:
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
                 todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
             )
+        # Each VM needs its saved disk, its Vagrant box, and its disks with container images
+        # ("stores").
         needed = set()
         for vm in self.cluster().vms:
             box = (self.cluster_directory / f"{vm.box}.box").resolve()
@@ -126,9 +131,10 @@ class CheckpointFiles:
     def restore_disk(self, vm: Vm, hypervisor: Hypervisor) -> None:
         """Switch a VM off, and give it the saved disk."""
         if hypervisor.state(vm.domain) != "stopped":
-            hypervisor.act("destroy", vm.domain)
+            hypervisor.act("destroy", vm.domain)  # libvirt's word for "power off"
         hypervisor.restore_disk(vm.domain, self.disk(vm))
         _copy_host_key(vm, self.directory, self.cluster_directory)
+        # Drop the cached copy of the old disk, from which files of a stopped VM are read.
         (self.cluster_directory / f"{vm.name}.offline").unlink(missing_ok=True)
 
     def remove(self) -> bool:
@@ -150,7 +156,7 @@ def list_checkpoints(directory: Path) -> list[Checkpoint]:
 
 
 def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:
-    """Copy ssh's record of a VM's key. The key is on the VM's disk, so the two belong together."""
+    """Copy a VM's known_hosts file, which must match the SSH host key on the VM's disk."""
     name = f"{vm.name}.known"
     (target / name).unlink(missing_ok=True)
     if (source / name).exists():

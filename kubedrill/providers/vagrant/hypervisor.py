@@ -1,4 +1,12 @@
-"""Protocol of a hypervisor: libvirt (virsh.py) or VirtualBox (virtualbox.py)."""
+"""Define the operations that kubedrill needs from a hypervisor.
+
+Vagrant creates the VMs that serve as nodes. For what Vagrant does slowly or not at all, such as
+cutting the power or copying a disk, kubedrill calls the hypervisor directly: libvirt (virsh.py) or
+VirtualBox (virtualbox.py).
+
+A VM's "own disk" is its writable root disk, as opposed to the read-only disks with container images
+that VMs share.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +67,7 @@ class Hypervisor(Protocol):
         ...
 
     def create_network(self, xml: str, name: str) -> None:
-        """Create a network and start it, unless Vagrant does so."""
+        """Create and start a network from libvirt XML. Do nothing if Vagrant creates networks."""
         ...
 
     def start_network(self, name: str) -> None:
@@ -71,5 +79,5 @@ class Hypervisor(Protocol):
         ...
 
     def has_volume(self, beginning: str) -> bool:
-        """Return whether a box's disk is ready for use, given the start of its volume's name."""
+        """Return whether a Vagrant box is already imported, given a prefix of its volume's name."""
         ...

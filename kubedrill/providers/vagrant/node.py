@@ -1,4 +1,12 @@
-"""Control a node that is a VM."""
+"""Implement the `Node` protocol (providers/base.py) for a VM that Vagrant created.
+
+Commands and file transfers use ssh. Starting, pausing and powering off go directly to the
+hypervisor (libvirt or VirtualBox), where the VM's name is its `domain`, and 'destroy' means "power
+off". Files of a stopped VM are read from a copy of its disk.
+
+`Ssh.forget` closes the shared ssh connection, which must happen whenever the VM goes down. Methods
+marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
+"""
 
 from __future__ import annotations
 
@@ -29,19 +37,25 @@ from kubedrill.system.wait import until
 # gives one service.
 _STOP_SECONDS = 180
 _JOURNAL_FLAGS = ["--no-pager", "--output=short-precise"]
-# This command sets the clock of a VM after the clock stood still or was set wrong. It reads the
-# hardware clock, which libvirt keeps at UTC.
+# Command that sets a VM's system clock from its hardware clock (RTC), which libvirt keeps at UTC.
+# It is needed after the system clock stood still or was set wrong.
 RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"'
 
 
 class VagrantNode(NamedNode):
-    """Node that is a VM."""
+    """Node that is a VM.
+
+    Args:
+        folder: the cluster's Vagrant directory, with its ssh keys and the state file.
+        observer: callback that logs each command for --show-commands.
+    """
 
     def __init__(self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer) -> None:
         super().__init__(vm.name, vm.role, vm.address, observer)
         self._directory = folder
         self._vm = vm
         self._hypervisor = hypervisor
+        # A new VM accepts only the box's key, until `become` replaces it with the cluster's key.
         keys = [folder / "id_ed25519", folder / "box.key"]
         self._ssh = Ssh(vm.address, keys, folder / f"{vm.name}.known")
         self._console = SerialConsole(folder, vm.name, hypervisor)
@@ -65,12 +79,15 @@ class VagrantNode(NamedNode):
         self._require_running()
         began = time.monotonic()
         command = limited(argv, timeout)
-        # `timeout` enforces the caller's limit in the VM. This second limit is for a VM that stops
-        # answering.
-        limit = None if timeout is None else timeout + 90
-        with self._explaining_silence():
-            result = self._ssh.command(command, self._environment(), stdin=stdin, timeout=limit)
+        # `limited` enforces the caller's timeout inside the VM. The longer timeout of ssh is for a
+        # VM that stops responding.
+        ssh_timeout = None if timeout is None else timeout + 90
+        with self._translating_ssh_failures():
+            result = self._ssh.command(
+                command, self._environment(), stdin=stdin, timeout=ssh_timeout
+            )
         if ran_out(result.status, timeout, began):
+            # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self.name)
         if check and result.status != 0:
             raise CommandFailed(self._pasteable(argv), result.status, result.output, self.name)
@@ -124,7 +141,7 @@ class VagrantNode(NamedNode):
             yield from self._offline_disk().stream_tree(path)
             return
         tree = PurePosixPath(path)
-        with tempfile.NamedTemporaryFile() as sink, self._explaining_silence():
+        with tempfile.NamedTemporaryFile() as sink, self._translating_ssh_failures():
             pack = ["tar", "--create", "--file=-", "--directory", str(tree.parent), "--", tree.name]
             result = self._ssh.copy_out(pack, Path(sink.name), timeout=600)
             if "No such file or directory" in result.stderr or "Cannot open" in result.stderr:
@@ -137,10 +154,10 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def stop(self) -> None:
-        """Shut the node down in order. If it does not end, switch it off."""
+        """Shut the node down cleanly. If that fails, power it off."""
         if self.state() == "stopped":
             return
-        self._require_running()
+        self._require_running()  # raises if the node is paused
         with contextlib.suppress(Unreachable, CommandFailed):
             self._ssh.command(["systemctl", "--no-block", "poweroff"], timeout=60)
             until(
@@ -164,7 +181,7 @@ class VagrantNode(NamedNode):
             )
         if current_state == "stopped":
             self._ssh.forget()
-            self._offline_disk().forget()
+            self._offline_disk().forget()  # the cached copy of the disk is about to be stale
             self._console.clear()
             self._hypervisor.start_network(state.load(self._directory).network)
             self._hypervisor.act("start", self._vm.domain)
@@ -172,7 +189,7 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would. Data that was not synced is lost."""
+        """Stop the node immediately, as a power cut would. Data that was not synced is lost."""
         self._require_existing()
         self._hypervisor.act("destroy", self._vm.domain)
         self._ssh.forget()
@@ -204,6 +221,7 @@ class VagrantNode(NamedNode):
         self._hypervisor.remove(self._vm.domain)
         with state.changing(self._directory) as stored:
             stored.drop(self.name)
+        # The node's console log, known_hosts file, and cached copy of its disk.
         for suffix in ("console", "known", "offline"):
             (self._directory / f"{self.name}.{suffix}").unlink(missing_ok=True)
 
@@ -217,7 +235,11 @@ class VagrantNode(NamedNode):
         return shell.attached(self._ssh.attached(command, self._environment(), terminal=terminal))
 
     def become(self, environment: Mapping[str, str]) -> None:
-        """Turn a new VM into this node: set its name, start its services, replace the box's key."""
+        """Turn a freshly booted, generic VM into this node.
+
+        This sets the host name, starts the services of the node's role, and replaces the box's ssh
+        key with the cluster's key.
+        """
         settings = "".join(f"{key}={shlex.quote(value)}\n" for key, value in environment.items())
         public_key = (self._directory / "id_ed25519.pub").read_text()
         self.write(
@@ -229,6 +251,7 @@ class VagrantNode(NamedNode):
         self.run(["kubedrill-become", self.name, self.role], timeout=300, show=False)
 
     def _pasteable(self, argv: Sequence[str]) -> str:
+        """Return a `vagrant ssh` line with which the user can repeat a failed command."""
         return pasteable(["vagrant", "ssh", self.name, "-c", shlex.join(argv)], cwd=self._directory)
 
     def _environment(self) -> Mapping[str, str]:
@@ -241,7 +264,7 @@ class VagrantNode(NamedNode):
 
     def _copy_in(self, source: Path, script: str) -> None:
         command = ["sh", "-c", script]
-        with self._explaining_silence():
+        with self._translating_ssh_failures():
             result = self._ssh.copy_in(source, command, timeout=900)
         if result.status != 0:
             raise CommandFailed(self._pasteable(command), result.status, result.stderr, self.name)
@@ -255,7 +278,7 @@ class VagrantNode(NamedNode):
             try:
                 return self._ssh.command(["true"], timeout=60).status == 0
             except Unreachable:
-                self._console.require_booting()
+                self._console.require_booting()  # raises if the console shows a failed boot
                 raise
 
         try:
@@ -281,7 +304,7 @@ class VagrantNode(NamedNode):
             raise self._build_state_error(current_state)
 
     @contextlib.contextmanager
-    def _explaining_silence(self) -> Iterator[None]:
+    def _translating_ssh_failures(self) -> Iterator[None]:
         """Turn a failure of ssh into an error that says whether the node is running."""
         try:
             yield

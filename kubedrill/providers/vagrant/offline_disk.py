@@ -1,4 +1,9 @@
-"""Read files from the disk of a VM that is not running."""
+"""Read files from the disk of a VM that is not running.
+
+kubedrill needs logs and marker files even from a node that is stopped or has crashed. Nothing is
+mounted: qemu-img extracts the ext4 partition into a raw file, e2fsck replays its journal, and
+debugfs copies files out of it.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,8 @@ from kubedrill.host import prerequisites
 from kubedrill.providers.files import read_pieces
 from kubedrill.system import shell
 
-# Bytes before the only partition of a box (images/nodes/vagrant_box.py).
+# Byte offset of the only partition on the disk of kubedrill's Vagrant box (see
+# images/nodes/vagrant_box.py).
 OFFSET = 2048 * 512
 # What debugfs(8) prints if a file is missing.
 _NO_FILE = "File not found by ext2_lookup"
@@ -26,9 +32,12 @@ class Offline:
     Args:
         disk: the file of the disk. Its suffix names the format; without a known suffix, the format
             is qcow2.
-        folder: gets a copy of the file system, which is renewed only if the disk is newer.
-        download: copies the disk to a file, if this user cannot open it. libvirt keeps disks for
-            root alone.
+        folder: the directory in which the extracted file system is cached. The cache is renewed
+            if the disk is newer.
+        name: the name of the VM.
+        run: function that runs a command on this machine.
+        download: function that copies the disk to a given path. It is used if this user cannot
+            open the disk, as with libvirt, whose disks only root can read.
     """
 
     def __init__(
@@ -44,6 +53,7 @@ class Offline:
         self._copy = folder / f"{name}.offline"
         self._name = name
         self._download = download
+        # debugfs and e2fsck are in /sbin, which an ordinary user's PATH may lack.
         self._run = partial(run, env=prerequisites.with_system_path())
 
     def tree(self, path: str) -> bytes:
@@ -53,7 +63,7 @@ class Offline:
     def stream_tree(self, path: str) -> Iterator[bytes]:
         """Yield the tar of `tree` in pieces."""
         name = PurePosixPath(path).name
-        # Beside the copy of the disk, because /tmp may be in memory.
+        # Work next to the cached file system, because /tmp may be a small tmpfs.
         with tempfile.TemporaryDirectory(prefix=".tree-", dir=self._copy.parent) as directory:
             self._dump(path, Path(directory))
             archive = Path(directory, f"{name}.tar")
@@ -62,7 +72,7 @@ class Offline:
             yield from read_pieces(archive)
 
     def journal(self, options: list[str]) -> str:
-        """Return the journal of the VM's services, as journalctl of this machine reads it."""
+        """Return the VM's systemd journal, read by this machine's journalctl with `options`."""
         with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
             self._dump("/var/log/journal", Path(directory))
             command = ["journalctl", f"--directory={directory}/journal", *options]
@@ -80,6 +90,7 @@ class Offline:
             raise NotFound(f"{self._name} has no {path}")
         command = ["debugfs", "-R", f'rdump "{path}" "{directory}"', str(source)]
         result = self._run(command, check=False, timeout=300)
+        # debugfs exits with status 0 even on errors, so check whether the copy exists.
         if not (directory / PurePosixPath(path).name).exists():
             if _NO_FILE in result.stderr:
                 raise NotFound(f"{self._name} has no {path}")
@@ -98,6 +109,7 @@ class Offline:
             if self._download and not os.access(disk, os.R_OK):
                 disk = Path(directory, "disk")
                 self._download(disk)
+            # Options of qemu-img that present the partition inside the disk as a raw image.
             partition = (
                 f"driver=raw,offset={OFFSET},file.driver={disk_format},"
                 f"file.file.driver=file,file.file.filename={disk}"

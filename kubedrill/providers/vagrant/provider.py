@@ -1,4 +1,13 @@
-"""Create and remove nodes that are VMs."""
+"""Implement the `Provider` protocol (providers/base.py) with VMs as nodes.
+
+With `--provider vagrant`, `up` has Vagrant create one VM per node from a box that kubedrill builds.
+Each cluster has its own directory, which holds the Vagrantfile, the ssh keys, the checkpoints
+(saved copies of all disks) and a JSON file that describes the cluster. The module `state` reads and
+writes that file, including the cluster's "metadata": key-value strings with its settings and state.
+
+The "driver" says what runs the VMs: libvirt with KVM, libvirt with QEMU's software emulation, or
+VirtualBox. A VM's name in the hypervisor is its `domain`.
+"""
 
 from __future__ import annotations
 
@@ -34,14 +43,22 @@ from kubedrill.system.wait import until
 # Metadata key of the cluster's driver, and its possible values.
 DRIVER = "vm-driver"
 DRIVERS = ("auto", "kvm", "emulation", "virtualbox")
-# Seconds that the import of a box into libvirt's pool may take. The import took 10 s when measured.
+# Timeout for importing a box into libvirt's storage pool. The import took 10 s when measured.
 _IMPORT_SECONDS = 1800
-# Seconds between two looks at the console of a booting VM.
-_CONSOLE_EVERY = 2
+# Seconds between checks of a booting VM's console for signs of a failed boot.
+_CONSOLE_POLL_SECONDS = 2
 
 
 class VagrantProvider:
-    """Provider of clusters of VMs."""
+    """Provider of clusters of VMs.
+
+    Args:
+        observer: callback that logs each command in a node for --show-commands.
+        home: the directory that holds the directories of all clusters.
+        virsh: the client of libvirt.
+        vbox: the client of VirtualBox.
+        kvm: function that tests whether KVM works.
+    """
 
     def __init__(
         self,
@@ -71,14 +88,14 @@ class VagrantProvider:
         return {DRIVER: vm_drivers.choose(spec.vm.driver)}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the disks with image stores that a cluster's VMs have."""
+        """Return the read-only disks with container images that the VMs use, by version."""
         stores: dict[str, str] = {}
         for vm in state.load(self._home / cluster).vms:
             stores.update(vm.stores)
         return stores
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all clusters of which any part exists."""
+        """Return the names of all clusters that have a state file."""
         return sorted(file.parent.name for file in self._home.glob(f"*/{FILE}"))
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
@@ -96,13 +113,13 @@ class VagrantProvider:
                 )
         driver = self._choose_driver(network.metadata.get(DRIVER, "auto"))
         vm_cluster = VmCluster(cluster, network.subnet, driver, network.metadata)
-        shutil.rmtree(directory, ignore_errors=True)  # the remains of a killed run
+        shutil.rmtree(directory, ignore_errors=True)  # whatever a killed run has left
         directory.mkdir(parents=True, mode=0o700)
         try:
             shutil.copy(paths.repository() / "Vagrantfile", directory / "Vagrantfile")
             _create_ssh_key(directory / "id_ed25519", comment=f"kubedrill {cluster}")
-            # The state is saved before the network is created, because `remove_cluster` finds the
-            # network by it.
+            # Save the state before creating the network, so that `remove_cluster` can find the
+            # network if this process is killed.
             state.save(directory, vm_cluster)
             self._hypervisor(vm_cluster).create_network(network_xml(vm_cluster), vm_cluster.network)
         except BaseException:
@@ -138,7 +155,7 @@ class VagrantProvider:
         return contextlib.nullcontext()
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
-        """Create a VM, start it, and turn it into the node."""
+        """Create and boot a VM, then give it the node's name, role and environment."""
         directory = self._home / cluster
         vm = _describe_vm(spec)
         try:
@@ -206,8 +223,10 @@ class VagrantProvider:
         current = state.load(directory)
         saved = files.cluster()
         hypervisor = self._hypervisor(current)
+        # Mark the cluster as being restored, so that other commands notice an interruption.
         self.change(cluster, {**current.metadata, RESTORING: checkpoint})
 
+        # Keep the VMs that match the checkpoint, and only swap their disks. Recreate the others.
         reusable = [vm for vm in current.vms if vm in saved.vms and hypervisor.exists(vm.domain)]
         for vm in current.vms:
             node = VagrantNode(directory, vm, hypervisor, self._observer)
@@ -222,6 +241,7 @@ class VagrantProvider:
                 hypervisor.start_network(current.network)
                 self._boot(directory, vm, (directory / f"{vm.box}.box").resolve())
             files.restore_disk(vm, hypervisor)
+        # The checkpoint's metadata lack RESTORING, so this marks the restore as finished.
         self.change(cluster, saved.metadata)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
@@ -232,12 +252,12 @@ class VagrantProvider:
         """Remove a checkpoint, or what is left of an incomplete one.
 
         Raises:
-            KubedrillError: an interrupted restore needs the checkpoint, which then has the only
-                copy of the cluster.
+            KubedrillError: a restore from this checkpoint was interrupted. The checkpoint is then
+                the only complete copy of the cluster.
         """
         network = self.network(cluster)
         if network and network.metadata.get(RESTORING) == checkpoint:
-            require_no_unfinished_restore(cluster, checkpoint)
+            require_no_unfinished_restore(cluster, checkpoint)  # always raises here
         return checkpoints.CheckpointFiles(self._home / cluster, checkpoint).remove()
 
     def _hypervisor(self, cluster: VmCluster) -> Hypervisor:
@@ -266,10 +286,11 @@ class VagrantProvider:
     def _boot(self, directory: Path, vm: Vm, box: Path) -> None:
         """Let Vagrant create and start the VM.
 
-        The first VM of a box imports the box's disk into libvirt's pool. Until this VM exists, no
-        other VM of the same box is created.
+        The first VM of a box imports the box's disk into libvirt's storage pool. A lock holds back
+        other VMs of the same box until that import is done. `vagrant up` runs in a thread, so that
+        this thread can watch the serial console for a failed boot.
         """
-        _provide_box(directory, box)
+        _link_box(directory, box)
         vm_cluster = state.load(directory)
         machines = Machines(directory, vm_cluster.vagrants_provider)
         hypervisor = self._hypervisor(vm_cluster)
@@ -278,8 +299,8 @@ class VagrantProvider:
         is_virtualbox = vm_cluster.driver == "virtualbox"
         with contextlib.ExitStack() as stack:
             if is_virtualbox:
-                # Vagrant itself creates such VMs one at a time. If they were created together, each
-                # would get a host-only network of its own.
+                # Create VirtualBox VMs one at a time, as Vagrant itself does. If they were created
+                # in parallel, each would get its own host-only network.
                 stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
             pool = stack.enter_context(ThreadPoolExecutor(max_workers=1))
             if is_virtualbox or hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
@@ -291,7 +312,8 @@ class VagrantProvider:
             try:
                 _await_boot(vagrant_up, console)
             except BootStopped:
-                hypervisor.remove(vm.domain)  # Vagrant would wait for it for ten minutes
+                # Remove the VM, or Vagrant would keep waiting for it for ten minutes.
+                hypervisor.remove(vm.domain)
                 raise
 
     def _measure_speed_once(self, directory: Path, node: Node) -> None:
@@ -305,7 +327,7 @@ def driver_of(spec: ClusterSpec, network: NetworkSpec | None) -> str:
     """Return the driver that an existing cluster has, or that a new one gets. 'auto' means libvirt.
 
     Args:
-        network: that of the cluster; None if the cluster is new.
+        network: the cluster's network; None if the cluster does not exist yet.
     """
     if network is None:
         return vm_drivers.choose(spec.vm.driver)
@@ -316,7 +338,7 @@ def _create_ssh_key(file: Path, comment: str) -> None:
     shell.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", str(file)])
 
 
-def _provide_box(directory: Path, box: Path) -> None:
+def _link_box(directory: Path, box: Path) -> None:
     """Put a link to a box, and a copy of the box's ssh key, into a cluster's directory."""
     key = directory / "box.key"
     shutil.copy(box.with_suffix(".key"), key)
@@ -328,7 +350,7 @@ def _provide_box(directory: Path, box: Path) -> None:
 
 
 def _await_import(vagrant_up: Future[None], hypervisor: Hypervisor, vm: Vm) -> None:
-    """Wait until a VM exists, and so its box is imported, or until Vagrant has ended."""
+    """Wait until a VM exists, which means that its box is imported, or until Vagrant exits."""
     until(
         lambda: vagrant_up.done() or hypervisor.exists(vm.domain),
         lambda is_over: (is_over, "not created yet"),
@@ -340,8 +362,8 @@ def _await_import(vagrant_up: Future[None], hypervisor: Hypervisor, vm: Vm) -> N
 
 
 def _await_boot(vagrant_up: Future[None], console: SerialConsole) -> None:
-    """Wait until Vagrant has started a VM. Every error has the last lines of the VM's console."""
-    while not wait([vagrant_up], timeout=_CONSOLE_EVERY).done:
+    """Wait until Vagrant has started a VM. Errors include the last lines of the VM's console."""
+    while not wait([vagrant_up], timeout=_CONSOLE_POLL_SECONDS).done:
         console.require_booting()
     try:
         vagrant_up.result()

@@ -1,4 +1,8 @@
-"""Read the serial console of a VM, and tell from it whether the boot has stopped."""
+"""Read the serial console of a VM, and detect from it a boot that has failed.
+
+A VM that cannot boot sits at a prompt forever. Watching its console lets kubedrill report that
+immediately, instead of waiting for ssh to time out.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +13,9 @@ from pathlib import Path
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 
+# Number of console lines that an error shows.
 _EVIDENCE_LINES = 12
-# What each stage prints when it gives up, and then waits for a person.
+# Text that shows a failed boot, and the stage of the boot in which that text appears.
 _DEAD_ENDS = (
     ("No bootable device", "its firmware"),
     ("grub>", "its boot loader"),
@@ -19,7 +24,7 @@ _DEAD_ENDS = (
     ("end Kernel panic", "a kernel panic"),
     ("in emergency mode", "systemd's emergency mode"),
 )
-# The firmware and the boot loader move the cursor and set colours.
+# Terminal escape sequences, which the firmware and the boot loader print.
 _ESCAPES = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-z]|c)")
 
 
@@ -36,9 +41,9 @@ class SerialConsole:
         self._hypervisor = hypervisor
 
     def read(self) -> str:
-        """Return the whole text.
+        """Return the console's whole output.
 
-        libvirt creates the file for root alone, and reads it for others.
+        libvirt makes the file readable only by root. Other users get a copy through the hypervisor.
         """
         try:
             return self._file.read_text(errors="replace")
@@ -51,7 +56,7 @@ class SerialConsole:
                 return copy.read_text(errors="replace")
 
     def clear(self) -> None:
-        """Remove the text of a stopped VM. Some versions of vagrant-libvirt would append to it."""
+        """Delete a stopped VM's console log. Some versions of vagrant-libvirt append to it."""
         self._file.unlink(missing_ok=True)
 
     def last_lines(self) -> list[str]:

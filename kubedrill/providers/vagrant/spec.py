@@ -1,6 +1,8 @@
-"""Write the settings that the Vagrantfile reads, and libvirt's description of a network.
+"""Describe a cluster of VMs, and generate its Vagrant settings and its libvirt network.
 
-Pure functions.
+kubedrill's Vagrantfile is generic: it reads everything about the VMs from the file cluster.json,
+which `to_json` generates. The same file stores the cluster's description under the key "kept", from
+which `from_json` reads it back. The functions here do no I/O.
 """
 
 from __future__ import annotations
@@ -17,26 +19,28 @@ from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Role
 
 FILE = "cluster.json"
+# Prefix of the names of VMs and networks in the hypervisor.
 PREFIX = "kubedrill-"
 Driver = Literal["kvm", "qemu", "virtualbox"]
-# Seconds. An emulated VM boots in one to two minutes. Several VMs at once on a busy machine take
-# longer.
+# Seconds. An emulated VM boots in one to two minutes, or longer if several VMs boot together on a
+# busy machine.
 BOOT_TIMEOUT = 600
-# Size in MiB of the emulator's buffer for translated code (1024 by default, 2048 at most). If the
-# running code does not fit, the emulator discards the whole buffer and translates everything again.
-# With 256 MiB, the buffer of a control plane was full 21 times in ten minutes of bring-up; with
-# 1024 MiB, twice in 15 minutes. Only the filled part of the buffer uses memory.
+# Size in MiB of QEMU's cache of translated code (1024 by default, 2048 at most), by role. If the
+# cache fills up, QEMU discards it and translates everything again. With 256 MiB, a control plane's
+# cache filled up 21 times in ten minutes of cluster creation; with 1024 MiB, twice in 15 minutes.
+# Only the filled part of the cache uses memory.
 _BUFFER_SIZES: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-balancer": 64}
-# An emulated processor is faster without these features.
-# erms: Linux and Go use it to copy and clear byte by byte, and each byte is a pass of the emulator
-# (a pipe took 6 times longer, fresh memory in huge pages 5 times).
-# la57: page tables have five levels instead of four.
-# smap, smep, pku, pks: checks at each way into the kernel and out of it.
-# mpx: more registers to save.
-# monitor: an idle processor that waits with it does not sleep.
+# CPU features that are disabled under emulation, because they make it slower:
+# - erms: Linux and Go then copy and clear memory byte by byte, and QEMU emulates each byte
+#   separately (a pipe took 6 times longer, fresh memory in huge pages 5 times).
+# - la57: page tables have five levels instead of four.
+# - smap, smep, pku, pks: extra checks at each entry into the kernel and each exit.
+# - mpx: more registers to save.
+# - monitor: an idle CPU that waits with this instruction does not sleep.
 _COSTLY_FEATURES = ("erms", "la57", "smap", "smep", "pku", "pks", "mpx", "monitor")
-# Vagrant's plug-in has no setting for the emulator's buffer. But it writes each feature unchanged
-# between '<' and '/>', so a feature can contain other elements.
+# vagrant-libvirt has no setting for the size of QEMU's cache, so this string injects the XML. The
+# plugin writes each "feature" unescaped between '<' and '/>', which yields a <tcg> element followed
+# by the usual <pae/>.
 _BUFFER_FEATURE = "tcg><tb-cache unit='MiB'>{}</tb-cache></tcg><pae"
 
 
@@ -45,7 +49,9 @@ class Vm:
     """Description of a VM.
 
     Args:
-        memory: MiB.
+        box: the name of the Vagrant box.
+        memory: in MiB.
+        stores: paths of read-only disks with preloaded container images, by Kubernetes version.
     """
 
     name: str
@@ -68,6 +74,7 @@ class VmCluster:
 
     Args:
         driver: kvm, qemu for software emulation, or virtualbox.
+        metadata: key-value strings with the cluster's settings and state.
     """
 
     name: str
@@ -96,7 +103,7 @@ class VmCluster:
 
 
 def to_json(cluster: VmCluster, folder: Path) -> str:
-    """Return the file that the Vagrantfile reads: the cluster, and the settings of each VM."""
+    """Return the text of cluster.json for a cluster whose Vagrant directory is `folder`."""
     content = {
         "kept": asdict(cluster),
         "user": "root",
@@ -175,11 +182,11 @@ def _machine_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, 
 
 
 def _virtualbox_settings(vm: Vm, directory: Path) -> dict[str, Any]:
-    """Return the settings of a VM for VirtualBox. This project's CI never tries them.
+    """Return the settings of a VM for VirtualBox. This project's CI does not test them.
 
-    The first network is always Vagrant's own. The second one is the cluster's. Both are virtio,
-    whose driver is in the initramfs: the second card must exist before the box gives it its
-    address.
+    The VM's first network interface is always Vagrant's NAT, and the second is in the cluster's
+    network. Both use virtio, whose driver is in the initramfs, because the second interface must
+    exist before the box assigns its address.
     """
     # Arguments of VBoxManage. The Vagrantfile replaces "ID" by the VM's ID.
     console = str(directory / f"{vm.name}.console")
@@ -188,8 +195,8 @@ def _virtualbox_settings(vm: Vm, directory: Path) -> dict[str, Any]:
     for port, path in enumerate(vm.stores.values(), start=1):
         image = str(Path(path).with_suffix(".vdi"))
         drive = ["--storagectl", "SATA Controller", "--device", "0", "--type", "hdd"]
-        # Not the type multiattach: VirtualBox refuses to attach such a disk again after its first
-        # VM is removed.
+        # Use the type "immutable", not "multiattach": VirtualBox refuses to attach a multiattach
+        # disk again after its first VM was removed.
         medium = ["--medium", image, "--mtype", "immutable"]
         commands.append(["storageattach", "ID", *drive, "--port", str(port), *medium])
     return {
@@ -224,8 +231,8 @@ def _libvirt_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, 
         "features": ["acpi", "apic", pae_feature],
         "graphics_type": "none",
         "video_type": "none",
-        # Data that the VM has synced is on the disk of this machine, so that `kill` acts like a
-        # real power cut.
+        # With this cache mode, data that the VM has synced reaches this machine's disk, so killing
+        # the VM acts like a real power cut.
         "disk_driver_opts": {"cache": "writeback"},
         "suspend_mode": "pause",
         # The VM has only the cluster's own network. Vagrant connects through it too.
@@ -236,12 +243,11 @@ def _libvirt_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, 
     }
     qemu_arguments = []
     if is_emulated:
-        # The plug-in accepts no processor features without a processor model. An additional option
-        # works, because QEMU uses the last one of several.
+        # vagrant-libvirt accepts CPU features only together with a CPU model, so pass a second -cpu
+        # option instead. QEMU uses the last one.
         disabled = [f"-{feature}" for feature in _COSTLY_FEATURES]
         qemu_arguments += ["-cpu", ",".join(["max", *disabled])]
-    # With this, the firmware writes to the serial console, as does a boot loader that knows only a
-    # screen.
+    # Redirect the screen output of the firmware and the boot loader to the serial console.
     qemu_arguments += ["-machine", "graphics=off"]
     disks = [
         {

@@ -1,6 +1,8 @@
-"""Run commands in a VM over one ssh connection that stays open.
+"""Run commands in a VM over one persistent ssh connection.
 
-Opening a connection takes seconds under emulation.
+Opening a connection takes seconds under emulation. So the first command starts an OpenSSH master
+process (ControlMaster), and all later commands, even those of other kubedrill processes, reuse its
+connection.
 """
 
 from __future__ import annotations
@@ -21,8 +23,9 @@ from kubedrill.system.shell import Result
 
 # Exit status of ssh itself when it failed (ssh(1), 'EXIT STATUS').
 _SSH_FAILED = 255
-# ssh notices after a minute that a VM is dead. A VM that is only slow does not count as dead.
+# Declare a VM dead after a minute of silence, which is long enough for a VM that is only slow.
 _KEEP_ALIVE = {"ServerAliveInterval": "10", "ServerAliveCountMax": "6"}
+# Timeout of a request to the master process.
 _CHECK_SECONDS = 10
 
 
@@ -35,7 +38,10 @@ class Ssh:
     """Connection to one VM.
 
     Args:
-        known: the file that remembers the VM's own key.
+        keys: private keys to try. Missing files are skipped.
+        known: the known_hosts file for this VM.
+        connect_timeout: in seconds.
+        run: runs a local command; replaced in tests, as is `pipe`.
     """
 
     address: str
@@ -63,6 +69,7 @@ class Ssh:
         self._connect()
         ssh = [*self._ssh(), "-T", self._destination, _remote_command(argv, environment)]
         result = self.run(ssh, stdin=stdin, check=False, timeout=timeout)
+        # The remote command may also exit with 255, so check whether the connection is gone.
         if result.status == _SSH_FAILED and not self._is_connected():
             raise Unreachable(
                 f"the connection to {self.address} broke", evidence=result.stderr.splitlines()[-5:]
@@ -93,7 +100,7 @@ class Ssh:
         return [*self._ssh(), terminal_flag, self._destination, _remote_command(argv, environment)]
 
     def forget(self) -> None:
-        """Close the connection, because the VM shuts down or is replaced."""
+        """Close the persistent connection. Call this when the VM shuts down or is replaced."""
         with self._lock, contextlib.suppress(CommandFailed):
             self._control("exit")
             self._socket.unlink(missing_ok=True)
@@ -104,8 +111,9 @@ class Ssh:
 
     @property
     def _socket(self) -> Path:
-        # The socket is not in the state directory, because the path of a socket has 108 characters
-        # at most.
+        """Path of the master's control socket, which is unique to the VM."""
+        # Use the runtime directory, not kubedrill's state directory, because a socket's path is
+        # limited to 108 characters.
         runtime_directory = os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir()
         directory = Path(runtime_directory, f"kubedrill-{os.getuid()}")
         directory.mkdir(mode=0o700, exist_ok=True)
@@ -132,7 +140,7 @@ class Ssh:
         return ["ssh", "-F", "none", *options, *identities]
 
     def _control(self, request: str) -> Result:
-        """Send a request to the process that holds the connection."""
+        """Send a control command, such as 'check' or 'exit', to the master process."""
         ssh = [*self._ssh(), "-O", request, self._destination]
         return self.run(ssh, check=False, timeout=_CHECK_SECONDS)
 
@@ -170,6 +178,6 @@ class Ssh:
 
 
 def _remote_command(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:
-    """Return a line from which the VM's shell gets exactly these arguments again."""
+    """Return a command line for the VM's shell, quoted so that `argv` arrives unchanged."""
     settings = "".join(f"{key}={shlex.quote(value)} " for key, value in (environment or {}).items())
     return f"{settings}exec {shlex.join(argv)}"

@@ -1,4 +1,9 @@
-"""Read and change the file that describes a cluster of VMs."""
+"""Read and update cluster.json, the file that describes a cluster of VMs.
+
+Each cluster has a Vagrant directory (the `folder` arguments) that is named after it. The file in
+that directory holds a `VmCluster`: the subnet, the VMs, and the metadata (key-value strings with
+the cluster's settings and state). The Vagrantfile reads the same file. Writes are atomic.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,7 @@ def save(folder: Path, cluster: VmCluster) -> None:
 
 
 class StoredCluster:
-    """Stored description of a cluster, while it is being changed."""
+    """Mutable holder of a cluster's description, which `changing` yields and then saves."""
 
     def __init__(self, cluster: VmCluster) -> None:
         self.cluster = cluster
@@ -61,7 +66,7 @@ class StoredCluster:
 
 @contextlib.contextmanager
 def changing(folder: Path) -> Iterator[StoredCluster]:
-    """Change the stored description of a cluster in one step, while no other process changes it."""
+    """Lock the file, yield its content for editing, and save it unless the block raises."""
     load(folder)  # raises if the cluster is missing, before a lock file is created
     with file_lock(folder / f"{FILE}.lock"):
         stored = StoredCluster(load(folder))
@@ -69,5 +74,5 @@ def changing(folder: Path) -> Iterator[StoredCluster]:
         save(folder, stored.cluster)
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Kept = StoredCluster

@@ -1,4 +1,8 @@
-"""Call Vagrant. The only module that imports vagrant (python-vagrant)."""
+"""Run `vagrant up` and `vagrant destroy` for single VMs, through python-vagrant.
+
+This is the only module that imports that library. Vagrant only creates and removes the VMs that
+serve as nodes; everything else goes directly to the hypervisor or over ssh.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,9 @@ class Machines:
     """VMs of a directory with a Vagrantfile.
 
     Args:
-        folder: Vagrant's output goes to vagrant-NAME.log in this directory.
+        folder: the directory with the Vagrantfile. Vagrant's output for the VM NAME goes to
+            vagrant-NAME.log in this directory.
+        provider: Vagrant's provider, 'libvirt' or 'virtualbox'.
     """
 
     def __init__(self, folder: Path, provider: str) -> None:
@@ -46,11 +52,11 @@ class Machines:
 
         log = self._directory / f"vagrant-{name}.log"
         open_log = partial(log.open, "ab")
-        # Vagrant reads the output of VBoxManage and other programs.
+        # Use the C locale, because Vagrant parses the output of VBoxManage and other programs.
         env = locales.untranslated(os.environ)
         env |= {"VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1"}
-        # With VAGRANT_NO_PARALLEL, Vagrant prints in order. Nothing gets slower, because each call
-        # names a single VM.
+        # VAGRANT_NO_PARALLEL keeps Vagrant's output in sequence. It costs no time, because each
+        # call names a single VM.
         env["VAGRANT_NO_PARALLEL"] = "1"
         try:
             yield vagrant.Vagrant(

@@ -1,4 +1,9 @@
-"""Control VMs through virsh."""
+"""Implement the `Hypervisor` protocol (hypervisor.py) for libvirt, by running virsh.
+
+Vagrant creates the VMs that serve as nodes. kubedrill then uses this class to power them on and
+off, copy their disks, and manage their network. A `domain` is the name of a VM. A VM's "own disk"
+is its writable root disk, a qcow2 overlay on the Vagrant box, in the storage pool `POOL`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.system import shell
 from kubedrill.system.locks import file_lock
 
-_SECONDS = 60
+_TIMEOUT_SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.
 _COPY_SECONDS = 1800
 # What `virsh domstate` prints. A VM that hangs after a kernel panic is "running".
@@ -31,7 +36,7 @@ _STATES: dict[str, State] = {
 }
 
 
-def _pool_of(directory: Path) -> str:
+def _temporary_pool_name(directory: Path) -> str:
     return f"kubedrill-{hashlib.sha256(bytes(directory)).hexdigest()[:10]}"
 
 
@@ -71,11 +76,11 @@ class Virsh:
         )
 
     def copy_file(self, file: Path, copy: Path) -> None:
-        """Copy a file of a cluster's directory.
+        """Copy a file that only libvirt may read, such as a VM's console log.
 
-        libvirt serves only volumes, so the directory is a pool meanwhile.
+        libvirt can only download volumes, so the file's directory temporarily becomes a pool.
         """
-        pool = _pool_of(file.parent)
+        pool = _temporary_pool_name(file.parent)
         with file_lock(file.parent / "pool.lock"):
             self.release_directory(file.parent)
             try:
@@ -86,7 +91,7 @@ class Virsh:
 
     def release_directory(self, directory: Path) -> None:
         """Remove the pool of `copy_file`, which a killed process may have left. Its files stay."""
-        self._virsh("pool-destroy", _pool_of(directory), check=False)
+        self._virsh("pool-destroy", _temporary_pool_name(directory), check=False)
 
     def restore_disk(self, domain: str, copy: Path) -> None:
         """Overwrite the own disk of a stopped VM.
@@ -150,7 +155,7 @@ class Virsh:
         self._virsh("pool-refresh", POOL)
 
     def _virsh(
-        self, *arguments: str, check: bool = True, timeout: float = _SECONDS
+        self, *arguments: str, check: bool = True, timeout: float = _TIMEOUT_SECONDS
     ) -> shell.Result:
         argv = ["virsh", "--connect", URI, "--quiet", *arguments]
         result = self._run(argv, check=False, timeout=timeout)

@@ -1,4 +1,11 @@
-"""Control VMs through VBoxManage. Written from its manual, never run by this project's CI."""
+"""Implement the `Hypervisor` protocol (hypervisor.py) for VirtualBox, by running VBoxManage.
+
+Vagrant creates the VMs that serve as nodes. kubedrill then uses this module to power them on and
+off, and to copy their disks. The terms are libvirt's: a `domain` is the name of a VM, and 'destroy'
+means "power off". A VM's "own disk" is its writable root disk.
+
+This code follows VirtualBox's manual. This project's CI never runs it.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +22,15 @@ from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.system import shell
 
-# Since 6.1.28, host-only networks must lie in the ranges of this file, or without it in the default
-# range. https://www.virtualbox.org/manual/ch06.html#network_hostonly
+# Since VirtualBox 6.1.28, host-only networks must lie in the ranges that this file lists, or in the
+# default range if the file is missing. https://www.virtualbox.org/manual/ch06.html#network_hostonly
 RANGES = Path("/etc/vbox/networks.conf")
 _DEFAULT_RANGE = IPv4Network("192.168.56.0/21")
-_SECONDS = 60
+_TIMEOUT_SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.
 _COPY_SECONDS = 1800
-# The message may be translated, but the name of the failed call appears in every language.
+# Signs of a missing VM in an error. The message may be translated, but the name of the failed call
+# appears in every language.
 _NO_SUCH_VM = ("Could not find a registered machine", '"FindMachine(')
 _STATES: dict[str, State] = {
     "running": "running",
@@ -54,6 +62,7 @@ def allowed_ranges() -> list[IPv4Network]:
         ) from error
     ranges = []
     for line in lines:
+        # Ranges are on lines such as "* 10.0.0.0/8 192.168.0.0/16".
         if not line.startswith("*"):
             continue
         for word in line.removeprefix("*").split():
@@ -90,13 +99,13 @@ class VBox:
     def save_disk(self, domain: str, copy: Path) -> None:
         """Copy the own disk of a stopped VM.
 
-        VirtualBox forgets the copy, so that it can be deleted like any file.
+        The copy is unregistered from VirtualBox, so that it can be deleted like any other file.
         """
         self._clone_disk(self.disk(domain), copy)
         self._vboxmanage("closemedium", "disk", str(copy))
 
     def copy_file(self, file: Path, copy: Path) -> None:
-        """Copy a file of a VM. VirtualBox runs as the user, and can read no more than the user."""
+        """Copy a file directly: VirtualBox runs as this user, so it has no further permissions."""
         try:
             shutil.copyfile(file, copy)
         except OSError as error:
@@ -160,7 +169,7 @@ class VBox:
             raise NotFound(f"{domain} has no '{name}'")
         return match.group(1)
 
-    def _vboxmanage(self, *arguments: str, timeout: float = _SECONDS) -> shell.Result:
+    def _vboxmanage(self, *arguments: str, timeout: float = _TIMEOUT_SECONDS) -> shell.Result:
         result = self._run(["VBoxManage", "--nologo", *arguments], check=False, timeout=timeout)
         if result.status != 0:
             messages = result.stderr.strip().splitlines()

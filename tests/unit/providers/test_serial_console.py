@@ -41,7 +41,7 @@ def console_of(world: World) -> Path:
 def test_a_first_boot_that_stops_does_not_wait_for_vagrant(
     world: World, monkeypatch: pytest.MonkeyPatch, stage: str
 ) -> None:
-    monkeypatch.setattr(vagrant, "_CONSOLE_EVERY", 0.01)
+    monkeypatch.setattr(vagrant, "_CONSOLE_POLL_SECONDS", 0.01)
     removed = threading.Event()
     monkeypatch.setattr(vm_world.FakeVirsh, "remove", lambda *_: removed.set())
 

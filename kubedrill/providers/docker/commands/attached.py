@@ -1,5 +1,9 @@
 """Run a command in a container on this process's standard streams, as `docker exec` does.
 
+It serves interactive commands, such as a shell in a node. `run` is the entry point: it creates an
+exec instance, takes over the HTTP connection as a raw socket, and lets `Relay` copy data in both
+directions.
+
 This module uses Docker's API, so the `docker` command need not be installed.
 """
 
@@ -31,19 +35,20 @@ from kubedrill.system.shell import may_read
 from kubedrill.system.wait import until
 
 _READ_SIZE = 1 << 16
-_TIMEOUT = 60.0
-# Seconds between the end of a command's output and its exit status in Docker.
+_START_TIMEOUT_SECONDS = 60.0
+# Seconds to wait for Docker to report the exit status after a command's output has ended.
 _STATUS_SECONDS = 10
 # Seconds that a command has to end after SIGTERM, or after the terminal was closed.
 _GRACE_SECONDS = 10.0
-# Docker has no call that sends a signal to a command. This variable marks the processes of one
-# command.
-_MARK = "KUBEDRILL_COMMAND"
-# Script that sends the signal $2 to all processes with the variable $1.
+# Docker's API cannot send a signal to an exec'd command. So each command gets this environment
+# variable with a unique value, by which `_SEND_SIGNAL` finds the command's processes.
+_MARKER_VARIABLE = "KUBEDRILL_COMMAND"
+# Script that sends the signal $2 to all processes whose environment contains $1 (NAME=VALUE).
 _SEND_SIGNAL = """
 grep --files-with-matches --null-data --no-messages --line-regexp "$1" /proc/[0-9]*/environ |
     cut --delimiter=/ --fields=3 | xargs --no-run-if-empty kill -s "$2"
 """
+# Script that sets the terminal to $1 rows and $2 columns, then runs the remaining arguments.
 _SET_SIZE_AND_RUN = 'stty rows "$1" cols "$2" 2>/dev/null; shift 2; exec "$@"'
 # Docker detaches at a sequence of keys, Ctrl-P Ctrl-Q by default, and holds the first key back
 # until the next one is typed. So we choose a sequence that hardly anybody types.
@@ -58,10 +63,11 @@ class Relay:
     """Copies this process's standard streams to and from a command.
 
     Args:
-        source: file descriptor of the command's input; None for no input.
+        stream: the raw connection to the command.
+        source: file descriptor from which the command's input is read; None for no input.
         sinks: file descriptors for the command's STDOUT and STDERR; None to discard a stream.
-        framed: whether the output comes in Docker's frames. On a terminal it does not, and all is
-            STDOUT.
+        framed: whether Docker multiplexes stdout and stderr in frames. It does not if the command
+            has a terminal; all output then counts as STDOUT.
     """
 
     def __init__(
@@ -78,17 +84,17 @@ class Relay:
         self._framed = framed
         self._unsent = b""
         self._unparsed = b""
-        self._ends_by = float("inf")
+        self._deadline = float("inf")
 
     def end_within(self, seconds: float) -> None:
-        """Let `run` end in a while, even if the command goes on."""
-        self._ends_by = min(self._ends_by, time.monotonic() + seconds)
+        """Make `run` return within `seconds`, even if the command is still running."""
+        self._deadline = min(self._deadline, time.monotonic() + seconds)
 
     def run(self) -> bool:
         """Copy until the command's output ends.
 
         Returns:
-            Whether the output ended. If not, `end_within` has set an end.
+            True if the output ended; False if the deadline of `end_within` passed first.
 
         Raises:
             OutputLost: the output cannot be written.
@@ -96,23 +102,25 @@ class Relay:
         self._stream.setblocking(False)
         if self._source is None:
             self._end_input()
-        while time.monotonic() < self._ends_by:
+        while time.monotonic() < self._deadline:
             reads = [self._stream.fileno()]
+            # Read more input only after the previous input was sent. `may_read` is False while this
+            # process is a background job, which would be stopped if it read the terminal.
             if self._source is not None and not self._unsent and may_read(self._source):
                 reads.append(self._source)
             writes = [self._stream] if self._unsent else []
             # Wake up each second: a signal handler may have called `end_within`, or this process
             # may have come to the foreground.
             readable, writable, _ = select.select(reads, writes, [], 1.0)
-            if self._stream.fileno() in readable and not self._receive():
+            if self._stream.fileno() in readable and not self._receive_output():
                 return True
             if self._source in readable:
-                self._read()
+                self._read_input()
             if writable:
-                self._send()
+                self._send_input()
         return False
 
-    def _receive(self) -> bool:
+    def _receive_output(self) -> bool:
         """Copy the command's next output to the sinks. Return whether more may follow."""
         try:
             piece = self._stream.recv(_READ_SIZE)
@@ -128,7 +136,7 @@ class Relay:
             _write(self._sinks[stream_number], chunk)
         return bool(piece)
 
-    def _read(self) -> None:
+    def _read_input(self) -> None:
         assert self._source is not None
         try:
             self._unsent = os.read(self._source, _READ_SIZE)
@@ -137,7 +145,7 @@ class Relay:
         if not self._unsent:
             self._end_input()
 
-    def _send(self) -> None:
+    def _send_input(self) -> None:
         try:
             sent = self._stream.send(self._unsent)
         except BlockingIOError:
@@ -163,18 +171,19 @@ def run(
     *,
     terminal: bool,
 ) -> int:
-    """Run a command, and return its exit status.
+    """Run a command in a container, and return its exit status.
 
-    Signals to this process reach the command. If nobody reads the output any more, the command is
-    hung up.
+    Signals to this process are forwarded to the command. If the reader of this process's output
+    goes away (a closed pipe or terminal), the command gets SIGHUP.
 
     Args:
         docker: the path of Docker's socket.
+        terminal: whether to give the command a pseudo-terminal.
 
     Raises:
         KubedrillError: Docker refuses, or the output cannot be written.
     """
-    mark = f"{_MARK}={secrets.token_hex(8)}"
+    marker = f"{_MARKER_VARIABLE}={secrets.token_hex(8)}"
     variables = [f"{key}={value}" for key, value in environment.items()]
     if terminal:
         columns, lines = os.get_terminal_size(0)
@@ -184,18 +193,18 @@ def run(
         "AttachStdin": True,
         "Tty": terminal,
         "DetachKeys": _DETACH_KEYS,
-        "Env": [*variables, mark],
+        "Env": [*variables, marker],
     }
     exec_id = _create_exec(docker, container, settings)
     body = json.dumps({"Detach": False, "Tty": terminal})
-    stream = docker_socket.take_over(docker, f"/exec/{exec_id}/start", body, _TIMEOUT)
+    stream = docker_socket.take_over(docker, f"/exec/{exec_id}/start", body, _START_TIMEOUT_SECONDS)
     if stream is None:
         raise KubedrillError(
             f"Docker did not start the command in {container}", todo=["see: invoke status"]
         )
 
     def send_signal(name: str) -> None:
-        argv = ["sh", "-c", _SEND_SIGNAL, "sh", mark, name]
+        argv = ["sh", "-c", _SEND_SIGNAL, "sh", marker, name]
         with contextlib.suppress(KubedrillError, OSError):
             sender_id = _create_exec(docker, container, {"Cmd": argv})
             docker_socket.call(docker, "POST", f"/exec/{sender_id}/start", {"Detach": True})
@@ -219,6 +228,7 @@ def run(
         cause = error.__cause__
         if isinstance(cause, OSError) and cause.errno not in (errno.EPIPE, errno.EIO):
             raise KubedrillError("the output cannot be written", evidence=[str(cause)]) from cause
+        # Shells report death by a signal as 128 plus the signal's number.
         return 128 + signal.SIGPIPE
     return _await_status(docker, exec_id) if has_ended else 128 + signal.SIGTERM
 
@@ -257,18 +267,22 @@ def _await_status(docker: Path, exec_id: str) -> int:
             what="the end of the command",
             transient=(OSError,),
         )
-    except TimedOut:  # the command has closed its output, and goes on
+    except TimedOut:  # the command has closed its output but is still running
         return KILLED
     exit_code = final_state.get("ExitCode")
     return KILLED if exit_code is None else int(exit_code)
 
 
 def _file_descriptor(stream: TextIO | None, usual: int) -> int | None:
-    """Return the file descriptor of a standard stream. None if the stream is closed (`<&-`)."""
+    """Return the file descriptor of a standard stream; None if the stream is closed (`<&-`).
+
+    Args:
+        usual: the stream's standard descriptor (0, 1 or 2), used if `stream` has none.
+    """
     try:
         return None if stream is None else stream.fileno()
     except (OSError, ValueError):
-        # A program that uses this one has replaced the stream by an object.
+        # A program that embeds kubedrill has replaced the stream with an object such as StringIO.
         return usual
 
 
@@ -288,7 +302,7 @@ def _write(sink: int | None, text: bytes) -> None:
 def _forwarding_signals(
     relay: Relay, send_signal: Callable[[str], None], resize: Callable[[], None] | None
 ) -> Iterator[None]:
-    """Pass signals on to the command, and the size of the terminal.
+    """Forward signals and changes of the terminal's size to the command in this context.
 
     A second Ctrl-C stops waiting for the command.
     """
@@ -322,7 +336,7 @@ def _forwarding_signals(
 
 @contextlib.contextmanager
 def _raw_terminal() -> Iterator[None]:
-    """Pass each key on as it is typed, Ctrl-C too."""
+    """Put the terminal in raw mode, so that each key, even Ctrl-C, goes straight to the command."""
     before = termios.tcgetattr(0)
     tty.setraw(0)
     try:

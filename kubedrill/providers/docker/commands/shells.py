@@ -1,9 +1,13 @@
-"""Run commands in shells that stay open in containers: cheaper than `docker exec`.
+"""Run commands through long-lived shells in containers, which is cheaper than `docker exec`.
 
-For each `docker exec` Docker starts four processes, before and beside the command's own. `true`
-took 44 ms of a core that way, and 2 to 3 ms through an open shell; a file of one letter took 60 and
-8 ms (40 and 200 runs in an idle node, by /proc/stat). If all cores are busy, a command begins that
-much later.
+Creating a cluster runs many short commands in its nodes, which are containers. `Shell` is one bash
+process that stays open in a container and runs one command at a time. `Shells` is a pool of them.
+If no shell is available, the caller falls back to `docker exec`.
+
+For each `docker exec`, Docker starts four extra processes. Running `true` took 44 ms of CPU time
+that way, and 2 to 3 ms through an open shell; writing a one-byte file took 60 ms and 8 ms (40 and
+200 runs in an idle node, measured with /proc/stat). If all cores are busy, that overhead delays
+every command.
 """
 
 from __future__ import annotations
@@ -19,7 +23,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, decode_result, frames
 from kubedrill.system.shell import Result
 
-# bash reads its commands byte by byte, and so leaves a command's standard input to `head`.
+# bash reads its commands from stdin byte by byte and never reads ahead. A command's input can
+# therefore follow the command on the same stream, where `head` reads it (see `_build_script`).
 SHELL = ("bash", "--norc", "--noprofile")
 # File for a command's standard input. /run is in memory. Each shell runs one command at a time.
 _STDIN = "/run/kubedrill-stdin-$$"
@@ -29,7 +34,7 @@ _SILENCE = 60.0
 
 
 class Shell:
-    """Open shell in a container."""
+    """Long-lived bash process in a container, with `stream` connected to its standard streams."""
 
     def __init__(self, stream: socket.socket) -> None:
         self._stream = stream
@@ -41,6 +46,8 @@ class Shell:
         """Return whether the shell can take a command: it is open, and has no unread output."""
         if not self._is_usable or self._unparsed:
             return False
+        # Peek without blocking. Only "would block" means that the connection is open and silent;
+        # data, end of file and errors all make the shell unusable.
         try:
             self._stream.setblocking(False)
             self._stream.recv(1, socket.MSG_PEEK)
@@ -62,15 +69,16 @@ class Shell:
         what that process prints meanwhile counts as output of this command.
 
         Args:
-            stdin: standard input, empty without it. The shell receives all of it before the command
-                begins, because the command need not read it.
-            look: called after each minute without output. An exception from this function ends the
-                wait.
+            stdin: standard input; None for empty input. The shell receives all of the input before
+                the command begins, because the command might not read it.
+            look: callback that is called after each minute without output, and may raise to abort
+                the wait. The default, `object`, does nothing.
 
         Returns:
-            The exit status and output. The status is KILLED if the shell ended during the command.
-            None if the shell ended before the command began.
+            The exit status and output. The status is KILLED (137) if the shell ended during the
+            command. None if the shell ended before the command began.
         """
+        # The shell prints this random token before and after the command's output.
         mark = secrets.token_hex(16)
         try:
             self._stream.sendall(_build_script(argv, stdin, mark) + (stdin or b""))
@@ -101,7 +109,7 @@ class Shell:
             new_frames, self._unparsed = frames(self._unparsed + piece)
             for stream, chunk in new_frames:
                 received[stream] += chunk
-                # The mark may begin in an earlier chunk.
+                # Search the new chunk plus a little more, since the mark may span two chunks.
                 tail = received[stream][-len(chunk) - len(end_mark) :]
                 if end_mark in tail:
                     ended_streams.add(stream)
@@ -110,8 +118,8 @@ class Shell:
             stdout = pattern.search(received[STDOUT])
             stderr = pattern.search(received[STDERR])
             if stdout and stderr:
-                # Extra output is from a process that the command left behind. The process may
-                # print more.
+                # Output after the end mark comes from a background process that the command left
+                # behind. That process may print more, so do not reuse this shell.
                 self._is_usable = not (stdout["extra"] or stderr["extra"])
                 return decode_result(int(stdout["status"]), stdout["output"], stderr["output"])
         self._is_usable = False
@@ -128,42 +136,43 @@ class Shell:
 
 
 class Shells:
-    """Open shells in all nodes.
+    """Thread-safe pool of open shells, by container name.
 
     Args:
-        opened: opens a shell in a container, with these environment variables. Returns None if that
-            is impossible.
+        opened: function that opens a shell, given a container's name and environment variables. It
+            returns the connection, or None on failure.
     """
 
     def __init__(self, opened: Callable[[str, Mapping[str, str]], socket.socket | None]) -> None:
         self._open_shell = opened
         self._lock = threading.Lock()
-        self._active_with_blocks = 0
+        self._open_contexts = 0
         self._booted: set[str] = set()
         self._idle: dict[str, list[Shell]] = {}
 
     @contextlib.contextmanager
     def kept(self) -> Iterator[None]:
-        """Keep shells open during this context."""
+        """Enable the pool in this context. The last context to exit closes all idle shells."""
         with self._lock:
-            self._active_with_blocks += 1
+            self._open_contexts += 1
         try:
             yield
         finally:
             with self._lock:
-                self._active_with_blocks -= 1
-                container_names = [] if self._active_with_blocks else [*self._booted, *self._idle]
+                self._open_contexts -= 1
+                container_names = [] if self._open_contexts else [*self._booted, *self._idle]
             for name in container_names:
                 self.forget(name)
 
     def has_booted(self, name: str) -> None:
-        """Allow shells in a container, because a command has succeeded there.
+        """Record that a container has finished booting, which allows shells to be opened in it.
 
-        A shell that exists while systemd creates its cgroups could be in a cgroup that may hold no
+        Call this after a command has succeeded in the container. A shell that was opened earlier,
+        while systemd was creating its cgroups, could end up in a cgroup that must not contain
         processes.
         """
         with self._lock:
-            if self._active_with_blocks:
+            if self._open_contexts:
                 self._booted.add(name)
 
     def forget(self, name: str) -> None:
@@ -185,7 +194,7 @@ class Shells:
         stdin: bytes | None = None,
         look: Callable[[], object] = object,
     ) -> Result | None:
-        """Run a command in a container, in a shell of its own.
+        """Run a command in the container `name` through a pooled shell (see `Shell.run`).
 
         Returns:
             The exit status and output. None if the command did not begin, because shells are not
@@ -194,23 +203,23 @@ class Shells:
         shell = self._take_shell(name, environment)
         if shell is None:
             return None
-        is_kept = False
+        is_back_in_pool = False
         try:
             result = shell.run(argv, stdin, look)
             with self._lock:
-                is_kept = name in self._booted and shell.idle()
-                if is_kept:
+                is_back_in_pool = name in self._booted and shell.idle()
+                if is_back_in_pool:
                     self._idle.setdefault(name, []).append(shell)
         finally:
-            if not is_kept:
+            if not is_back_in_pool:
                 shell.close()
         if result is None:
-            # Whatever ended the shell, the container may be booting again.
+            # The shell died, perhaps because the container is rebooting. Drop its other shells too.
             self.forget(name)
         return result
 
     def _take_shell(self, name: str, environment: Mapping[str, str]) -> Shell | None:
-        """Return an idle shell of a container, or a new one. Return None before it has booted."""
+        """Return an idle or new shell in a container; None if the container has not booted."""
         with self._lock:
             if name not in self._booted:
                 return None
@@ -225,21 +234,22 @@ class Shells:
 
 
 def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
-    """Return the lines that make a shell run a command.
+    """Return the bash code that runs a command and prints `mark` around its output.
 
-    Braces enclose them, so that the shell does nothing if only a part arrives.
+    The code is enclosed in braces, so that bash runs nothing if only a part of it arrives.
     """
     # `exec` always runs a program, even if the shell has a builtin of the same name. If a command
-    # is killed, the shell prints a message of its own, which does not belong to the command's
-    # output.
+    # is killed, bash prints a message of its own. To drop that message, the shell's stderr goes to
+    # /dev/null below, and the command gets the real stderr through descriptor 3.
     run = f"exec {shlex.join(argv)}"
     end = f"printf '%s>%d;' {mark} $status; printf '%s>0;' {mark} >&2"
     if stdin is None:
         body = f"{{ ({run}) 2>&3 3>&- </dev/null; status=$?; }} 3>&2 2>/dev/null; {end}"
     else:
-        # `tee` reads all of the input even if /run is full. The shell would take unread input for
-        # commands, but for the `exit`. After complete input there is nothing left for `read` to
-        # find; if the input was cut off, `read` finds its end.
+        # Save the input in a file, then run the command with that file as stdin. `tee` consumes all
+        # input even if /run is full. `read -t 0` succeeds only if the input was cut off (end of
+        # file). After either failure the shell exits, so that it never runs leftover input as
+        # commands.
         body = (
             "if (set -o pipefail; umask 077; "
             f"head --bytes {len(stdin)} | tee {_STDIN} >/dev/null) && ! read -t 0; "

@@ -1,4 +1,8 @@
-"""Split Docker's stream into stdout and stderr. Pure functions."""
+"""Split the multiplexed output of a command in a container into stdout and stderr.
+
+For a command without a terminal, Docker's API sends both streams over one connection, as a sequence
+of frames. The functions here are pure.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +11,11 @@ import struct
 from kubedrill.errors import KubedrillError
 from kubedrill.system.shell import Result
 
+# Stream numbers in the header of a frame.
 STDOUT = 1
 STDERR = 2
-# Exit status of a command whose container ended meanwhile. Docker reports none.
+# Exit status to report (128 + SIGKILL) if the container ended while the command was running. Docker
+# reports no status in that case.
 KILLED = 137
 _HEADER = struct.Struct(">BxxxL")
 

@@ -1,1 +1,1 @@
-"""The parts of docker_client.py: connection, errors, registry logins and calls about images."""
+"""Building blocks of `docker_client.py`: connection, errors, registry logins and image calls."""

@@ -1,4 +1,9 @@
-"""Open the connection to Docker."""
+"""Connect to the Docker daemon through the Docker SDK, on first use.
+
+`Connection` is the base class of kubedrill's Docker client, `Docker` in `docker_client.py`. The
+connection also enforces `--dry`: in a dry run, a request that would change something raises an
+error.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,12 @@ from kubedrill.system import dry_run
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a
 # dead Docker daemon.
 CALL_TIMEOUT = 300
+# API paths that create and start a command in a container (`docker exec`).
 _EXEC_URL = re.compile(r"/containers/[^/]+/exec$|/exec/[^/]+/start$")
 
 
 class Connection:
-    """The part of `Docker` that connects, at the first call."""
+    """Lazily opened connection to the Docker daemon."""
 
     def __init__(self) -> None:
         self._connected: docker.DockerClient | None = None
@@ -30,15 +36,16 @@ class Connection:
     @property
     def _client(self) -> docker.DockerClient:
         if self._connected is None:
-            # The library always gets a local socket. By itself it needs a further package for
-            # ssh:// addresses, and does not know the contexts of the docker command.
+            # Always give the SDK a Unix socket; for a remote daemon, `local_socket` returns a
+            # relay. The SDK itself needs an extra package for ssh:// addresses, and does not
+            # support Docker contexts.
             environment = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
             try:
                 client = docker.from_env(
                     timeout=CALL_TIMEOUT, max_pool_size=64, environment=environment
                 )
-                # No proxy applies to a socket, and the search for one takes a third of each call's
-                # processor time.
+                # Skip the lookup of HTTP proxies in the environment. None applies to a Unix socket,
+                # and the lookup takes a third of each call's CPU time.
                 client.api.trust_env = False
                 client.ping()
             except (docker.errors.InvalidConfigFile, ValueError) as error:
@@ -66,7 +73,7 @@ class Connection:
 
 
 def _forbid_changes_in_dry_runs(api: Any) -> None:
-    """Let a dry run send only requests that read, or that run a command in a container."""
+    """Patch the SDK's client so that a dry run can only read, or run commands in containers."""
     send = api.request
 
     def request(method: str, url: str, **options: Any) -> Any:

@@ -1,4 +1,9 @@
-"""Turn errors of the docker library into those of kubedrill."""
+"""Convert the exceptions of the Docker SDK into kubedrill's errors.
+
+Every call to the SDK runs inside `translated()`, so no other code has to know the SDK's exceptions.
+A kubedrill error has a headline (`what`), lines of detail (`evidence`) and suggestions for the user
+(`todo`).
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,10 @@ from kubedrill.system import connection_errors
 
 @contextlib.contextmanager
 def stopped_is_not_found() -> Iterator[None]:
-    """Raise Docker's error about a stopped or restarting container as NotFound."""
+    """Re-raise an error about a stopped or restarting container as NotFound.
+
+    Use this context around `translated()`, whose errors it inspects.
+    """
     try:
         yield
     except KubedrillError as error:
@@ -29,7 +37,7 @@ def stopped_is_not_found() -> Iterator[None]:
 
 @contextlib.contextmanager
 def translated() -> Iterator[None]:
-    """Raise Docker's errors as those of kubedrill."""
+    """Re-raise exceptions of the Docker SDK as NotFound, DaemonUnavailable or KubedrillError."""
     try:
         yield
     except docker.errors.NotFound as error:
@@ -43,6 +51,7 @@ def translated() -> Iterator[None]:
 
 
 def _explanation(error: Any) -> str:
+    """Return the daemon's message from an APIError. The message may be wrapped in JSON."""
     text = str(error.explanation or error)
     with contextlib.suppress(ValueError):
         text = str(json.loads(text)["message"])
@@ -60,6 +69,7 @@ def unavailable(error: Exception) -> DaemonUnavailable:
                 "join its group (sudo usermod -aG docker $USER, then log in again), or become root"
             ],
         )
+    # A remote daemon is reached through a local relay. If the relay failed, its error says more.
     evidence = list(docker_socket.failure() or [reason])
     if docker_host := os.environ.get("DOCKER_HOST"):
         evidence.append(f"DOCKER_HOST={docker_host}")

@@ -1,4 +1,12 @@
-"""Call Docker about images."""
+"""Wrap the Docker SDK's calls that build, pull, push, import and remove images.
+
+`ImageCalls` is a base class of kubedrill's Docker client, `Docker` in `docker_client.py`.
+`self._api` is the SDK's low-level client, and `with translated()` converts the SDK's exceptions
+into kubedrill's errors. A parameter named `tag` is a full image reference, such as
+'kubedrill/node:abc'.
+
+If the user's registry login could not be read, `login.added_to(error)` adds the reason to an error.
+"""
 
 from __future__ import annotations
 
@@ -18,19 +26,20 @@ from kubedrill.providers.docker.sdk import logins
 from kubedrill.providers.docker.sdk.connection import Connection
 from kubedrill.providers.docker.sdk.docker_errors import translated
 
-# Errors that mean "no such image". A registry does not tell a missing repository from one that the
-# user must not read.
+# Registry errors that mean "no such image". They include "denied", because registries do not
+# distinguish a missing repository from a forbidden one.
 ABSENT = re.compile(
     r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE
 )
 
+# Lines of a build's output that only report progress.
 _PROGRESS = re.compile(r" ---> |Removing intermediate container")
 _COLOR_CODE = re.compile(r"\x1b\[[0-9;]*m")
 _DIGEST = re.compile(r"[Dd]igest: (sha256:[0-9a-f]{64})")
 
 
 class ImageCalls(Connection):
-    """The part of `Docker` that is about images."""
+    """Image-related methods of the Docker client."""
 
     def has_image(self, tag: str) -> bool:
         """Return whether Docker has an image with this name."""
@@ -102,7 +111,7 @@ class ImageCalls(Connection):
 
     @contextlib.contextmanager
     def pulled(self, tag: str) -> Iterator[None]:
-        """Pull an image for a `with` block. An image that Docker had before stays."""
+        """Pull an image for this context, and remove it afterwards unless it existed before."""
         if self.has_image(tag):
             yield
             return
@@ -117,7 +126,7 @@ class ImageCalls(Connection):
     def copy_from_image(
         self, tag: str, path: str, sink: IO[bytes], labels: Mapping[str, str]
     ) -> None:
-        """Write a tar of a path in an image, through a container with these labels.
+        """Write a tar of `path` in an image to `sink`, using a temporary container with `labels`.
 
         The container never starts.
 
@@ -142,7 +151,7 @@ class ImageCalls(Connection):
             messages = self._api.import_image(
                 src=str(tar), repository=repository, tag=version, changes=list(changes)
             )
-        if not self.has_image(tag):  # the failure is one of the messages
+        if not self.has_image(tag):  # Docker reports a failed import only in its messages
             raise KubedrillError(
                 f"Docker could not import {tag}",
                 evidence=str(messages).splitlines()[-3:],
@@ -219,10 +228,12 @@ class ImageCalls(Connection):
 
     def _remove_unfinished(self, lines: Sequence[str]) -> None:
         """Remove the nameless image that a failed build has left, given that build's output."""
-        steps = re.findall(r"^ ---> ([0-9a-f]{12})$", "\n".join(lines), flags=re.MULTILINE)
+        # Docker prints the ID of an intermediate image after each step.
+        step_images = re.findall(r"^ ---> ([0-9a-f]{12})$", "\n".join(lines), flags=re.MULTILINE)
         with contextlib.suppress(KubedrillError), translated():
-            if steps and not self.image_names(steps[-1]):
-                self._api.remove_image(steps[-1])  # without force: another build may be using it
+            if step_images and not self.image_names(step_images[-1]):
+                # Without force: another build may be using the image.
+                self._api.remove_image(step_images[-1])
 
     def tag_image(self, tag: str, another: str) -> None:
         """Give an image an additional name."""
@@ -236,7 +247,7 @@ class ImageCalls(Connection):
             self._api.remove_image(tag, force=True)
 
     def images(self, label: str = "") -> Sequence[Mapping[str, Any]]:
-        """Return the images with a label ('key' or 'key=value'); all images without one."""
+        """Return the images with a label ('key' or 'key=value'), or all images if it is ''."""
         with translated():
             return list(self._api.images(filters={"label": label} if label else None))
 
@@ -259,9 +270,9 @@ class ImageCalls(Connection):
 
 
 def _build_evidence(lines: Sequence[str], error: str) -> list[str]:
-    """Return the evidence of a failed build, with the cause in its last line."""
+    """Return the last lines of a failed build's output, ending with the cause."""
     output = [line for line in lines if line.strip() and not _PROGRESS.match(line)]
-    if "returned a non-zero code" in error:  # this only repeats the whole RUN command
+    if "returned a non-zero code" in error:  # omit this error: it only repeats the RUN command
         return output[-15:]
     return [*output[-15:], error]
 

@@ -1,7 +1,9 @@
 """Read the user's logins to registries from Docker's config.json and its credential helpers.
 
-Helpers often fail: gcloud's login has expired, or Docker Desktop is gone but its `credsStore` is
-still set. So only the helper of the registry in question runs, and its failure counts as no login.
+kubedrill reads logins itself, instead of leaving that to the Docker SDK, because credential helpers
+often fail: gcloud's login has expired, or Docker Desktop was uninstalled but `credsStore` still
+names it. Only the helper for the registry in question is run. If that helper fails, the pull or
+push goes ahead without a login.
 """
 
 from __future__ import annotations
@@ -24,13 +26,13 @@ from kubedrill.errors import KubedrillError
 class RegistryLogin:
     """The login to one registry."""
 
-    # As Docker's API takes them. Empty without a login.
+    # Credentials in the format of Docker's API. Empty if there is no login.
     credentials: Mapping[str, Any] = field(default_factory=dict, repr=False)
-    # Why the login could not be read, if that is so.
+    # Why the login could not be read; '' if reading it did not fail.
     problem: str = ""
 
     def added_to(self, error: KubedrillError) -> KubedrillError:
-        """Return the error of a pull or push, with the reason why it had no login."""
+        """Return a copy of a pull's or push's error, with `problem` added to its evidence."""
         evidence = list(error.evidence)
         if self.problem:
             evidence.append(self.problem)
@@ -54,7 +56,7 @@ def find(image: str) -> RegistryLogin:
 
 
 def advice(image: str) -> list[str]:
-    """Return the ways to log in to an image's registry. A CI job may lack the `docker` command."""
+    """Return hints on logging in to an image's registry, with and without the `docker` command."""
     registry, _ = docker.auth.split_repo_name(image)
     file = f"{os.environ.get('DOCKER_CONFIG') or '~/.docker'}/config.json"
     entry = json.dumps({"auths": {registry: {"auth": "BASE64"}}})
@@ -65,16 +67,16 @@ def advice(image: str) -> list[str]:
 
 
 def disable_library_logins(api: Any) -> None:
-    """Keep the library from reading logins by itself.
+    """Keep the Docker SDK's client `api` from reading logins by itself.
 
     For each build the library would run all credential helpers, and fail if any of them does.
     """
-    # The library reads config.json again if it has no login at all, hence the empty one.
+    # Set a dummy login. With no login at all, the SDK would read config.json again.
     api._auth_configs = docker.auth.AuthConfig({"auths": {"registry.invalid": {}}})
 
 
 def unreadable(error: Exception) -> KubedrillError:
-    """Return the error for a config.json whose logins the library refuses when it connects."""
+    """Return the error for a config.json with a login that the Docker SDK cannot parse."""
     return KubedrillError(
         f"a login in {_config_file()} is malformed",
         evidence=[str(error)],

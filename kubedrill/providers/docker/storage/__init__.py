@@ -1,1 +1,1 @@
-"""The data of nodes that are containers: disks, mounts and checkpoints."""
+"""Manage the data of nodes that are containers: volumes, host mounts and checkpoints."""

@@ -1,12 +1,16 @@
-"""Save and restore clusters of containers.
+"""Save and restore checkpoints of clusters whose nodes are Docker containers.
 
-Two parts of a node are permanent: the volume at /var (etcd, containerd, the kubelet, logs), and
-what the container has changed of its image (/etc with certificates, manifests and enabled units). A
-helper container copies the volume. The changes are committed as an image, from which a restore
-creates the node again.
+A checkpoint is a named copy of a stopped cluster; the commands `checkpoint` and `restore` use this
+module. A node has two persistent parts:
 
-A last, empty volume is the index. Its label lists the nodes, each with its "recipe": the settings
-with which its container was created. Without the index, the checkpoint does not exist.
+- Its "disk", the volume at /var (etcd, containerd, the kubelet, logs). A temporary helper container
+  copies this volume.
+- The container's writable layer (/etc with certificates, manifests and enabled units). It is
+  committed as an image, from which a restore creates the container again.
+
+The checkpoint's "index" is an empty volume that is created last; without it, the checkpoint does
+not exist. A label of that volume holds JSON with the cluster's metadata (its stored settings) and
+each node's "recipe": the settings with which the node's container was created.
 """
 
 from __future__ import annotations
@@ -30,11 +34,12 @@ from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.record import RESTORING
 
-# Label of the volume that completes a checkpoint.
+# Label of a checkpoint's index volume. Its value is the index, as JSON.
 INDEX = "kubedrill.checkpoint.index"
 _IMAGE_PREFIX = "kubedrill/checkpoint:"
-# This script copies everything as it is: owners, hard links, and the attributes and devices by
-# which overlayfs marks deleted files. Unlike `cp --archive`, it fails if that is impossible.
+# Script that copies each /from/N to /to/N and prints the total size in MiB. It preserves owners,
+# hard links, and the attributes and devices by which overlayfs marks deleted files. Unlike `cp
+# --archive`, it fails if it cannot preserve them.
 _COPY_SCRIPT = """\
 set -eu
 for from in /from/*; do
@@ -49,7 +54,11 @@ _Containers = Mapping[str, Mapping[str, Any]]
 
 
 class DockerCheckpoints:
-    """Checkpoints of all clusters of a Docker daemon."""
+    """Checkpoints of all clusters of a Docker daemon.
+
+    Args:
+        missing: Linux capabilities that the daemon lacks, and so cannot give to a helper container.
+    """
 
     @old_parameters(engine="docker")
     def __init__(self, docker: Docker, missing: frozenset[str]) -> None:
@@ -71,7 +80,7 @@ class DockerCheckpoints:
             )
         containers = {name: self._docker.inspect_container(name) for name in sorted(nodes)}
         _require_stopped(cluster, containers)
-        self.forget(cluster, checkpoint)  # the remains of a killed run
+        self.forget(cluster, checkpoint)  # remove what an interrupted save may have left
         try:
             mebibytes = self._save_nodes(cluster, checkpoint, containers)
             return self._write_index(cluster, checkpoint, containers, mebibytes)
@@ -127,6 +136,7 @@ class DockerCheckpoints:
                 todo=[f"create it: invoke checkpoint {checkpoint} --name {cluster}"],
             )
         recipes: Mapping[str, Any] = index["nodes"]
+        # Check everything that could make the restore fail before any node is removed.
         self.drop_helpers(cluster)
         self._require_complete(cluster, checkpoint, recipes)
         self._require_mounted_volumes(cluster, checkpoint, recipes)
@@ -134,6 +144,7 @@ class DockerCheckpoints:
         mounts.require_usable(self._docker, mounted, "nothing was restored")
         self._require_unused_disks(cluster)
 
+        # Mark the cluster as being restored, so that other commands notice an interruption.
         network_spec = docker_labels.read(self._docker, cluster)
         metadata = network_spec.metadata if network_spec else {}
         docker_labels.change(self._docker, cluster, {**metadata, RESTORING: checkpoint})
@@ -183,15 +194,15 @@ class DockerCheckpoints:
         """Remove a checkpoint, or what is left of an incomplete one.
 
         Raises:
-            KubedrillError: an interrupted restore needs the checkpoint, which then has the only
-                copy of the cluster.
+            KubedrillError: a restore from this checkpoint was interrupted. The checkpoint is then
+                the only complete copy of the cluster.
         """
         network_spec = docker_labels.read(self._docker, cluster)
         if network_spec and network_spec.metadata.get(RESTORING) == checkpoint:
-            require_no_unfinished_restore(cluster, checkpoint)
+            require_no_unfinished_restore(cluster, checkpoint)  # always raises here
         self.drop_helpers(cluster)
-        # The index is removed first, so that what an interrupted removal leaves is not a
-        # checkpoint.
+        # Remove the index volume first (it sorts first below). If the removal is interrupted, the
+        # remaining volumes then do not count as a checkpoint.
         index = _index_volume(cluster, checkpoint)
         volumes = self._docker.volumes(f"{CHECKPOINT}={checkpoint}")
         names = [
@@ -203,18 +214,18 @@ class DockerCheckpoints:
         return bool(names)
 
     def drop_helpers(self, cluster: str) -> None:
-        """Remove the containers in which a killed run copied disks.
+        """Remove the helper containers that a killed kubedrill process left behind.
 
-        Docker does not remove a disk that such a container uses.
+        Docker refuses to remove a volume while such a container mounts it.
         """
         for container in self._docker.containers(f"{HELPS}={cluster}"):
             self._docker.remove_container(container["Id"])
 
     def _remove_unused_images(self, cluster: str) -> None:
-        """Remove images that belong to no checkpoint any more, except the images of existing nodes.
+        """Remove the images of deleted checkpoints, unless an existing node runs from them.
 
-        Docker would remove the image of an existing node too, and could then not save that node in
-        a checkpoint.
+        Docker would allow removing the image of an existing node, but could then no longer commit
+        that node for a new checkpoint.
         """
         containers = self._docker.containers(f"{CLUSTER}={cluster}")
         used_images = {container["ImageID"] for container in containers}
@@ -230,7 +241,7 @@ class DockerCheckpoints:
     def _require_complete(self, cluster: str, checkpoint: str, nodes: Collection[str]) -> None:
         """Raise if a part of a checkpoint is missing.
 
-        The restore would remove nodes that it cannot replace.
+        Otherwise the restore would remove nodes that it cannot replace.
         """
         volumes = docker_labels.volume_names(self._docker, cluster)
         copies = [_copy_volume(cluster, checkpoint, node) for node in nodes]
@@ -246,9 +257,10 @@ class DockerCheckpoints:
             )
 
     def _require_unused_disks(self, cluster: str) -> None:
-        """Raise if a container of the user has a node's disk.
+        """Raise if a container of the user (a "guest") mounts a node's disk.
 
-        The restore would fail when the nodes are gone.
+        Otherwise the restore would fail to remove that disk, after it has already removed the
+        nodes.
         """
         volume_by_guest = {}
         for volume in docker_labels.disks(self._docker, cluster):
@@ -276,12 +288,16 @@ class DockerCheckpoints:
         return None
 
     def copy(self, cluster: str, image: str, volumes: Mapping[str, str]) -> int:
-        """Copy volumes, given as {from: to}, and return their total size in MiB."""
+        """Copy volumes, given as {from: to}, and return their total size in MiB.
+
+        Args:
+            image: the image of the helper container that does the copying.
+        """
         binds = []
         for number, (source, target) in enumerate(volumes.items()):
             binds += [f"{source}:/from/{number}:ro", f"{target}:/to/{number}"]
-        # Copying the marks of overlayfs needs permission to create devices and to set trusted
-        # attributes.
+        # The helper needs a node's privileges: copying overlayfs whiteouts means creating devices
+        # and setting trusted attributes.
         host = {
             **daemon_host.node_privileges(self._docker, self._missing_capabilities),
             "binds": binds,
@@ -348,8 +364,8 @@ class DockerCheckpoints:
 def images_of(docker: Docker, cluster: str) -> list[Mapping[str, Any]]:
     """Return the images of a cluster's checkpoints.
 
-    An image that the user has committed from a node has the cluster's label too, but a name of the
-    user's.
+    An image that the user has committed from a node inherits the cluster's label. Such an image is
+    recognized by its name, and left out.
     """
     images = []
     for image in docker.images(f"{CLUSTER}={cluster}"):
@@ -367,7 +383,7 @@ def _subnet(recipes: Mapping[str, Any]) -> str:
 
 
 def _index_volume(cluster: str, checkpoint: str) -> str:
-    """Return the name of the volume that completes a checkpoint."""
+    """Return the name of a checkpoint's index volume."""
     return f"kubedrill-checkpoint-{cluster}.{checkpoint}"
 
 
@@ -413,6 +429,6 @@ def _recipe(container: Mapping[str, Any]) -> dict[str, Any]:
 def _run_for_each(
     pool: ThreadPoolExecutor, names: Iterable[str], function: Callable[[str], None]
 ) -> None:
-    """Call a function for all names at the same time, and raise an error of any call."""
+    """Call a function for all names in parallel. If a call fails, raise its error."""
     for future in [pool.submit(function, name) for name in names]:
         future.result()

@@ -1,7 +1,9 @@
-"""Find the disks of containers that were removed outside kubedrill.
+"""Find and preserve the disks of nodes whose containers were removed outside kubedrill.
 
-`docker system prune` removes containers that are not running, and leaves their volumes. The volume
-at /var holds a node's data, including those of etcd.
+`docker system prune` removes stopped containers but leaves their volumes. Such a node is called
+"lost". Its "disk", the volume that was mounted at /var, still holds its data, including etcd's.
+Before a lost node is replaced, its disk is set aside under another name, so that the new node
+starts empty and the old data survive.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 from kubedrill.providers.metadata import JOINED
 
-# Path in the volume, which is a node's /var.
+# Marker file of a node that has joined the Kubernetes cluster, relative to the node's /var volume.
 _JOINED = JOINED.removeprefix("/var/")
 
 Copy = Callable[[str, str, Mapping[str, str]], int]
@@ -34,9 +36,10 @@ class DockerDisks:
         self._copy = copy
 
     def lost(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes of nodes that had joined but lost their containers, by host name."""
+        """Return the disks of lost nodes by host name, omitting nodes that never joined."""
         containers = self._docker.containers(f"{CLUSTER}={cluster}")
         existing_nodes = {container["Names"][0].lstrip("/") for container in containers}
+        # The disk of the node NAME is the volume kubedrill-NAME-var.
         volume_by_node = {
             volume.removeprefix("kubedrill-").removesuffix("-var"): volume
             for volume in docker_labels.disks(self._docker, cluster)
@@ -48,7 +51,7 @@ class DockerDisks:
         }
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Move the data of a lost node to a volume with another name, and say where they are."""
+        """Move a lost node's data to a new volume. Return the text 'the volume NAME'."""
         volumes = docker_labels.volume_names(self._docker, cluster)
         if disk(node) not in volumes:
             raise NotFound(f"{node} has left no disk")
@@ -62,6 +65,7 @@ class DockerDisks:
         prefix = f"kubedrill-{cluster}.lost-{short_name}"
         candidates = (f"{prefix}-{number}" for number in range(1, 1000))
         new_volume = next(name for name in candidates if name not in volumes)
+        # Docker cannot rename a volume, so copy it and remove the original.
         self._docker.create_volume(new_volume, {CLUSTER: cluster, LOST: node})
         try:
             self._copy(cluster, image, {disk(node): new_volume})
@@ -72,9 +76,10 @@ class DockerDisks:
         return f"the volume {new_volume}"
 
     def _had_joined(self, cluster: str, volume: str) -> bool:
-        """Return whether the node with this disk had joined.
+        """Return whether the node with this disk had joined the Kubernetes cluster.
 
-        Assume so if no image is left for a container that could read the disk.
+        A temporary container looks for the marker file. If there is no image for such a container,
+        assume that the node had joined.
         """
         image = self._find_image(cluster)
         if image is None:

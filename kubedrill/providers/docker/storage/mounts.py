@@ -1,6 +1,8 @@
-"""Give nodes the user's mounts, and check their host paths first.
+"""Check the host paths that the user mounts into nodes, and convert them to Docker's format.
 
-Without the check, Docker would create a missing host path, as root.
+The mounts come from the cluster's configuration. They are checked before a node is created, started
+or restored, because Docker would otherwise create a missing host path, owned by root. Host paths
+refer to Docker's host, which is not this machine if Docker is remote.
 """
 
 from __future__ import annotations
@@ -26,9 +28,9 @@ OF_EVERY_NODE = ("/lib/modules", "/dev/mapper")
 
 
 def for_docker(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
-    """Return the Mounts of Docker's HostConfig.
+    """Convert mounts to the "Mounts" list of Docker's HostConfig.
 
-    Unlike its Binds, they create nothing, and paths may have colons.
+    Unlike "Binds", this form never creates a missing host path, and allows colons in paths.
     """
     return [
         {"Type": "bind", "Source": host, "Target": node_paths.normal(node), "ReadOnly": read_only}
@@ -39,11 +41,11 @@ def for_docker(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
 def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
     """Return the user's mounts in the HostConfig of a node.
 
-    Released versions wrote them as Binds.
+    Nodes of earlier releases have them under "Binds", newer nodes under "Mounts".
     """
     mounts = []
     for bind in host_config.get("Binds") or ():
-        if not bind.startswith("/"):  # a volume
+        if not bind.startswith("/"):  # a named volume, not a host path
             continue
         host_path, node_path, *mode = bind.split(":")
         if host_path not in OF_EVERY_NODE:
@@ -57,19 +59,19 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
     """Raise if a host path is missing on Docker's host, or cannot be mounted at its node path.
 
     Args:
-        mounts: by node.
-        outcome: ends the error's first line: 'nothing was created'.
+        mounts: the mounts of each node, by node name.
+        outcome: the end of the error's headline, such as 'nothing was created'.
     """
     nodes_by_problem: dict[str, list[str]] = {}
-    # For each host path: why it is missing, or '' if it exists. The check may start a container.
-    absences: dict[str, str] = {}
+    # Cache of why each host path is missing ('' if it exists), since a check may start a container.
+    why_missing: dict[str, str] = {}
     for node, node_mounts in mounts.items():
         for mount in node_mounts:
             host_path, _, _ = mount
-            if host_path not in absences:
-                absences[host_path] = _describe_missing_path(docker, host_path)
+            if host_path not in why_missing:
+                why_missing[host_path] = _describe_missing_path(docker, host_path)
             problem = (
-                absences[host_path]
+                why_missing[host_path]
                 or _describe_wrong_kind(docker, mount)
                 or _describe_missing_mount_point(docker, mount, node_mounts)
             )
@@ -82,7 +84,7 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
         "correct the hostPath (for an existing node: "
         "bring that path back), then run the command again"
     ]
-    missing_paths = [path for path, absence in absences.items() if absence]
+    missing_paths = [path for path, reason in why_missing.items() if reason]
     where = " on Docker's host" if daemon_host.is_remote(docker) else ""
     if missing_paths:
         todo.append(
@@ -93,7 +95,11 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
 
 
 def nearest(path: Path) -> Path | None:
-    """Return an existing path that is spelt nearly like a missing one."""
+    """Return an existing path that is spelled almost like `path`, for a "did you mean" hint.
+
+    Each missing component of the path is replaced by the most similar name in its directory.
+    Returns None if a component has no similar name.
+    """
     existing = Path("/")
     with contextlib.suppress(OSError):
         for part in path.parts[1:]:
@@ -118,6 +124,7 @@ def _describe_missing_path(docker: Docker, path: str) -> str:
     hint = f"; did you mean {similar_path}?" if similar_path else ""
     if not is_remote:
         return "" if exists_here else f"{path} does not exist{hint}"
+    # Docker is remote, so find out by letting it try the mount in a test container.
     refusal = trial.mount_refusal(docker, for_docker([(path, "/mount", True)]))
     if not refusal:
         return ""
@@ -130,10 +137,12 @@ def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
     """Return a sentence if a file would be mounted on a directory, or the reverse; otherwise ''."""
     host_path, node_path, _ = mount
     if daemon_host.is_remote(docker):
+        # The kind of a path on a remote host cannot be checked from here.
         return ""
     host_kind = _kind(host_path)
     if host_kind not in ("file", "directory"):
         return ""
+    # `mismatch` returns the kind of the path in the node if that kind differs, and '' otherwise.
     node_kind = node_paths.mismatch(node_path, directory=host_kind == "directory")
     if not node_kind:
         return ""
@@ -141,9 +150,9 @@ def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
 
 
 def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence[Mount]) -> str:
-    """Return a sentence if a mount lies inside another one that lacks its path; otherwise ''.
+    """Return a sentence if a nested mount has no mount point in the outer mount; otherwise ''.
 
-    Docker would create the mount point on the host.
+    Docker would create the missing mount point, and so change the user's directory on the host.
     """
     _, node_path, _ = mount
     inner_path = node_paths.normal(node_path)
@@ -153,7 +162,7 @@ def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence
         for other_host_path, other_node_path, _ in mounts
         if node_paths.is_within(inner_path, other_node_path)
     }
-    del outer_mounts[inner_path]
+    del outer_mounts[inner_path]  # a path counts as within itself
     if not outer_mounts:
         return ""
     closest = max(outer_mounts, key=len)
@@ -164,9 +173,10 @@ def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence
 
 
 def _kind(path: str) -> str:
+    """Return what a local path is: 'file', 'directory', 'missing' or 'unknown'."""
     try:
         return "directory" if stat.S_ISDIR(Path(path).stat().st_mode) else "file"
-    except PermissionError:  # Docker is root, and may see it
+    except PermissionError:  # the Docker daemon runs as root, and may be able to read the path
         return "unknown"
     except OSError:
         return "missing"

@@ -1,4 +1,9 @@
-"""Copy directories from the disk that a lost node left to the node that replaces it."""
+"""Copy directories from the old disk of a lost node to the node that replaces it.
+
+A node is "lost" if its container was removed outside kubedrill, for example by `docker system
+prune`. Its /var volume is then "set aside": kept under a new, numbered name with the label LOST.
+`up` uses this module to bring the data of local PersistentVolumes back from that volume.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +13,9 @@ from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 
-# The kubelet must never see half a directory. The original is renamed, so that it is not taken for
-# current data after a later loss.
+# Script that copies each directory in its arguments from /old to /new, and prints the copied paths.
+# It copies under a temporary name, so that the kubelet never sees half a directory. It then renames
+# the original, so that stale data are not copied again if the node is lost a second time.
 _COPY = """set -e
 for path; do
     old=/old${path#/var} new=/new${path#/var}
@@ -44,6 +50,7 @@ def copy_back(
     Raises:
         KubedrillError: the copy failed. The volume still has the data.
     """
+    # Use a temporary container that mounts both volumes. Its labels let kubedrill clean it up.
     result, _ = docker.run_once(
         docker.inspect_container(node)["Image"],
         ["sh", "-c", _COPY, "sh", *paths],
