@@ -1,4 +1,4 @@
-"""This host: what it has, what it lacks, and how to set it up.
+"""Inspect and set up the machine on which kubedrill runs.
 
 This package implements `invoke doctor` and `invoke setup`. Start with `facts.py`.
 """
@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 
-# Released names that have moved to other modules.
+# Names that earlier releases exported from this package, and where each is defined. They are
+# imported on first access.
 _MOVED = {
     "DefaultRoute": "kubedrill.host.facts",
     "Distribution": "kubedrill.host.facts",

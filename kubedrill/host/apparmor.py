@@ -1,8 +1,9 @@
-"""Find AppArmor profiles of the host that also confine servers in pods.
+"""Warn in `invoke doctor` about AppArmor profiles of the host that also confine pods.
 
-Nodes and their pods are unconfined, so the kernel attaches the host's profiles to their processes
-by the path of the binary (https://github.com/moby/moby/issues/5490). Such a profile allows the
-files of the host's package, and seldom those of an image.
+Nodes are unconfined containers, and so are their pods. The kernel therefore attaches the host's
+profiles to their processes by the path of the binary (https://github.com/moby/moby/issues/5490).
+For example, the host's profile for mysqld also applies to a MySQL pod. Such a profile allows the
+files of the host's package, and seldom those of a container image, so the pod fails.
 """
 
 from __future__ import annotations
@@ -13,10 +14,11 @@ from pathlib import Path, PurePosixPath
 
 from kubedrill.host.finding import DoctorFinding
 
-# One directory for each loaded profile. Every user can read these, unlike the list in
-# apparmor/profiles. The files in /etc/apparmor.d would mislead: they may be empty or disabled.
+# Directory with one subdirectory for each loaded profile. Every user can read it, unlike the list
+# in apparmor/profiles. The files in /etc/apparmor.d would mislead: they may be empty or disabled.
 LOADED = Path("/sys/kernel/security/apparmor/policy/profiles")
-# Takes the name of a profile. `apparmor_parser --remove` needs its file, which may be gone.
+# Writing a profile's name to this file unloads the profile. The advice uses this file because
+# `apparmor_parser --remove` needs the profile's source file, which may be gone.
 REMOVE = "/sys/kernel/security/apparmor/.remove"
 # Servers that run in pods and have a profile in a distribution. Profiles that a stock host
 # enforces, such as those of rsyslogd and chronyd, are left out: everybody would get the warning.
@@ -43,7 +45,7 @@ def confined_servers() -> tuple[str, ...]:
 
 
 def findings(profiles: Sequence[str]) -> list[DoctorFinding]:
-    """Return the doctor's warning about these profiles; no row if there are none."""
+    """Return a list with the warning about these profiles; an empty list if there are none."""
     if not profiles:
         return []
     servers = ", ".join(_binary_of(name) for name in profiles)

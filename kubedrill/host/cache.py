@@ -1,6 +1,8 @@
-"""Build each file of the cache once, however many processes need it.
+"""Create entries in kubedrill's build cache safely, even if several processes need them.
 
-An unfinished build never appears under its final name.
+An entry is a file or directory, such as a compiled binary or a download. `ensure` builds a missing
+entry under a lock, in a temporary directory, and then renames it into place. So each entry is built
+once, and an unfinished entry never appears under its final name.
 """
 
 from __future__ import annotations
@@ -17,22 +19,24 @@ from pathlib import Path
 from kubedrill.system import dry_run
 from kubedrill.system.locks import file_lock
 
-# Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin
-# with a dot.
+# Prefix of a temporary directory once it is locked. It begins with a dot, because `invoke prune`
+# looks for leftovers among such names.
 _LOCKED_PREFIX = ".work"
 
 
 @contextlib.contextmanager
 def workplace(parent: Path) -> Iterator[Path]:
-    """Create a temporary directory.
+    """Yield a temporary directory in `parent`, and remove it afterwards.
 
-    It is locked, so that `is_abandoned` knows at once if this process is killed.
+    This process holds a lock on the directory. If the process is killed, the kernel releases the
+    lock, which tells `is_abandoned` that the directory is a leftover.
     """
     directory = Path(tempfile.mkdtemp(dir=parent, prefix=".new-"))
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         with contextlib.suppress(OSError):  # a file system without locks
             fcntl.flock(descriptor, fcntl.LOCK_SH)
+            # Add the prefix only after locking, or the directory could look abandoned.
             directory = directory.rename(parent / f"{_LOCKED_PREFIX}{directory.name}")
         yield directory
     finally:
@@ -50,7 +54,7 @@ def is_abandoned(directory: Path) -> bool:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         finally:
             os.close(descriptor)
-    except OSError:
+    except OSError:  # the owner still holds its lock, or the directory is gone
         return False
     return True
 
@@ -60,19 +64,20 @@ def ensure(
     make: Callable[[Path], object],
     report: contextlib.AbstractContextManager[None] | None = None,
 ) -> Path:
-    """Return a file or directory of the cache. Make it if it is missing.
+    """Return the cache entry `target`, after building it if it is missing.
 
     Args:
-        make: creates the file or directory at the given path. Whatever else it writes beside that
-            path is removed.
-        report: surrounds the work, such as `timed`.
+        make: function that creates the file or directory at the path that it is given. Anything
+            else that it writes next to that path is removed.
+        report: context manager that is entered only if the entry is built, such as `timed`.
     """
     if target.exists():
         return target
+    # Under `--dry`, the command ends here.
     dry_run.stop_before_change(details=[f"first it would build or download {target}"])
     target.parent.mkdir(parents=True, exist_ok=True)
     with file_lock(f"{target}.lock"):
-        if target.exists():
+        if target.exists():  # another process built it while this one waited for the lock
             return target
         with workplace(target.parent) as directory:
             unfinished = directory / target.name
@@ -86,7 +91,7 @@ def ensure(
 
 @contextlib.contextmanager
 def timed(say: Callable[[str], None], begins: str, ends: str) -> Iterator[None]:
-    """Say that some work begins and, once it has succeeded, how long it took."""
+    """Print `begins` with `say`; if the block succeeds, print `ends` and the duration."""
     say(begins)
     started = time.monotonic()
     yield

@@ -1,4 +1,11 @@
-"""Check whether a cluster fits on this host."""
+"""Estimate the memory, disk space and inotify limits that a cluster needs on this host.
+
+`invoke doctor` reports these estimates. `preflight` enforces them before a cluster is created or
+gets more nodes.
+
+A "hollow node" is a Node object that kwok simulates, without a machine behind it. A node's `key` is
+its role and number, such as 'worker-1'. `spec.kind.virtual` means that the nodes are VMs.
+"""
 
 from __future__ import annotations
 
@@ -13,32 +20,32 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.system import paths
 
-# Measured: three control planes with stacked etcd use 0.4 to 0.65 GiB each, and a worker without
-# pods of a user 78 MiB.
-# The other values are allowances that nobody has measured yet.
+# Memory for each container node by role, and a reserve for the host. Measured: each of three
+# control planes with stacked etcd uses 0.4 to 0.65 GiB, and a worker without user pods uses 78 MiB.
+# The other values are unmeasured allowances.
 CONTROL_PLANE_MIB = 700
 WORKER_MIB = 100
 BALANCER_MIB = 64
 ETCD_MIB = 250
 HOST_MIB = 300
-# With 2000 hollow nodes and as many pods, kube-apiserver uses 861 MiB, some 600 MiB more than
-# without them. kwok, etcd and the controller manager grow too.
+# Memory for each hollow node. With 2000 hollow nodes and as many pods, kube-apiserver uses 861 MiB,
+# some 600 MiB more than without them. kwok, etcd and the controller manager grow too.
 HOLLOW_MIB = 0.5
-# An emulator needs this memory besides that of its VM, most of it for translated code. The disk of
-# a VM grows to VM_DISK_MIB.
+# Memory that QEMU needs on top of each VM's own memory (mostly for translated code), and the size
+# to which a VM's disk grows.
 VM_MIB = 300
 VM_DISK_MIB = 1000
-# A node's own volume is small, because its images are links into the shared store. A first build
-# fills Go's caches.
+# Disk space for each container node, and for the first build, which fills Go's caches. A node needs
+# little, because its container images are links into a volume that all nodes share.
 NODE_DISK_MIB = 300
 BUILD_DISK_MIB = 6000
-# Allowance for each node: systemd, kubelet, containerd and the pods hold 23 instances (links to
-# inotify in /proc/*/fd). To the kernel all nodes belong to root, so they share one limit, by
-# default 128 instances.
+# inotify allowance for each node. systemd, kubelet, containerd and the pods hold 23 instances
+# (counted in /proc/*/fd). All nodes run as root, so they share one per-user limit, which is 128
+# instances by default.
 INOTIFY_PER_NODE = facts.Inotify(32, 8192)
-# What `invoke setup` sets at least. A drill may add nodes, so these are twice the 512 instances,
-# and exactly the 524288 watches, of the usual advice for many nodes on one host
-# (https://kind.sigs.k8s.io/docs/user/known-issues).
+# Minimum inotify limits that `invoke setup` sets. kind advises 512 instances and 524288 watches
+# (https://kind.sigs.k8s.io/docs/user/known-issues). The instances are doubled here, because a drill
+# (a failure test) may add nodes.
 INOTIFY = facts.Inotify(1024, 524288)
 DOCKER_ROOT = Path("/var/lib/docker")
 
@@ -47,6 +54,9 @@ def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
     """Return the memory and disk that a cluster needs, both in MiB.
 
     A cluster with several control planes also has a load balancer.
+
+    Args:
+        built: whether the node image already exists, so that no build needs disk space.
     """
     balancers = 1 if spec.control_planes > 1 else 0
     build_disk = 0 if built else BUILD_DISK_MIB
@@ -103,10 +113,11 @@ def preflight(
 
     Args:
         built: whether the node image exists, so that no build needs disk space.
-        beside: the cluster as it is running now, if nodes are to be added. Only the difference must
-            fit.
+        beside: the spec of the running cluster, if `spec` adds nodes to it. Only the difference
+            must fit.
+        root: whether this process is root; None to detect that.
     """
-    if spec.kind.elsewhere:  # the host cluster's scheduler decides
+    if spec.kind.elsewhere:  # the nodes are pods in another cluster, and use nothing of this host
         return
     needed_memory, needed_disk = needs(spec, built=built)
     unit = "MiB"
@@ -183,6 +194,6 @@ def describe(spec: ClusterSpec) -> str:
     return " and ".join(parts)
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 limits = describe_inotify
 lower = is_too_low

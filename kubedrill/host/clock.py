@@ -1,4 +1,13 @@
-"""One clock for all times of a run, even if this host sleeps or somebody sets its wall clock."""
+"""Provide one timeline for a run, even if the host is suspended or its wall clock is set.
+
+A "run" is one execution of a drill (a failure test with measurements). All its events are recorded
+in "seconds of the run": the time since it began, including any time that the host was suspended
+("asleep"). Logs and probes in pods use other clocks, so their timestamps must be converted.
+
+A suspend, or a "step" of the wall clock (by NTP or a person), changes the offsets between these
+clocks. `RunClock` therefore divides the run into `Stretch`es, within each of which the offsets are
+constant.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +20,15 @@ from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
 
-# macOS lacks this clock of Linux. Its CLOCK_MONOTONIC counts the time asleep, too, which
-# time.monotonic() leaves out.
+# A clock that keeps counting during a suspend. macOS lacks CLOCK_BOOTTIME, but its CLOCK_MONOTONIC
+# includes suspended time, which time.monotonic() leaves out.
 _SINCE_BOOT = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-# Seconds. Clocks that differ by less were read by a busy host. A shorter sleep or step changes no
-# verdict.
+# Seconds. A smaller change in the offset between clocks is noise from reading them on a busy host.
+# A suspend or step that short does not affect a drill's result.
 _MIN_JUMP = 0.25
+# Number of consecutive readings that must show a jump before it counts.
 _TRIES = 5
-# A process on a busy host writes a line this many seconds late, at most.
+# Longest expected delay, in seconds, between a process's timestamp and the logging of its line.
 _MAX_DELAY = 1.0
 
 
@@ -26,9 +36,9 @@ class ClockReading(NamedTuple):
     """This host's clocks at one moment, in seconds.
 
     Args:
-        boot: since the boot, with the time asleep (CLOCK_BOOTTIME). Nobody can set it.
-        awake: the same without the time asleep (CLOCK_MONOTONIC).
-        wall: since 1970.
+        boot: time since boot, including suspended time (CLOCK_BOOTTIME). Nobody can set it.
+        awake: time since boot, excluding suspended time (CLOCK_MONOTONIC).
+        wall: the Unix timestamp.
     """
 
     boot: float
@@ -48,8 +58,8 @@ class Stretch:
     Args:
         since: start, in seconds of the run.
         until: end, in seconds of the run.
-        asleep: seconds of the run before this part in which the host slept.
-        zero: what this wall clock would have shown at second 0 of the run.
+        asleep: total seconds for which the host was suspended in the run before this stretch.
+        zero: the wall clock's offset in this stretch: Unix timestamp = zero + second of the run.
     """
 
     since: float
@@ -62,7 +72,7 @@ class Jump(NamedTuple):
     """A sleep of this host, or a step of its wall clock.
 
     Args:
-        at: when it was over, in seconds of the run.
+        at: when the jump ended, in seconds of the run.
         slept: seconds asleep; 0 if there was only a step.
         stepped: seconds by which the wall clock was set forward; negative if it was set back.
     """
@@ -91,7 +101,7 @@ class RunClock:
         return self._first.wall
 
     def zero(self) -> float:
-        """Return when the run began by the present wall clock, in seconds since 1970."""
+        """Return the Unix timestamp of the run's start, according to the current wall clock."""
         return self._stretches[-1].zero
 
     def now(self) -> float:
@@ -108,8 +118,8 @@ class RunClock:
                 if not has_slept and not has_stepped:
                     self._stretches[-1] = replace(current, until=max(elapsed, current.until))
                     return elapsed
-                # The process may have waited for a core between two clocks. Then the next reading
-                # is as usual.
+                # This may be noise: the process may have been descheduled between reading two
+                # clocks. Read again, and begin a new stretch only if the jump persists.
             self._stretches.append(Stretch(elapsed, elapsed, asleep, zero))
             return elapsed
 
@@ -123,27 +133,29 @@ class RunClock:
         return jumps
 
     def of_wall(self, wall: float) -> float:
-        """Return the second of the run at which the wall clock showed a time.
+        """Convert a Unix timestamp of this host's wall clock to seconds of the run.
 
-        If it showed this time twice, the later one counts.
+        If the clock was set back and showed that time twice, the later occurrence is returned.
         """
 
         def distance_from(stretch: Stretch) -> float:
             second = wall - stretch.zero
             return max(stretch.since - second, second - stretch.until, 0.0)
 
+        # Use the stretch that contains the time, or else the nearest stretch.
         nearest = min(reversed(self._stretches), key=distance_from)
         return wall - nearest.zero
 
     def of_process(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float]:
-        """Return a function that turns times of another local process into seconds of the run.
+        """Return a function that converts another local process's times to seconds of the run.
 
-        Such a process reads the wall clock once, when it begins, and counts the seconds awake from
-        there. So the conversion depends on the stretch in which the process began. The stretch
-        that explains its output best is chosen.
+        Such a process, for example a probe in a pod, reads the wall clock once at its start and
+        then adds monotonic time. The conversion therefore depends on the stretch in which the
+        process started. This method picks the stretch that best fits the process's log.
 
         Args:
-            lines: for each line of its output, the wall clock's time and the process's own time.
+            lines: for each line of the process's log, the pair (wall-clock time at which the line
+                was logged, time that the process itself reported).
         """
 
         def mismatch_if_begun_in(stretch: Stretch) -> float:
@@ -159,10 +171,10 @@ class RunClock:
         return lambda process_time: self._process_time_to_second(process_time, began)
 
     def of_neighbour(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float] | None:
-        """Return the result of `of_process` for a process that may run on another host.
+        """Return a converter like `of_process`, for a process that may run on another host.
 
-        Return None if this host's clocks have not jumped, or if those of the process did not jump
-        with them.
+        Returns None if this host's clocks have not jumped, or if the process's log does not show
+        the same jumps, in which case the process does not share this host's clocks.
         """
         if len(self._stretches) == 1 or not lines:
             return None
@@ -174,7 +186,8 @@ class RunClock:
         return to_second
 
     def _process_time_to_second(self, process_time: float, began: Stretch) -> float:
-        """Return the second of the run for a time of a process that began in a stretch."""
+        """Convert a time reported by a process that started in `began` to seconds of the run."""
+        # Compute the run's awake time, then add all suspended time up to that moment.
         awake = process_time - began.zero - began.asleep
         asleep = 0.0
         for stretch in self._stretches:
@@ -186,7 +199,8 @@ class RunClock:
     def _wall_clock_at(self, second: float) -> float:
         """Return what the wall clock showed at a second of the run.
 
-        The result is infinite before the run, when no process of the run can have begun.
+        Before the run's start, the result is infinite. That rules out any conversion that would
+        put a process's output before the run.
         """
         for stretch in reversed(self._stretches):
             if stretch.since <= second:
@@ -198,5 +212,5 @@ def _ignore_noise(seconds: float) -> float:
     return seconds if abs(seconds) >= _MIN_JUMP else 0.0
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Reading = ClockReading

@@ -1,4 +1,13 @@
-"""Measure how busy the cores are, and which share of them a hypervisor takes from this host."""
+"""Measure the host's CPU load, to tell whether the host is to blame for a slow result.
+
+A drill (a failure test) checks that a cluster recovers within time limits. If a result comes late
+while the host's CPU is saturated, or while a hypervisor steals CPU time from it, the cluster may
+not be at fault. This module then provides an "excuse": a sentence that explains why the drill is
+inconclusive instead of failed. It also decides when the CPU has settled enough for a drill to
+begin.
+
+A "share" is a fraction (0 to 1) of the time of all cores. A "run" is one execution of a drill.
+"""
 
 from __future__ import annotations
 
@@ -11,24 +20,22 @@ from statistics import fmean
 
 from kubedrill.host import facts
 
-# If the cores were busy for a larger share of a run, a late result proves nothing: the cores may be
-# the cause.
+# Busy share, averaged over a run, from which a late result is excused.
 SATURATED = 0.85
-# If the hypervisor or other processes took a larger share of the cores at one moment, a late result
-# at that moment proves nothing. Unlike busy cores, hardly any drill can cause this.
+# Share taken by the hypervisor or by other processes from which a late result at that moment is
+# excused. Unlike a high busy share, hardly any drill can cause this itself.
 TAKEN = 0.25
-# If the hypervisor took a larger share during a whole measurement, the measured times say little
-# about the program.
+# Share stolen by the hypervisor, over a whole measurement, above which timings are unreliable.
 DISTURBED = 0.05
-# Cores that were busy for at most this share of the last second have room for more work.
+# Busy share in the last second up to which the CPU counts as calm.
 CALM = 0.5
-# Busier cores are still getting calmer if the last _TREND_SECONDS were less busy than the
-# _TREND_SECONDS before, by at least the share _MIN_DROP.
+# A CPU that is busier than CALM is still settling if its mean busy share in the last _TREND_SECONDS
+# is at least _MIN_DROP lower than in the _TREND_SECONDS before.
 _TREND_SECONDS = 5
 _MIN_DROP = 0.05
-# Seconds that are added before and after a moment, because CpuLog has one entry a second.
+# Margin before and after a period, because CpuLog has only one reading a second.
 _MARGIN_SECONDS = 1.0
-# Every reason that blames busy cores ends with these words.
+# Every excuse that blames the CPU ends with these words.
 TOO_BUSY = "too busy for a verdict on this"
 
 
@@ -86,14 +93,12 @@ def between(before: CpuTime | None, after: CpuTime | None) -> str:
 
 
 def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
-    """Return why busy cores may explain a late result between two readings.
+    """Return an excuse if the CPU was saturated between two readings; otherwise ''.
 
-    Empty if the cores had room for more.
-
-    A mean of 85% over a minute or more means that all cores were busy most of the time. Results
-    that are in time count nevertheless. Late results do not, because everything waited for a core:
-    the same drills on the same host once took two to four times their usual CPU time while its
-    hypervisor served others, and missed limits that they otherwise keep.
+    A mean of 85% over a minute or more means that all cores were busy most of the time. A result
+    that is on time still counts, but a late result does not, because every process had to wait for
+    a core. On a host whose hypervisor was serving other VMs, the same drills took two to four times
+    their usual CPU time, and missed limits that they otherwise meet.
     """
     load = shares(before, after)
     if load is None:
@@ -101,18 +106,19 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     busy, stolen = load
     if busy < SATURATED:
         return ""
+    # Mention the hypervisor only if it stole at least 1%.
     how_busy = between(before, after) if stolen >= 0.01 else f"{busy:.0%} busy"
     return f"the host's CPU was {how_busy}: {TOO_BUSY}"
 
 
 def rest(busy: Sequence[float]) -> tuple[bool, float]:
-    """Decide whether a wait for calm cores can end.
+    """Decide whether the CPU has settled, so that a wait for it can end.
 
     Args:
         busy: the busy share (0 to 1) of the cores in each second of the wait so far.
 
     Returns:
-        Whether the cores are calm or get no calmer, and the share of them that is free.
+        A pair: whether the CPU is calm or has stopped getting calmer, and its idle share.
     """
     if not busy:
         return False, 1
@@ -120,7 +126,7 @@ def rest(busy: Sequence[float]) -> tuple[bool, float]:
         return True, 1 - busy[-1]
     recent = fmean(busy[-_TREND_SECONDS:])
     earlier = busy[-2 * _TREND_SECONDS : -_TREND_SECONDS]
-    # A bring-up that is about to end would make the cores calmer.
+    # Keep waiting while the load is falling, as it does when another cluster finishes starting.
     is_steady = len(earlier) == _TREND_SECONDS and fmean(earlier) - recent < _MIN_DROP
     return is_steady, 1 - recent
 
@@ -165,11 +171,12 @@ class Stopwatch:
 
 
 class CpuLog:
-    """Log of the CPU time during a run. While a run is measured, `note` is called each second.
+    """Time series of CPU readings ("notes") during a run. The caller calls `note` each second.
 
     Args:
         now: returns the seconds since the start of the run.
-        cores: the number of cores, if `read` tells of another host than this one.
+        read: returns the current CPU counters.
+        cores: the number of cores, if `read` reports on another host than this one.
     """
 
     def __init__(
@@ -186,14 +193,14 @@ class CpuLog:
 
     @classmethod
     def replay(cls, notes: Sequence[tuple[float, CpuTime]]) -> CpuLog:
-        """Return a log that stands still at the last of these saved notes."""
+        """Return a log of saved readings, whose clock is frozen at the last reading."""
         second, cpu_time = notes[-1] if notes else (0.0, None)
         log = cls(lambda: second, lambda: cpu_time, cores=1)
         log._notes = list(notes)
         return log
 
     def notes(self) -> tuple[tuple[float, CpuTime], ...]:
-        """Return the CPU time at each noted second of the run, up to now."""
+        """Take a new reading, and return all readings as (second of the run, CPU time)."""
         self.note()
         return tuple(self._notes)
 
@@ -203,7 +210,7 @@ class CpuLog:
             self._notes.append((self._now(), reading))
 
     def rest(self, since: float) -> tuple[bool, float]:
-        """Decide whether a wait for calm cores can end. See the function `rest`.
+        """Decide whether the CPU has settled. Returns the same pair as the function `rest`.
 
         Call this method once a second. If the CPU time cannot be read, all cores count as free.
 
@@ -222,20 +229,19 @@ class CpuLog:
         return rest(busy_shares)
 
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
-        """Return why this host may have caused a late result. Empty if it did not.
+        """Return a sentence that blames this host's CPU for a late result; '' if it is blameless.
 
         Args:
-            moments: (start, end) of each late moment, in seconds of the run. Empty if unknown.
+            moments: the periods in which the result was late, as (start, end) in seconds of the
+                run. Empty if they are unknown.
         """
         first_reading = self._notes[0][1] if self._notes else None
         return saturated(first_reading, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
-        """Return why the hypervisor or other processes may have caused a late or missing result.
+        """Return an excuse if the hypervisor or other processes took the CPU in all `moments`.
 
-        Returns:
-            The reason. Empty if they left the cluster enough of the cores in at least one of the
-            moments.
+        Returns '' if they took less than the share TAKEN in at least one of these periods.
         """
         self.note()
         taken_shares = [
@@ -252,13 +258,18 @@ class CpuLog:
         )
 
     def _taken_share(self, start: float, end: float) -> float:
-        """Return the share of the cores that others took, between the notes around a period."""
+        """Return the share that the hypervisor and other processes took during a period.
+
+        The period is widened to the nearest readings before and after it.
+        """
         if not self._notes:
             return 0.0
         earlier = [reading for second, reading in self._notes if second <= start]
         later = [reading for second, reading in self._notes if second >= end]
-        before = earlier[-1] if earlier else self._notes[0][1]
-        after = later[0] if later else self._notes[-1][1]
+        _, first_reading = self._notes[0]
+        _, last_reading = self._notes[-1]
+        before = earlier[-1] if earlier else first_reading
+        after = later[0] if later else last_reading
         load = shares(before, after)
         if load is None:
             return 0.0
@@ -267,5 +278,5 @@ class CpuLog:
         return stolen + taken_by_processes
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Diary = CpuLog

@@ -1,4 +1,4 @@
-"""Wait for a service of this host that was just started."""
+"""Wait until a daemon that `invoke setup` has just started (Docker or libvirt) responds."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ def wait_for(
     """Wait until a service answers.
 
     Args:
+        name: the service's name in messages, such as 'Docker'.
         unit: the service's name in systemd.
         answers: returns whether the service responds.
         ended: returns the exit status of the service's process; None while it runs.

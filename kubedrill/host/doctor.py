@@ -1,7 +1,13 @@
-"""Judge whether this host can run a cluster: `invoke doctor`.
+"""Implement `invoke doctor`, which checks whether this host can run a cluster.
 
-A finding fails only if `invoke up` cannot work. A finding that only prevents drills or builds is a
-warning.
+`collect_facts` inspects the host, and `judge` turns the facts into findings. Each finding is one
+row of the printed table: `DoctorFinding(subject, what was found, level, consequence or advice)`.
+The level is "fail" only if `invoke up` cannot work. A problem that only affects builds or drills
+(failure tests) is a "warn".
+
+Nodes are containers by default. Their image is built on this host: the file system comes from a
+base image (Ubuntu or Debian) or from mmdebstrap, and the binaries come from official packages, from
+prebuilt packages, or are compiled with Go.
 """
 
 from __future__ import annotations
@@ -37,10 +43,12 @@ from kubedrill.host.kernel import Feature
 from kubedrill.host.vms import setup_vms, vm_drivers
 from kubedrill.system import shell, system_errors
 
-# systemd in a node mounts file systems, configures the network and creates devices.
+# Capabilities without which systemd in a node cannot mount file systems, configure the network and
+# create devices.
 NODE_CAPABILITIES = frozenset(
     {"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "MKNOD", "SETUID", "SETGID", "SYS_CHROOT"}
 )
+# A Go module that is looked up to test whether the Go module proxy responds.
 TINY_MODULE = "golang.org/x/text"
 NEED_LINUX = "VMs need a machine that runs Linux"
 
@@ -56,16 +64,19 @@ class Facts:
     Args:
         docker: the answer of `docker info`. None if Docker does not answer.
         missing_capabilities: capabilities that Docker lacks. None if unknown.
-        no_vms: why this host can have no nodes in VMs. Empty if everything that they need is
-            installed or can be installed.
+        no_vms: why this host cannot run VMs. Empty if everything that VMs need is installed or can
+            be installed.
+        go: which Go toolchain a build would use.
         go_proxy: why Go modules cannot be fetched. Empty if they can. None if that was not tried.
         apt: whether apt's archive offers systemd. None if that was not tried.
         base_image: the image that nodes can be made from. Empty if none is usable. None if that was
             not tried.
-        official: sites of official packages that do not answer. None if that was not tried.
-        confined: AppArmor profiles of servers that this host enforces. Empty if Docker runs
-            on another host.
-        uses_virtualbox: whether `vm.driver: auto` takes VirtualBox.
+        official: the sites of official Kubernetes packages that are unreachable. None if that was
+            not tried.
+        unwritable: a description of each of kubedrill's directories that cannot be written.
+        confined: enforced AppArmor profiles that would also confine servers in pods. Empty if
+            Docker runs on another host.
+        uses_virtualbox: whether the setting `vm.driver: auto` selects VirtualBox.
     """
 
     docker: Mapping[str, Any] | None
@@ -90,7 +101,7 @@ class Facts:
     confined: tuple[str, ...] = ()
     uses_virtualbox: bool = False
 
-    # Name of earlier releases.
+    # Alias for code that was written against earlier releases.
     engine = OldName("docker")
 
 
@@ -111,13 +122,16 @@ def examine(
     """Examine this host and judge it. This takes a few seconds and changes nothing.
 
     Args:
-        nodes: the host on which nodes will run. None: this one, as far as it runs Linux.
+        spec: the cluster that must fit on this host; None for the default cluster.
+        built: whether the node image already exists, so that no build needs disk space.
+        nodes: Docker's host, on which nodes will run. None means this machine.
         engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or
             raises DaemonUnavailable.
-        network: whether to check that the sources of builds answer.
+        network: whether to check that the download sources of builds respond.
         unreachable: returns the sites of official packages that do not answer. None: do not check
             them.
     """
+    # Docker's host is not this machine, and the caller could not inspect it.
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
         return [_unavailable_docker_row("no Docker daemon responds")]
     facts = collect_facts(engine_info, network=network, unreachable=unreachable, nodes=nodes)
@@ -148,6 +162,7 @@ def collect_facts(
         missing_capabilities = missing_docker_capabilities()
     else:
         missing_capabilities = tuple(docker_host.lacking())
+    # This host's apt archive matters only to mmdebstrap, the fallback without a base image.
     should_try_apt = network and not base_image and shutil.which("apt-cache")
 
     return Facts(
@@ -176,8 +191,8 @@ def collect_facts(
 
 
 def _archive_offers_systemd() -> bool:
-    # apt names an installed package as its own candidate. Only a line with a URL stands for an
-    # archive.
+    # `apt-cache policy` lists an installed package as a candidate even without an archive, so look
+    # for a URL.
     return "://" in prerequisites.policy(["systemd"])
 
 
@@ -199,6 +214,7 @@ def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Docto
         _kvm_row(facts),
         _vms_row(facts),
     ]
+    # AppArmor matters only if the nodes are containers on this host's kernel.
     if spec.kind.shares_kernel:
         findings += apparmor.findings(facts.confined)
     return [*findings, _go_row(facts), _mmdebstrap_row(facts), *_source_rows(facts)]
@@ -330,6 +346,7 @@ def _vms_row(facts: Facts) -> DoctorFinding:
         return DoctorFinding("VMs", summary, "ok")
     if obstacle == NEED_LINUX:
         return DoctorFinding("VMs", obstacle, "warn", "nodes are containers")
+    # The first hint says how to install Vagrant from upstream.
     advice = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
     if not facts.uses_virtualbox:
         advice += ", and its plugin or VirtualBox"
@@ -351,7 +368,7 @@ def _go_row(facts: Facts) -> DoctorFinding:
 def _mmdebstrap_row(facts: Facts) -> DoctorFinding:
     if facts.mmdebstrap:
         return DoctorFinding("mmdebstrap", "installed", "ok")
-    if facts.base_image == "":
+    if facts.base_image == "":  # checked, and none is usable; None would mean "not checked"
         advice = (
             "a build needs ubuntu:24.04 or debian:bookworm with its archive; "
             "else install mmdebstrap and uidmap"
@@ -362,7 +379,7 @@ def _mmdebstrap_row(facts: Facts) -> DoctorFinding:
 
 
 def _source_rows(facts: Facts) -> list[DoctorFinding]:
-    """Return a row for each source of builds that was tried."""
+    """Return a row for each download source that was checked, that is, whose fact is not None."""
     rows = []
     if facts.go_proxy:
         advice = "only modules in Go's cache can be built; see: go env GOPROXY"
@@ -400,7 +417,7 @@ def _try_go_proxy(go: go_toolchain.Choice) -> str:
     return ""
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 EngineInfo = DockerInfo
 Finding = DoctorFinding
 Level = finding.Level

@@ -1,4 +1,9 @@
-"""Facts about this host: memory, disk, routes, nameservers, distribution."""
+"""Read facts about this host: memory, disk, routes, nameservers, distribution and KVM.
+
+Most facts come from /proc, /sys and /etc. The keyword arguments that name these paths let callers
+read copies of a remote Docker host's files instead. The module also changes one thing: it raises
+the inotify limits, which all container nodes share.
+"""
 
 from __future__ import annotations
 
@@ -206,9 +211,9 @@ def sysctl_command(wanted: Inotify) -> str:
 
 
 def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
-    """Let each boot of this host set the inotify limits.
+    """Write the inotify limits to /etc/sysctl.d, so that they apply at each boot.
 
-    Docker starts nodes before anybody runs `invoke setup`.
+    After a reboot, Docker restarts existing nodes before anybody runs `invoke setup`.
     """
     lines = (
         f"fs.inotify.max_user_instances = {wanted.instances}\n"
@@ -319,7 +324,7 @@ def _routes(proc: Path) -> list[_Route]:
 
 
 def _policy_networks(proc: Path) -> list[ipaddress.IPv4Network]:
-    """Return the networks in further routing tables, as WireGuard and Tailscale create them."""
+    """Return the networks in policy routing tables, such as those of WireGuard and Tailscale."""
     # Each table begins with a line such as "Id 52:". In a table, a line "|-- 10.0.0.0" is followed
     # by a line such as "/8 universe UNICAST" for each of its routes.
     text = _read(proc / "net/fib_trie") or ""
@@ -382,7 +387,7 @@ def mebibytes(path: Path) -> int:
     return math.ceil(kibibytes / 1024)
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 Feature = kernel.Feature
 engine_missing_capabilities = capabilities.missing_docker_capabilities
 kernel_features = kernel.kernel_features

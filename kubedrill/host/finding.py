@@ -1,4 +1,4 @@
-"""One row of the table that `invoke doctor` prints."""
+"""Define the result of one check of `invoke doctor`, which prints the results as a table."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ class DoctorFinding:
 
     Args:
         name: the subject, such as 'memory'.
-        found: what the doctor found.
-        follows: the consequence, or what to do.
+        found: what the check found.
+        verdict: 'fail' if no cluster can be created; 'warn' if only some features are affected.
+        follows: the consequence, or advice on what to do.
     """
 
     name: str
@@ -24,5 +25,5 @@ class DoctorFinding:
     follows: str = ""
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Finding = DoctorFinding

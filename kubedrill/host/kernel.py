@@ -1,4 +1,10 @@
-"""Find out which kernel features that faults need are available."""
+"""Detect the kernel's networking features that clusters and injected faults depend on.
+
+Container nodes share the host's kernel, so a fault such as added latency works only if that kernel
+has netem. Each feature is looked up in the loaded modules, the kernel's configuration and the lists
+of modules. If these are inconclusive, a "trial" command tries the feature in a temporary network
+namespace.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +39,7 @@ class _Recipe:
 
     Args:
         option: the option in the kernel's configuration, without CONFIG_.
-        module: '' if the option cannot be a module.
+        module: the kernel module of the feature; '' if it cannot be built as a module.
         trace: a path below /proc/sys that exists while the feature is active.
         trials: commands that need the feature. The first one whose program is installed runs in a
             temporary network namespace.
@@ -178,6 +184,7 @@ def _find_feature(
         if setting.group(1) == "y":
             return Feature(name, "present", f"{option}=y in {config.source}")
 
+    # The configuration is missing, or says that the feature is a module. Check the module lists.
     if not recipe.module:
         return Feature(name, "unknown", "only the kernel's configuration tells, and it is missing")
     if modules.builtin is not None and recipe.module in modules.builtin:
@@ -193,6 +200,7 @@ def _find_feature(
 
 
 def _by_trial(name: str, recipe: _Recipe, trial: Run | None) -> Feature:
+    """Detect a feature by running the first of its trial commands whose program is installed."""
     if trial is None:
         return Feature(name, "unknown", "no file tells, and only root can test it")
     installed = (command for command in recipe.trials if shutil.which(command.split()[0]))

@@ -1,4 +1,8 @@
-"""Run kubectl on this host, with a context of the user's kubeconfigs."""
+"""Locate a kubectl binary on this machine, and prepare calls to it.
+
+If the user has not installed kubectl, kubedrill falls back on the copy that it built or downloaded
+for the nodes.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from kubedrill.host import facts, processor
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
 
-# Where the sources of nodes leave their kubectl, below the cache.
+# Glob patterns, relative to kubedrill's cache, at which node builds leave a kubectl binary.
 _CACHED_KUBECTLS = (
     "components/kubernetes-*/kubectl",
     "packages/*/bin/kubectl",
@@ -30,7 +34,8 @@ def program() -> str:
     if installed := shutil.which("kubectl"):
         return installed
     cached: list[Path] = []
-    # Nodes may have another processor or system than this host.
+    # The cached binaries are built for the nodes. They run here only if this machine is Linux and
+    # has the nodes' architecture.
     if processor.is_the_same():
         for pattern in _CACHED_KUBECTLS:
             cached += paths.cache().glob(pattern)
@@ -46,9 +51,9 @@ def program() -> str:
 
 
 def _architecture(binary: Path) -> str | None:
-    """Return the architecture in a binary's ELF header.
+    """Return 'amd64' or 'arm64' according to a binary's ELF header.
 
-    None if it is not one that nodes can have.
+    Returns None for any other file, or if the file cannot be read.
     """
     with contextlib.suppress(OSError), binary.open("rb") as opened:
         return _ELF_MACHINES.get(opened.read(20)[18:])
@@ -56,12 +61,13 @@ def _architecture(binary: Path) -> str | None:
 
 
 def offer(prefix: Path = Path(sys.prefix)) -> None:
-    """If the host has no kubectl, link that of the nodes into this virtual environment."""
+    """If kubectl is not on PATH, link the cached binary into the virtualenv at `prefix`."""
+    # Equal prefixes mean that Python is not running in a virtualenv.
     if sys.prefix == sys.base_prefix or shutil.which("kubectl"):
         return
     link = prefix / "bin" / "kubectl"
     with contextlib.suppress(MissingPrerequisite, OSError):
-        link.unlink(missing_ok=True)  # an older build may be gone
+        link.unlink(missing_ok=True)  # an old link may point to a build that was removed
         link.symlink_to(program())
 
 

@@ -1,4 +1,9 @@
-"""Measure how much CPU time other processes of this host take away from a cluster."""
+"""Measure how much CPU time unrelated processes on this host take away from a cluster.
+
+A drill (a failure test) uses this to tell whether other work on the host, such as a compiler, made
+the cluster slow. The time of "others" is the host's total busy time, minus the time of all Docker
+containers (the nodes), minus the time of kubedrill itself.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +19,11 @@ from kubedrill.host.cpu import CpuTime
 
 # As in /proc/stat, times are counted in ticks: hundredths of a second.
 _TICKS_PER_SECOND = 100
-# Formats of a cgroup's CPU time: (the index of the word in the file, its units per tick).
+# Formats of the CPU counter in cgroup v1 (nanoseconds) and v2 ("usage_usec N"), as (index of the
+# word in the file, units per tick).
 _V1 = (0, 1e7)
 _V2 = (1, 1e4)
-# Files with the CPU time of containers. The cgroups of Docker are in a directory of its own, or are
-# managed by systemd.
+# Glob patterns of the containers' CPU counters, for Docker's cgroupfs and systemd drivers.
 _FILES = {
     "cpuacct/docker/cpuacct.usage": _V1,
     "cpuacct/system.slice/docker-*.scope/cpuacct.usage": _V1,
@@ -33,7 +38,7 @@ def reader(
     cgroups: Path = Path("/sys/fs/cgroup"),
     own: Callable[[], float] = lambda: sum(os.times()[:4]),
 ) -> Callable[[], CpuTime | None]:
-    """Return a function like `read` that also fills in `CpuTime.others`, from its first call on.
+    """Wrap `read` so that its results include `CpuTime.others`, counted from the first call.
 
     Other processes are those outside of containers, except this process and the children that it
     has waited for. If the cgroups of Docker cannot be read, their time stays 0.

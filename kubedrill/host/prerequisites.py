@@ -1,4 +1,8 @@
-"""Packages of Debian and Ubuntu that kubedrill needs, and how apt installs them."""
+"""List the Debian and Ubuntu packages that kubedrill needs, and run apt to install them.
+
+`invoke setup` installs FOR_CONTAINERS by default, and FOR_VMS with `--provider vagrant`. A package
+counts as installed if its programs and files exist, so the check works on other distributions too.
+"""
 
 from __future__ import annotations
 
@@ -12,23 +16,24 @@ from pathlib import Path
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import dry_run, paths, shell
 
-# As a person would type it.
+# Start of an apt command, written as in a shell so that it can be shown to the user. `apt` below
+# turns the first word into an environment variable.
 APT = ("DEBIAN_FRONTEND=noninteractive", "apt-get", "-o", "DPkg::Lock::Timeout=120")
-# With -y alone, apt would remove what conflicts: containerd.io for docker.io, for example.
+# --no-remove keeps apt from removing conflicting packages, such as containerd.io for docker.io.
 INSTALL = (*APT, "install", "-y", "--no-remove", "--no-install-recommends")
 _APT_SECONDS = 1800
 _SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 
 
 def program_path(program: str) -> str | None:
-    """Return the path of a program, which may be one for root alone."""
+    """Return the path of a program on PATH or in an sbin directory; None if it is missing."""
     return shutil.which(program) or shutil.which(program, path=_SYSTEM_PATH)
 
 
 def with_system_path() -> dict[str, str]:
-    """Return the environment in which a command finds the programs for root, too.
+    """Return an environment whose PATH also includes the sbin directories.
 
-    On Debian, an ordinary user's PATH lacks their directories, and `paths.as_root` keeps that PATH.
+    On Debian, an ordinary user's PATH lacks them, and `paths.as_root` keeps that PATH under sudo.
     """
     return {"PATH": f"{os.environ.get('PATH', os.defpath)}:{_SYSTEM_PATH}"}
 
@@ -43,6 +48,7 @@ class Prerequisite:
     """Package of Debian and Ubuntu that kubedrill needs.
 
     Args:
+        why: what kubedrill needs the package for, as shown to the user.
         programs: the package counts as installed only if all these programs are on PATH.
         files: the package counts as installed only if one of these files exists. '*' matches
             anything.
@@ -118,7 +124,7 @@ _FOR_EVERY_DRIVER = (
     Prerequisite("openssh-client", "runs commands in VMs", programs=("ssh", "ssh-keygen")),
 )
 FOR_VMS = (VAGRANT, *FOR_LIBVIRT, *_FOR_EVERY_DRIVER)
-# VirtualBox itself is the user's to install, and Vagrant needs no plugin for it.
+# The user must install VirtualBox itself. Vagrant needs no plugin for it.
 FOR_VMS_IN_VIRTUALBOX = (VAGRANT, *_FOR_EVERY_DRIVER)
 
 
@@ -138,11 +144,11 @@ def candidates(policy: str) -> dict[str, str]:
 
 @dry_run.forbidden
 def apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> None:
-    """Run a command that begins with APT."""
+    """Run an apt command that begins with the words in `APT`. Raises under `--dry`."""
     assignment, *argv = command
     variable, _, value = assignment.partition("=")
     run(argv, env={variable: value}, timeout=_APT_SECONDS)
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 ENGINE = DOCKER

@@ -1,4 +1,8 @@
-"""The kind of processor that nodes run on, in the words of Go and of container images."""
+"""Determine the CPU architecture of the nodes, as Go and container images name it.
+
+Nodes run on Docker's host, whose architecture can differ from this machine's. Builds must target
+the nodes' architecture.
+"""
 
 from __future__ import annotations
 
@@ -25,13 +29,13 @@ def of_nodes() -> str:
 
 
 def is_the_same() -> bool:
-    """Return whether this host can run the nodes' programs."""
+    """Return whether this machine can run binaries that were built for the nodes."""
     return facts.is_linux() and of_nodes() == facts.architecture()
 
 
 def mark() -> tuple[str, ...]:
-    """Return the part of a build's name that stands for the nodes' architecture.
+    """Return the architecture as extra components for a cache key, such as ('arm64',).
 
-    'amd64' has no such part, because it was once the only architecture.
+    For 'amd64' the tuple is empty, so that cache keys of releases that knew only amd64 stay valid.
     """
     return () if of_nodes() == "amd64" else (of_nodes(),)

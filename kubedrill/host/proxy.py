@@ -1,7 +1,8 @@
-"""Find the HTTP proxy that this host uses.
+"""Find the HTTP proxy that this host uses, and pass it on to builds and nodes.
 
-HTTP_PROXY, HTTPS_PROXY and NO_PROXY name it, in upper or lower case. Functions here pass a proxy as
-`urllib.request.getproxies` returns it: a mapping with the keys 'http', 'https' and 'no'.
+HTTP_PROXY, HTTPS_PROXY and NO_PROXY name the proxy, in upper or lower case. The functions here
+represent these settings as `urllib.request.getproxies` does: as a mapping with the keys 'http',
+'https' and 'no'.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ from urllib.request import getproxies
 
 from kubedrill._renamed import old_parameters
 
-# Docker hides the password of a proxy, which is then of no use. The proxy of Docker Desktop's VM
-# serves only Docker itself.
+# Proxies in `docker info` that others cannot use: a URL whose login Docker has masked, and the
+# proxy of Docker Desktop's VM, which serves only Docker itself.
 _USELESS = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
 _SCHEMES = ("http", "https")
 
@@ -41,8 +42,8 @@ def variables(
 
     Args:
         direct: subnets that are reached without the proxy, in addition to those in NO_PROXY.
-        docker: the result of `of_docker`, which counts if this process's environment names no
-            proxy.
+        docker: the result of `of_docker`. It is the fallback if this process's environment names
+            no proxy.
     """
     return as_variables(_effective_proxies(docker), direct)
 
@@ -75,7 +76,7 @@ def of_url(url: str) -> str:
 
 
 def login(url: str) -> dict[str, str]:
-    """Return the header with the name and password in a proxy's URL. Empty if the URL has none."""
+    """Return the Proxy-Authorization header for the login in a proxy's URL; {} without a login."""
     from urllib3.util import make_headers
 
     credentials = urlsplit(url).netloc.rpartition("@")[0]
@@ -106,5 +107,5 @@ def _hostname(url: str) -> str:
     return urlsplit(url if "://" in url else f"//{url}").hostname or ""
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 of_engine = of_docker

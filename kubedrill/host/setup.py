@@ -1,7 +1,11 @@
-"""Install and start what this host lacks: `invoke setup`.
+"""Implement `invoke setup`, which installs and starts what this host lacks.
 
-Only Docker is needed. Root on Debian and Ubuntu also gets the tools of drills, and
-mmdebstrap, with which a build goes on if no base image works.
+`look` collects facts about the host, `plan` derives the necessary steps from them, and `setup`
+performs the steps, or tells a user without permission which commands to run.
+
+Only Docker is required. For root on Debian and Ubuntu, setup also installs optional packages: the
+tools that drills (failure tests) use, and mmdebstrap, which builds the nodes' file system if no
+base image is available.
 """
 
 from __future__ import annotations
@@ -48,7 +52,10 @@ class Machine:
     """Facts about this host from which `plan` decides.
 
     Args:
+        root: whether this process is root.
+        systemd: whether systemd manages this host.
         packages: the missing packages.
+        go: which Go toolchain a build would use.
         load_bridge_filter: whether br_netfilter is available but not loaded.
         lists_fresh: whether apt's package lists were just updated.
         in_group: whether this user is in the group that may use Docker.
@@ -65,13 +72,17 @@ class Machine:
     lists_fresh: bool = False
     in_group: bool = False
 
-    # Name of earlier releases.
+    # Alias for code that was written against earlier releases.
     engine = OldName("docker")
 
 
 @dataclass(frozen=True)
 class SetupStep:
-    """One step of the setup: its kind, its reason, and the command that root would type."""
+    """One step of the setup: its kind, its reason, and the command that root would type.
+
+    The kinds are: 'update' (apt's lists), 'install' (packages), 'inotify' (raise the limits),
+    'bridge' (load br_netfilter), 'engine' (start Docker), and 'group' (join the group docker).
+    """
 
     kind: Literal["update", "install", "inotify", "bridge", "engine", "group"]
     why: str
@@ -95,8 +106,10 @@ def lacking(
 
     Args:
         unprivileged: whether a user other than root will use kubedrill.
+        offers: returns whether apt can install a package.
     """
     offers = offers or _apt_offers
+    # These two packages are needed only in some cases. All others are always needed.
     is_needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
     missing = [
         prerequisite.package
@@ -116,6 +129,7 @@ def look(answers: Callable[[], bool] = docker_responds) -> Machine:
     docker = _docker_state(answers)
     can_install = root and distribution.has_apt
     packages = lacking(docker=docker, unprivileged="SUDO_UID" in os.environ)
+    # Without the ability to install, skip the optional packages instead of failing over them.
     if not can_install:
         packages = tuple(package for package in packages if package == DOCKER)
     required = go_toolchain.required_version()
@@ -138,7 +152,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     Empty if it lacks nothing.
 
     Args:
-        required: makes no difference any more: the first build fetches Go. Older programs name it.
+        required: ignored, since the first build fetches Go. It is accepted for existing callers.
     """
     steps = []
     if machine.packages:
@@ -148,7 +162,8 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
         reasons = {prerequisite.package: prerequisite.why for prerequisite in PREREQUISITES}
         why = "; ".join(f"{package}: {reasons[package]}" for package in machine.packages)
         steps.append(SetupStep("install", why, (*INSTALL, *machine.packages)))
-    # Nodes raise these limits, too, but Docker may start other containers first.
+    # Nodes raise these limits themselves, but after a reboot Docker may start other containers
+    # first.
     if machine.root and is_too_low(machine.inotify, INOTIFY):
         command = facts.sysctl_command(at_least_recommended(machine.inotify))
         steps.append(SetupStep("inotify", "all nodes share these limits", (command,)))
@@ -158,7 +173,8 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     if machine.docker == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
         steps.append(SetupStep("engine", "nodes are containers of this Docker daemon", start))
-    # Name the group now, so that the user is not sent back a second time once Docker runs.
+    # Predict a missing group membership, so that the user gets all instructions in one go, and not
+    # a second error once Docker runs.
     will_be_forbidden = machine.docker == "silent" and not machine.root and not machine.in_group
     if machine.docker == "forbidden" or will_be_forbidden:
         why = (
@@ -178,7 +194,7 @@ def setup(
 ) -> list[str]:
     """Install and start what this host lacks.
 
-    Return a line for each thing that was done or was right already.
+    Return one line of report for each step that was performed or was not needed.
 
     Args:
         answers: returns whether Docker responds.
@@ -197,6 +213,7 @@ def setup(
         commands = [step.line(root=machine.root) for step in steps]
         dry_run.stop_before_change("set up your machine with these commands:", commands)
     report: list[str] = []
+    # Update apt's lists first and plan again, since the lists decide which packages exist.
     if steps and steps[0].kind == "update":
         apt(steps[0].argv, run)
         report.append("updated apt's lists")
@@ -327,7 +344,7 @@ def _should_load_bridge_filter() -> bool:
     is_loaded = (facts.PROC / "sys/net/bridge/bridge-nf-call-iptables").exists()
     if is_loaded or not program_path("modprobe"):
         return False
-    # Privileged nodes load the module themselves.
+    # If Docker lacks no capability, nodes are privileged and load the module themselves.
     if capabilities.missing_docker_capabilities() == ():
         return False
     bridge_filter = next(
@@ -340,7 +357,7 @@ def _apt_offers(package: str) -> bool:
     return package in go_toolchain.offered([package])
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 Engine = DockerState
 Step = SetupStep
 engine_answers = docker_responds

@@ -1,8 +1,8 @@
 """Create TLS clients that accept the same certificates as docker and kubectl, in any Python.
 
-Since 3.13, Python and urllib3 refuse a CA without the extension keyUsage, and certificates without
-key identifiers. Docker's own manual makes such a CA, and so do many companies and older installers
-of Kubernetes.
+Since 3.13, Python and urllib3 verify strictly: they refuse a CA without the keyUsage extension, and
+certificates without key identifiers. Docker's own manual creates such a CA, and so do many
+companies and older Kubernetes installers. The contexts here leave that strict mode off.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ def client(authority: str | None = None, *, verify: bool = True) -> ssl.SSLConte
 
 
 def session() -> requests.Session:
-    """Return a session of requests for one thread.
+    """Return a `requests` session that uses the TLS settings of `client`. It is not thread-safe.
 
-    It trusts the system's certificates besides those of requests.
+    The session trusts the system's certificates in addition to those bundled with `requests`.
     """
     import requests.adapters
 

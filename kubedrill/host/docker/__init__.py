@@ -1,1 +1,1 @@
-"""Docker's daemon and its host: find it, start it, and learn what it can do."""
+"""Find the Docker daemon, start it, and inspect the host on which it runs."""

@@ -1,4 +1,9 @@
-"""Find a distribution whose image Docker can get, and whose package archive responds."""
+"""Choose the distribution image, Ubuntu or Debian, on which the node image is built.
+
+A "base" is usable if Docker has or can pull its image, and if its apt archive responds, since the
+build installs packages. The module also reads this host's apt proxy settings, so that the build can
+use them.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +20,11 @@ from kubedrill.host import processor, proxy, tls
 from kubedrill.host.docker import docker_socket
 from kubedrill.system import shell
 
-# Seconds. Behind a firewall that drops packets, Docker itself would wait for a minute.
+# Timeouts in seconds. Behind a firewall that drops packets, Docker itself would wait for a minute.
 _REGISTRY_TIMEOUT = 10
 _ARCHIVE_TIMEOUT = 5
-# Settings of apt that describe the network. Others may name files and programs that only this host
-# has.
+# Matches the lines of `apt-config dump` that are valid in a container too: network settings. Other
+# settings may name files and programs that only this host has. Group 3 is the value.
 _PORTABLE_SETTING = re.compile(
     r'Acquire::(https?::Proxy(::\S+)?|Check-Date|Check-Valid-Until|ForceIPv[46]) "(.+)";', re.I
 )
@@ -30,9 +35,9 @@ class Base:
     """Official image of a distribution.
 
     Args:
-        archive: the URL in the image's own apt sources on amd64. Empty if only apt in the image is
-            asked.
-        ports: the same on other processors.
+        archive: the URL of the image's apt archive on amd64. If it is empty, the archive is not
+            checked in advance.
+        ports: the URL of the archive for other architectures.
     """
 
     distribution: str
@@ -76,17 +81,16 @@ def inspect(image: str) -> Mapping[str, Any]:
 
 
 def fits(details: Mapping[str, Any]) -> bool:
-    """Return whether the result of `inspect` describes an image for the nodes' processor."""
+    """Return whether a result of `inspect` is an image for the architecture of Docker's host."""
     return details.get("Architecture") == processor.of_nodes()
 
 
 @functools.cache  # the choice of a base must not change in the middle of a build
 def published(image: str) -> str:
-    """Return the digest of an image in its registry.
+    """Return the digest of an image in its registry, without pulling the image.
 
-    Empty if Docker gets none, or none for its processor.
-
-    Docker sends the request, so its proxy and mirrors count. Nothing is pulled.
+    Returns '' if the registry is unreachable, or has no such image for the nodes' architecture.
+    The Docker daemon sends the request, so its proxy and mirrors apply.
     """
     distribution = _get_from_docker(f"/distribution/{image}/json")
     platforms = distribution.get("Platforms") or ()
@@ -98,7 +102,7 @@ def published(image: str) -> str:
 
 @functools.cache
 def archive_responds(base: Base) -> bool:
-    """Return whether the archive of a base has its release.
+    """Return whether the apt archive of a base serves the InRelease file of its release.
 
     The request goes through apt's proxy, if there is one.
     """
@@ -127,7 +131,7 @@ def _apt_proxies(archive: str) -> dict[str, str] | None:
 
 
 def apt_settings() -> dict[str, str]:
-    """Return the settings of this host's apt that hold in a container too, such as its proxy."""
+    """Return those settings of this host's apt that also apply in a container, such as a proxy."""
     if not shutil.which("apt-config"):
         return {}
     settings = {}
@@ -148,6 +152,7 @@ def on_loopback(settings: Mapping[str, str]) -> list[str]:
 
 
 def _get_from_docker(request: str) -> Mapping[str, Any]:
+    """Return the JSON response to a GET request to Docker's API; {} on any failure."""
     try:
         status, response = docker_socket.call(
             docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT

@@ -1,4 +1,9 @@
-"""Find out which Linux capabilities Docker can give to containers."""
+"""Find out which Linux capabilities Docker can give to containers.
+
+Nodes normally run with --privileged. If the Docker daemon itself lacks a capability, as it may
+inside a CI container, that flag fails, and nodes get an explicit list of the available capabilities
+instead.
+"""
 
 from __future__ import annotations
 
@@ -92,6 +97,10 @@ def missing_docker_capabilities(
 ) -> tuple[str, ...] | None:
     """Return the capabilities that Docker lacks. No container can have them.
 
+    Args:
+        socket: Docker's Unix socket; None for the configured socket.
+        peer: function that returns the PID of the process that listens on a socket.
+
     Returns:
         Names as in `missing_capabilities`. None if they are unknown: Docker is remote, does not
         answer, or its process is not visible.
@@ -129,5 +138,5 @@ def pid_from(file: Path) -> int | None:
         return None
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 engine_missing_capabilities = missing_docker_capabilities

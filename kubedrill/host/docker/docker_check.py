@@ -1,4 +1,9 @@
-"""Find out whether a Docker daemon can run a cluster, and how this process reaches containers."""
+"""Find out whether a Docker daemon can run a cluster, and how this process reaches containers.
+
+If Docker runs directly on this machine, kubedrill connects to the IP addresses of nodes. If Docker
+runs in a VM or on another host, or if kubedrill itself runs in a container, it must go through
+published ports instead. `locate` tells these cases apart. `up` and `doctor` use the checks here.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,8 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket
 
-# Advice for the user, in errors and in the doctor's table.
+# Advice for the user, shown in errors and by `invoke doctor`. HERE is for unreachable ports,
+# SETTINGS for an unsuitable daemon.json, and the other three for a daemon that does not respond.
 HERE = (
     "run kubedrill on Docker's host",
     "or give this container the network of that machine: docker run --network host",
@@ -40,9 +46,10 @@ class DockerLocation:
     """Where Docker runs, as this process sees it.
 
     Args:
-        why: why this process does not reach containers at their own addresses. Empty if it does.
-        host: where this process reaches ports that Docker publishes. Empty if it does not reach
-            them.
+        why: the reason why this process cannot reach containers at their own IP addresses. Empty
+            if it can, so callers also use this field as "Docker is remote".
+        host: the address at which this process reaches ports that Docker publishes. Empty if it
+            cannot reach them.
         publish: the address of Docker's host on which these ports are published.
         ssh: the ssh:// address through which these ports must be forwarded to this machine. Empty
             if there is none.
@@ -55,7 +62,7 @@ class DockerLocation:
 
 
 def remedies() -> tuple[str, ...]:
-    """Return what helps if no Docker daemon responds.
+    """Return advice for the user if no Docker daemon responds.
 
     `invoke setup` can only start a Docker daemon on this host, and only on Linux.
     """
@@ -65,7 +72,7 @@ def remedies() -> tuple[str, ...]:
 
 
 def is_own_address(address: str) -> bool:
-    """Return whether an IP address or a host name belongs to this process's network."""
+    """Return whether an IP address or host name is local, by trying to bind a socket to it."""
     try:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
             probe.bind((address, 0))
@@ -89,12 +96,12 @@ def locate(
     Args:
         info: the output of `docker info`.
         gateways: the addresses of Docker's host in its bridge networks.
-        mine: returns whether an address belongs to this process's network.
+        mine: returns whether an address is a local address of this process's network namespace.
         host: the host in Docker's address; '' for a unix socket. None: find out.
         router: returns the address of this process's default router; '' if there is none.
         contained: returns whether this process runs in a container.
-        served_here: returns whether a process of this host serves Docker's socket. The host name
-            in `info` may be an old one.
+        served_here: returns whether a process of this host listens on Docker's socket. This is
+            needed because the host name in `info` is stale after the host was renamed.
     """
     if host is None:
         host = docker_socket.real_host()
@@ -113,21 +120,22 @@ def locate(
 
     if contained():  # a CI job with Docker's socket, for example
         if not gateways or (has_same_kernel and has_dockers_bridges()):
-            return DockerLocation()
+            return DockerLocation()  # the container shares the network of Docker's host
         why = "this process is in a container or network of its own"
         if is_desktop:
             # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not
             # exist.
             return DockerLocation(why, host="host.docker.internal")
+        # From inside a container, Docker's host is the default gateway.
         dockers_host = router()
         return DockerLocation(why, host=dockers_host, publish=dockers_host or _LOOPBACK)
 
     if has_same_kernel and not is_desktop:
-        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon
-        # from this host's.
+        # A matching gateway does not prove that the daemon is local, because most daemons use the
+        # same default gateway address. So also check the host name, or who serves the socket.
         is_local_daemon = info.get("Name", platform.node()) == platform.node() or served_here()
         if not gateways or (is_local_daemon and has_dockers_bridges()):
-            return DockerLocation()
+            return DockerLocation()  # Docker is local
     # Docker Desktop, colima and others forward Docker's ports to this host.
     return DockerLocation("Docker runs in a VM")
 
@@ -164,7 +172,7 @@ def unsuitable(info: Mapping[str, Any]) -> str:
     """
     options = [str(option) for option in info.get("SecurityOptions") or ()]
     if any("userns" in option for option in options):
-        # Each file of a node would belong to another user than root, so that `mount` refuses to
+        # With userns-remap, a node's files would not belong to root, and `mount` would refuse to
         # work.
         return "its user namespaces map root to another user: userns-remap in daemon.json"
     if info.get("OSType", "linux") != "linux":
@@ -191,11 +199,11 @@ def require_usable(
         )
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 Place = DockerLocation
 place = locate
 
-# A released name that has moved to another module.
+# A name that earlier releases exported from this module. It is imported on first access.
 _MOVED = {"elsewhere": "kubedrill._compat.clusters"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)

@@ -1,7 +1,8 @@
-"""Facts about the host on which containers run.
+"""Read the properties of the host on which Docker runs the nodes: memory, kernel, network.
 
-If that is not this host, the facts come from copies of its files, which
-providers/docker/daemon_host.py makes.
+If Docker is local, they come from this machine's /proc, /sys and /etc. If Docker runs in a VM or on
+another host, providers/docker/daemon_host.py first copies those files into a local directory, and
+the same parsers read the copies.
 """
 
 from __future__ import annotations
@@ -15,21 +16,21 @@ from pathlib import Path
 from kubedrill.host import facts, kernel
 from kubedrill.host.docker import capabilities
 
-# File among the copies with the free MiB of Docker's disk.
+# Name of an extra file among the copies, which holds the free space on Docker's disk in MiB.
 FREE = "free-disk"
-# File among the copies with the seconds of processor time that a fixed piece of work took
+# Name of an extra file among the copies, which holds the CPU seconds that a benchmark took
 # (providers/speed.py).
 SPEED = "speed"
 
 
 @dataclass(frozen=True)
 class DockerHost:
-    """A Linux host, as far as its nodes depend on it.
+    """The Linux host on which Docker runs the nodes.
 
     Args:
-        files: the directory with its /proc, /sys, /etc, /dev and /lib: '/' for this host, or
-            copies.
-        about: the system and version of a host that is not this one, in words.
+        files: the root under which the host's /proc, /sys, /etc, /dev and /lib are read: '/' if
+            Docker is local, otherwise the directory with the copies.
+        about: a remote host's operating system and kernel version, as text.
     """
 
     files: Path = Path("/")
@@ -85,10 +86,10 @@ class DockerHost:
         return facts.upstream_nameservers(**paths)
 
     def lacking(self) -> frozenset[str]:
-        """Return the capabilities that a remote host's containers lack; none for this host."""
+        """Return the Linux capabilities that a remote Docker daemon lacks; none if it is local."""
         if self.is_this_one:
             return frozenset()
-        # The copies have the status of dockerd as that of process 1.
+        # In the copies, /proc/1/status holds the status of dockerd.
         return frozenset(capabilities.missing_capabilities(1, proc=self.proc) or ())
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
@@ -113,5 +114,5 @@ class DockerHost:
         return {} if self.is_this_one else paths
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Computer = DockerHost

@@ -1,6 +1,9 @@
-"""Find Docker's socket, and send requests to it. Importing Docker's Python client would be slow.
+"""Find the Docker daemon's address as the docker command does, and send it raw HTTP requests.
 
-Docker may be on another host. Then the socket is one of this process, which leads there (relay.py).
+This module avoids the Docker SDK, which is slow to import. The address comes from DOCKER_HOST or
+from the current Docker context (`docker context`). For a daemon on another host, `local_socket`
+returns a Unix socket in this process that relays to it (relay.py), so callers only ever deal with
+Unix sockets.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ _UNIX = "unix://"
 _PING_SECONDS = 5.0
 _CALL_SECONDS = 60.0
 
+# Outcome of a ping: Docker responds, this user may not open the socket, or there is no response.
 Answer = Literal["answers", "forbidden", "silent"]
 
 
@@ -40,9 +44,9 @@ def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
 def address(environ: Mapping[str, str] | None = None) -> str:
     """Return the address of the Docker daemon: unix://PATH, tcp://HOST:PORT or ssh://USER@HOST.
 
-    DOCKER_HOST counts first. On Linux, the Docker daemon of this host comes next, then the one of
-    the docker command's context. Elsewhere the context comes first: programs such as Docker Desktop
-    and colima create one for their VM.
+    DOCKER_HOST has priority. On Linux, a running local daemon comes next, and then the current
+    Docker context. On other systems the context comes first, because programs such as Docker
+    Desktop and colima create a context for their VM.
     """
     environ = os.environ if environ is None else environ
     if docker_host := environ.get("DOCKER_HOST", ""):
@@ -54,7 +58,7 @@ def address(environ: Mapping[str, str] | None = None) -> str:
     return _prefer_local_daemon(context_address)
 
 
-@functools.cache  # a run stays with one Docker daemon, even if that is silent for a while
+@functools.cache  # never switch daemons within a process, even if one stops responding for a while
 def _prefer_local_daemon(context_address: str) -> str:
     """Return the address of this Linux host's Docker daemon, or else that of the context."""
     has_local_daemon = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
@@ -65,7 +69,7 @@ def local_socket() -> Path:
     """Return a unix socket through which this process reaches Docker, wherever Docker is.
 
     Raises:
-        DaemonUnavailable: Docker is on another host, and there is no way there.
+        DaemonUnavailable: Docker is on another host, and the relay to it cannot be opened.
     """
     if path := socket_path():
         return path
@@ -131,9 +135,9 @@ def real_host() -> str:
 
 
 def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
-    """Return the context that the docker command uses, with its Docker daemon's address.
+    """Return the name of the current Docker context and the address of its daemon.
 
-    None if it is the default one.
+    Returns None for the default context, or if DOCKER_HOST is set.
 
     https://docs.docker.com/engine/manage-resources/contexts/
     """
@@ -158,7 +162,7 @@ def _read_context(environ: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] |
         endpoint = json.loads(meta.read_text())["Endpoints"]["docker"]
         return (name, endpoint) if endpoint["Host"] else None
     except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):
-        # RuntimeError: no home directory.
+        # The files are missing or malformed. RuntimeError means that there is no home directory.
         return None
 
 
@@ -216,9 +220,10 @@ def call(
 
 
 def take_over(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
-    """Send a POST request that turns the connection into a stream in both directions.
+    """Send a POST request, and return its connection as a raw, two-way stream.
 
-    None if Docker refuses.
+    Docker calls this hijacking; it connects to the streams of a command in a container. `path` is
+    Docker's socket, and `request` is the URL path. Returns None if Docker refuses.
 
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Exec/operation/ExecStart
     """
@@ -271,13 +276,13 @@ def peer(path: Path) -> int | None:
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(_PING_SECONDS)
             client.connect(str(path))
-            credentials = client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+            credentials = client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)  # 3 ints
     except OSError:
         return None
     pid, _uid, _gid = struct.unpack("3i", credentials)
     return int(pid) or None  # 0 is a process outside this PID namespace
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 engine_answers = docker_responds
 way = local_socket

@@ -1,4 +1,9 @@
-"""Start Docker, by systemd or directly."""
+"""Start and stop the local Docker daemon.
+
+`invoke setup` starts Docker through systemd if the host has it, and otherwise runs dockerd
+directly, as is necessary in a CI container. Only a dockerd that runs without systemd may be stopped
+again, which drills (failure tests) do to take all nodes down together.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +21,11 @@ from kubedrill.host.docker import capabilities, docker_socket
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import Clock, until
 
+# Default timeout for starting or stopping the daemon.
 SECONDS = 60.0
-# dockerd refuses to start while its pid file names a live process. If containerd's pid file names a
-# live process that is not containerd, dockerd waits for it forever. After a crash or a restored
-# snapshot, any process may have that number.
+# PID files that may be stale, and the program that each should name. After a crash or a restored
+# snapshot, an unrelated process may have the recorded PID. dockerd then refuses to start (its own
+# file), or waits forever (containerd's file).
 PID_FILES = {
     Path("/var/run/docker.pid"): "dockerd",
     Path("/var/run/docker/containerd/containerd.pid"): "containerd",
@@ -44,7 +50,10 @@ def ensure_docker(
 
     Args:
         answers: returns whether Docker responds.
+        within: the timeout in seconds.
         start: starts a daemon with a log file, and returns a function like `Popen.poll`.
+        systemd: whether systemd manages this host; None to detect that.
+        root: whether this process is root; None to detect that.
 
     Raises:
         DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote
@@ -69,6 +78,7 @@ def ensure_docker(
         run(["systemctl", "start", "docker"])
         wait()
         return "started Docker (systemctl start docker)"
+    # An injected `start` function, as in tests, needs no real dockerd.
     if not shutil.which("dockerd") and start is shell.start_daemon:
         raise MissingPrerequisite("there is no dockerd on this machine", todo=["run: invoke setup"])
     files = PID_FILES if pid_files is None else pid_files
@@ -78,7 +88,8 @@ def ensure_docker(
         try:
             wait(poll_old_dockerd, log)
         except DaemonUnavailable:
-            if poll_old_dockerd() is None:  # it is stuck
+            # Fail if the old dockerd is stuck. If it has exited, go on and start a new one.
+            if poll_old_dockerd() is None:
                 raise
         else:
             return "Docker was starting, and responds now"
@@ -114,7 +125,8 @@ def stop_docker(
 def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None) -> int:
     """Return the process id of a dockerd that kubedrill may stop.
 
-    That is a dockerd which `ensure_docker` would start again in the same way.
+    kubedrill stops only a daemon that `ensure_docker` can start again in the same way: a local
+    dockerd on a host without systemd.
 
     Raises:
         MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it
@@ -180,7 +192,7 @@ def start_command(systemd: bool) -> str:
     return "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
 
 
-# Names of earlier releases.
+# Aliases for code that was written against earlier releases.
 ensure_engine = ensure_docker
 own_engine = find_own_docker
 stop_engine = stop_docker

@@ -1,6 +1,8 @@
-"""Relay a unix socket of this process to a Docker daemon on another host.
+"""Make a Docker daemon on another host available through a local Unix socket.
 
-So all other code talks to Docker through a unix socket, wherever Docker is.
+All other code then talks to a Unix socket, wherever Docker is. For tcp:// addresses, threads of
+this process copy the data, adding TLS if needed. For ssh:// addresses, an ssh process forwards the
+socket. `opened` is the entry point.
 """
 
 from __future__ import annotations
@@ -32,9 +34,9 @@ _READ_SIZE = 1 << 16
 _MAX_BUFFER = 1 << 20
 _TLS_WOULD_BLOCK = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _CONNECT_SECONDS = 10.0
-# A connection ends after a minute without a sign of life. Otherwise a command would wait for ever
-# for a host that was switched off. macOS calls the first limit TCP_KEEPALIVE. The last one is in
-# milliseconds.
+# TCP keepalive options that close a connection after a minute of silence. Otherwise a command would
+# wait forever for a host that was switched off. TCP_KEEPALIVE is macOS's name for TCP_KEEPIDLE.
+# TCP_USER_TIMEOUT is in milliseconds.
 _KEEPALIVE_OPTIONS = {
     "TCP_KEEPIDLE": 15,
     "TCP_KEEPALIVE": 15,
@@ -44,8 +46,8 @@ _KEEPALIVE_OPTIONS = {
 }
 _DEFAULT_PORT = 2375
 _DEFAULT_SOCKET = "/var/run/docker.sock"
-# Why the latest connection to a Docker daemon failed, if it did. A relay's client sees only that
-# its own connection ends.
+# Why the latest connection to the daemon failed; empty if it succeeded. This is recorded here
+# because a client of the relay sees only that its own connection is closed.
 _failure: deque[str] = deque(maxlen=1)
 
 
@@ -76,7 +78,7 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
         port = url.port
     except ValueError as error:
         raise _build_error(f"{address} is malformed: {error}") from error
-    # A socket's path may have about 100 bytes, so it is not in the directory of this user's state.
+    # Use a short temporary path, because a socket's path is limited to about 100 bytes.
     directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     path = directory / "engine.sock"
@@ -110,7 +112,7 @@ def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
 
 
 def join(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
-    """Copy a connection to and from a new one, until both have ended."""
+    """Open a connection with `connect`, and relay `client` to it until both sides have closed."""
     # Errors need no report here: the client sees that its connection ends.
     with client, contextlib.suppress(OSError), connect() as docker:
         _copy_both_ways(client, docker)
@@ -119,7 +121,7 @@ def join(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
 def _copy_both_ways(client: socket.socket, docker: socket.socket) -> None:
     """Copy data between two connections until both have ended.
 
-    One thread does it all, because two must not use a TLS connection at the same time.
+    A single thread handles both directions, because a TLS connection is not thread-safe.
     """
     peer_of = {client: docker, docker: client}
     unsent_to = {client: b"", docker: b""}
@@ -138,16 +140,17 @@ def _copy_both_ways(client: socket.socket, docker: socket.socket) -> None:
             piece = _receive(source)
             if piece:
                 unsent_to[peer_of[source]] += piece
-            elif piece is not None:
+            elif piece is not None:  # b"" means end of stream
                 open_sources.discard(source)
         for sink in writable:
             with contextlib.suppress(BlockingIOError, *_TLS_WOULD_BLOCK):
                 sent = sink.send(unsent_to[sink])
                 unsent_to[sink] = unsent_to[sink][sent:]
+        # Once a source has ended and its data is delivered, pass the end of stream on.
         for sink, source in peer_of.items():
             if source not in open_sources and not unsent_to[sink]:
                 with contextlib.suppress(OSError):
-                    # SSLSocket's own method would end both directions.
+                    # Call the base class, because SSLSocket.shutdown would end both directions.
                     socket.socket.shutdown(sink, socket.SHUT_WR)
 
 
@@ -165,7 +168,7 @@ def _await_ready(
 
 
 def _receive(source: socket.socket) -> bytes | None:
-    """Return what a connection has sent: b"" at its end, None if no whole record has arrived."""
+    """Read from a connection. Return b"" at end of stream, and None if no data is ready yet."""
     try:
         return source.recv(_READ_SIZE)
     except (BlockingIOError, *_TLS_WOULD_BLOCK):
@@ -198,7 +201,7 @@ def _connect(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.sock
 def _tls_context(certificates: Path | None, verify: bool) -> ssl.SSLContext:
     """Return the TLS settings.
 
-    A context of the docker command may lack the CA, or the client's certificate.
+    Each file is optional, because a Docker context may lack the CA or the client's certificate.
     """
     try:
         files = {file.name: str(file) for file in certificates.iterdir()} if certificates else {}
@@ -211,7 +214,10 @@ def _tls_context(certificates: Path | None, verify: bool) -> ssl.SSLContext:
 
 
 def _forward_by_ssh(url: SplitResult, path: Path, remote: str) -> None:
-    """Let ssh forward the socket. Its settings for the host count, as for the docker command."""
+    """Start an ssh process that forwards the local socket `path` to the socket `remote`.
+
+    The user's ssh configuration for the host applies, as it does for the docker command.
+    """
     settings = (
         "BatchMode=yes",
         "ExitOnForwardFailure=yes",
@@ -220,7 +226,8 @@ def _forward_by_ssh(url: SplitResult, path: Path, remote: str) -> None:
     )
     options = ssh_ports.login_options(url, settings)
     log = path.with_name("ssh.log")
-    # `cat` ends with its input, and so with this process, even if that is killed.
+    # Tie ssh to this process: the remote `cat` exits when its input closes, which happens even if
+    # this process is killed.
     command = ["ssh", "-T", *options, "-L", f"{path}:{remote}", "--", url.hostname or "", "cat"]
     process = shell.start_daemon(command, log, tied=True)
 
@@ -236,7 +243,7 @@ def _forward_by_ssh(url: SplitResult, path: Path, remote: str) -> None:
 
 @functools.cache
 def real_host(name: str) -> str:
-    """Return the host behind a name in ssh's settings, which other programs do not know."""
+    """Resolve an alias in the user's ssh configuration to a host name that other programs know."""
     settings = shell.run(["ssh", "-G", "--", name], check=False).stdout
     match = re.search(r"^hostname (\S+)$", settings, flags=re.MULTILINE)
     return match[1] if match else name

@@ -1,8 +1,9 @@
 """Forward ports of this machine's 127.0.0.1 to a Docker host that is reached by ssh://.
 
-So a cluster's ports stay on that host's loopback address. One ssh process for each cluster outlives
-the command that starts it, because kubectl needs the ports later. It is found, and ended, by its
-control socket.
+With this tunnel, a cluster's ports can stay on the remote host's loopback address instead of being
+open to its network. Each cluster has one ssh process, which outlives the kubedrill command that
+starts it, because kubectl needs the ports later. Later commands find and stop that process through
+its control socket.
 """
 
 from __future__ import annotations
@@ -21,8 +22,8 @@ _SETTINGS = (
     "BatchMode=yes",
     "ExitOnForwardFailure=yes",
     "ServerAliveInterval=15",
-    # The user's settings might send ssh into the background, where the end of the process would
-    # mean nothing.
+    # The user's ssh configuration might make ssh fork into the background. The exit of the process
+    # would then no longer mean that the tunnel has failed.
     "ControlPersist=no",
 )
 # Seconds until ssh has logged in.
@@ -30,7 +31,7 @@ _LOGIN_SECONDS = 30.0
 
 
 def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
-    """Start forwarding a cluster's TCP ports, unless that is running.
+    """Start the tunnel for a cluster's TCP ports, unless it is already running.
 
     Args:
         address: ssh://USER@HOST:PORT.
@@ -39,6 +40,7 @@ def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
         KubedrillError: ssh does not reach the host, or a port of this machine is taken.
     """
     control = _control_socket(address, cluster)
+    # Lock, so that two processes do not start the same tunnel.
     with locks.in_turn(f"ssh-{control.name}"):
         if _send_request(control, "check"):
             return
@@ -63,7 +65,7 @@ def _forwarding_command(url: SplitResult, control: Path, ports: Collection[int])
     for port in sorted(ports):
         ssh += ["-L", f"127.0.0.1:{port}:127.0.0.1:{port}"]
     ssh += ["--", url.hostname or ""]
-    # A socket's path may have about 100 bytes, so ssh gets a relative one.
+    # A socket's path is limited to about 100 bytes, so run ssh in the socket's directory.
     return ["sh", "-c", 'cd "$0" && exec "$@"', str(control.parent), *ssh]
 
 
@@ -104,8 +106,9 @@ def _control_socket(address: str, cluster: str) -> Path:
 
 
 def _send_request(control: Path, request: str) -> bool:
-    """Send a request to the ssh process of a control socket. Return whether it is running."""
+    """Send 'check' or 'exit' to a tunnel's ssh process. Return whether the process responded."""
     if not control.exists():
         return False
+    # ssh requires a host name here, but does not use it.
     command = ["ssh", "-S", control.name, "-O", request, "kubedrill"]
     return shell.run(command, cwd=control.parent, check=False, timeout=10).status == 0

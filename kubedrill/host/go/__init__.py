@@ -1,1 +1,1 @@
-"""Find or fetch a Go toolchain."""
+"""Find or download the Go toolchain that compiles the binaries of nodes."""

@@ -1,6 +1,7 @@
-"""Get a Go toolchain from conda-forge, for hosts without one.
+"""Download a Go toolchain from conda-forge into kubedrill's cache, for hosts without Go.
 
-That toolchain then fetches by itself the Go release that builds need.
+kubedrill compiles some of the nodes' binaries. The newest Go on conda-forge is enough for that,
+because it downloads by itself whichever Go release a build requires.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from kubedrill.host import cache, facts
 from kubedrill.system import paths, shell
 
 _CHANNEL = "conda-forge"
-# conda's names of systems and processors.
+# conda's platform names, by (operating system, architecture).
 _PLATFORMS = {
     ("Linux", "amd64"): "linux-64",
     ("Linux", "arm64"): "linux-aarch64",
@@ -31,7 +32,11 @@ _DOWNLOAD_SECONDS = 1800
 
 
 def ensure(say: Callable[[str], None]) -> Path:
-    """Return the path of a go command. Fetch its toolchain if the cache lacks it."""
+    """Return the path of the cached go command, after downloading it if it is missing.
+
+    Args:
+        say: prints a progress message.
+    """
     conda_platform = _platform()
     if conda_platform is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]
@@ -43,13 +48,13 @@ def ensure(say: Callable[[str], None]) -> Path:
 
 
 def is_cached() -> bool:
-    """Return whether `ensure` fetches nothing."""
+    """Return whether the toolchain is already in the cache."""
     conda_platform = _platform()
     return conda_platform is not None and _directory(conda_platform).exists()
 
 
 def names() -> list[str]:
-    """Return the names of what `ensure` leaves in the cache. Each contains a content address."""
+    """Return the name of the toolchain's cache directory for each platform. Each has a hash."""
     return [_directory(name).name for name in _PLATFORMS.values()]
 
 
@@ -67,6 +72,7 @@ def _version_numbers(package: dict[str, str]) -> list[int]:
 
 
 def _fetch(conda_platform: str, target: Path) -> None:
+    """Download the newest Go package, unpack it next to `target`, and move its root to `target`."""
     client = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client"]
     try:
         listing = shell.run(

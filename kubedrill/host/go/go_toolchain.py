@@ -1,4 +1,10 @@
-"""Find a Go toolchain that is new enough, or fetch one."""
+"""Find a Go toolchain that can compile the nodes' components, or fetch one.
+
+The go.mod files in images/components determine the required Go release. In order of preference,
+kubedrill uses an installed toolchain that is new enough, has an older installed toolchain download
+the required release, or downloads a toolchain from conda-forge (go_release.py). `go_command` is the
+entry point for builds.
+"""
 
 from __future__ import annotations
 
@@ -20,17 +26,17 @@ from kubedrill.host import facts, prerequisites
 from kubedrill.host.go import go_release
 from kubedrill.system import shell
 
-# Since Go 1.21 a go command can fetch another toolchain as a Go module
+# Oldest Go release that switches to a newer toolchain by itself, with GOTOOLCHAIN
 # (https://go.dev/doc/toolchain).
 FETCHES_OTHERS = (1, 21, 0)
-# Since Go 1.13 any go command can fetch any module and verify it with the checksum database, and
-# toolchains are such modules. The newest Go in Debian 12 is 1.19.
+# Oldest Go release that can download a module and verify it with the checksum database. Toolchains
+# are published as modules, so this suffices to fetch a newer Go. Debian 12 has only Go 1.19.
 FETCHES_MODULES = (1, 13, 0)
 USUAL_PLACES = ("/usr/local/go/bin/go", "/usr/lib/go-*/bin/go", "/usr/lib/go/bin/go")
 
 # With this value of GOTOOLCHAIN a go command does not switch to another release.
 _LOCAL = "local"
-# Seconds in which a go command must have fetched another release, some 70 MB.
+# Timeout for downloading another Go release, which is about 70 MB.
 _FETCH_SECONDS = 1800
 
 Version = tuple[int, int, int]
@@ -53,6 +59,7 @@ class Choice:
             release), 'package' (a package must be installed), or 'nothing' (none of these is
             possible).
         found: the installed toolchain to use. If none is usable, the newest one.
+        package: the apt package to install, if `kind` is 'package'.
     """
 
     kind: Literal["enough", "fetches", "package", "nothing"]
@@ -145,7 +152,8 @@ def choose(
     )
     if may_install and package_version >= required:
         return Choice("package", newest, package)
-    # Otherwise an older Go must fetch the required release. The better way of fetching comes first.
+    # No toolchain is new enough, so an older Go must fetch the required release. Prefer a Go that
+    # does so by itself.
     for minimum in (FETCHES_OTHERS, FETCHES_MODULES):
         if newest and newest.version >= minimum:
             return Choice("fetches", newest)
@@ -157,10 +165,10 @@ def choose(
 def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str, str]]:
     """Return the go command of a choice, and the environment variables for it.
 
-    A toolchain that is new enough may not switch to another release, so that `go version` names the
-    release that builds. An older toolchain is told which release to fetch, and needs GOPROXY and
-    GOSUMDB for it. A toolchain before Go 1.21 does not understand that setting: this function lets
-    it fetch the release as an ordinary module, unless the release is in Go's cache.
+    A toolchain that is new enough is pinned to its own release, so that `go version` names the
+    release that builds. An older toolchain is told through GOTOOLCHAIN which release to fetch, and
+    needs GOPROXY and GOSUMDB for that. Go before 1.21 does not know GOTOOLCHAIN, so this function
+    has it download the release as an ordinary module, unless the release is in Go's cache.
     """
     toolchain = choice.found
     if not toolchain or not choice.is_usable:
@@ -220,7 +228,8 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
     if choice.is_usable:
         return command_for(choice, required)
     path = str(go_release.ensure(say))
-    # Go takes a named release as its default, and fetches it even if it is the older one.
+    # Name the required release only if it is newer. Go would switch to a named release even if that
+    # is older than its own.
     is_new_enough = (_read_version(path) or (0, 0, 0)) >= required
     return [path], {"GOTOOLCHAIN": _LOCAL if is_new_enough else f"{name(required)}+auto"}
 
@@ -232,7 +241,7 @@ def compiler() -> str:
 
 
 def is_at_hand() -> bool:
-    """Return whether `go_command` fetches nothing into the cache."""
+    """Return whether `go_command` can return without downloading Go into kubedrill's cache."""
     required = required_version()
     choice = choose(required, installed(), {}, may_install=False)
     return choice.is_usable or go_release.is_cached()
@@ -248,7 +257,7 @@ def _read_version(path: str) -> Version | None:
 def answer(path: str, toolchain: str = _LOCAL) -> str:
     """Return the output of `go version`, such as 'go version go1.26.8 linux/amd64'.
 
-    Cached until the file changes.
+    The result is cached until the binary at `path` changes. `toolchain` is the GOTOOLCHAIN to use.
     """
     try:
         file_status = Path(path).stat()
@@ -268,7 +277,7 @@ def _run_go_version(path: str, toolchain: str, *_cache_key: int) -> str:
     return shell.run([path, "version"], env=env, cwd=Path("/"), timeout=timeout).stdout.strip()
 
 
-# A released name that has moved to another module.
+# A name that earlier releases exported from this module. It is imported on first access.
 _MOVED = {"candidates": "kubedrill._compat.clusters"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)

@@ -1,1 +1,1 @@
-"""What VMs need of this host: KVM, libvirt, Vagrant or VirtualBox."""
+"""Check and set up what this host needs for VMs: KVM, libvirt, Vagrant or VirtualBox."""

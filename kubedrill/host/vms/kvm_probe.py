@@ -1,9 +1,11 @@
-"""Test KVM by running two tiny programs in a VM.
+"""Test whether KVM really works, by running two tiny programs in a VM.
 
-/dev/kvm alone proves little. On a host without svm or vmx the file can exist, KVM can create a
-virtual processor, and real mode works, because KVM interprets each instruction in software. A stock
-kernel does not boot there. So this module runs one program in real mode, and one in 64-bit mode
-that adds with SSE2. Every x86-64 processor has SSE2, but KVM's interpreter does not know it: only
+kubedrill runs this module as a subprocess to choose between KVM and the much slower emulation.
+
+The existence of /dev/kvm proves little. On a host without svm or vmx, KVM can still create a
+virtual processor and run real-mode code, because it interprets each instruction in software, but a
+stock kernel does not boot there. So this module runs one program in real mode, and a second program
+in 64-bit mode that uses SSE2. Every x86-64 processor has SSE2, but KVM's interpreter does not: only
 hardware can run the second program.
 
 Numbers and layouts come from the kernel's Documentation/virt/kvm/api.rst and
@@ -35,6 +37,7 @@ _GET_REGS = 0x8090AE81
 _SET_REGS = 0x4090AE82
 _GET_SREGS = 0x8138AE83
 _SET_SREGS = 0x4138AE84
+# Exit reasons (KVM_EXIT_*). Both programs end with a `hlt` instruction.
 _EXITS = {2: "IO", 5: "HLT", 6: "MMIO", 8: "SHUTDOWN", 9: "FAIL_ENTRY", 17: "INTERNAL_ERROR"}
 _HLT = 5
 # Sizes in bytes of struct kvm_regs, kvm_sregs, kvm_segment and kvm_dtable.
@@ -45,8 +48,9 @@ _DTABLE_SIZE = 16
 
 _MEMORY_SIZE = 0x10000
 _CODE_ADDRESS = 0x1000
-# One page table for each level; the last one maps a page of 2 MiB.
+# Guest addresses of the page tables, one for each level. The last table maps one 2 MiB page.
 _PAGE_TABLES = (0x2000, 0x3000, 0x4000)
+# Both programs leave this value in the register rax.
 _EXPECTED_RAX = 42
 _REAL_MODE = bytes.fromhex("b82a00 f4")  # mov ax,42; hlt
 # mov eax,21; movd xmm0,eax; paddd xmm0,xmm0; movd eax,xmm0; hlt

@@ -1,4 +1,8 @@
-"""Start libvirt, and check that it answers."""
+"""Start the libvirt daemon for `invoke setup --provider vagrant`, and check that it responds.
+
+libvirt runs the VMs that serve as nodes. It is started through systemd if the host has it.
+Otherwise, as in a CI container, kubedrill adjusts qemu.conf and runs libvirtd directly.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +16,11 @@ from kubedrill.system import dry_run, paths, shell
 
 URI = "qemu:///system"
 QEMU_CONF = Path("/etc/libvirt/qemu.conf")
+# The storage pool for the disks of VMs, and its directory.
 POOL = "default"
 IMAGES = Path("/var/lib/libvirt/images")
 _START_SECONDS = 30
+# Markers around the block that kubedrill manages in qemu.conf.
 _BEGIN = "# kubedrill: begin"
 _END = "# kubedrill: end"
 # Without systemd there is usually no logind, no D-Bus, and no permission to use cgroups for VMs.
@@ -62,7 +68,13 @@ def ensure(
 ) -> str:
     """Start libvirt if it does not answer, and create its storage pool if that is missing.
 
-    Return what was done.
+    Return a line for the user that says what was done. Under `--dry`, the command ends before the
+    first change.
+
+    Args:
+        start: starts a daemon with a log file, and returns a function like `Popen.poll`.
+        systemd: whether systemd manages this host; None to detect that.
+        root: whether this process is root; None to detect that.
     """
     report = "libvirt responds"
     if not answers(run):
@@ -82,7 +94,7 @@ def ensure(
 
 
 def with_settings(text: str) -> str:
-    """Return the text of qemu.conf with the settings for a host without systemd, exactly once."""
+    """Return the text of qemu.conf with kubedrill's block of settings added or replaced."""
     before, _, old_settings_and_rest = text.partition(_BEGIN)
     _, _, after = old_settings_and_rest.partition(_END)
     after = after.lstrip("\n")

@@ -1,4 +1,12 @@
-"""Install what VMs need: `invoke setup --provider vagrant`."""
+"""Implement `invoke setup --provider vagrant`, which installs what VMs as nodes need.
+
+That is Vagrant, a hypervisor, and tools for building the Vagrant box. A "driver" is a value of the
+setting `vm.driver`: 'virtualbox', or 'auto', which stands for libvirt here. kubedrill installs and
+starts libvirt, but never installs VirtualBox.
+
+The parameters `root` and `has_apt` are detected if they are None. `missing` returns the missing
+packages.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +38,8 @@ __all__ = [
     "unavailable",
 ]
 
-# Hints for distributions without packages of Vagrant. kubedrill works with any Vagrant that is
-# installed.
+# Advice on installing Vagrant from upstream, for distributions that do not package it. kubedrill
+# works with any installed Vagrant.
 OF_ITS_MAKER = (
     "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install",
     "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install "
@@ -58,6 +66,7 @@ def lacking(
 
 def _driver_to_set_up() -> str:
     """Return the driver that `up` will choose once `setup` has started what is installed."""
+    # Root can start an installed libvirt, even if it does not respond yet.
     has_libvirt = vm_drivers.has_libvirt_plugin() and prerequisites.program_path("libvirtd")
     return "auto" if has_libvirt and facts.is_root() else vm_drivers.choose("auto")
 
@@ -79,11 +88,12 @@ def unavailable(
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
-    """Return why this host can have no VMs. Ubuntu 24.04 has no package of Vagrant, for example.
+    """Return why apt cannot install what VMs need. Ubuntu 24.04 lacks Vagrant, for example.
 
     Returns:
-        The reason. Empty if nothing is missing, if apt can install everything, or if apt knows none
-        of the packages: then its package lists were not fetched yet.
+        The reason. Empty if nothing is missing, if the host has no apt, or if apt can install
+        everything. Also empty if apt knows none of the packages, which only means that its package
+        lists have not been fetched yet.
     """
     names = [prerequisite.package for prerequisite in missing()]
     if not names:
@@ -108,7 +118,10 @@ def setup(
 ) -> list[str]:
     """Install and start what VMs need.
 
-    Return a line for each thing that was done or was right already.
+    Return one line of report for each step that was performed or was not needed.
+
+    Args:
+        start: starts libvirt, and returns its line of report.
     """
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
     packages = missing()

@@ -1,4 +1,8 @@
-"""Decide what runs VMs on this host: libvirt with KVM, libvirt with emulation, or VirtualBox."""
+"""Decide what runs VMs on this host: libvirt with KVM, libvirt with emulation, or VirtualBox.
+
+The user selects this with the setting `vm.driver` ('auto', 'kvm', 'emulation' or 'virtualbox'). The
+functions here resolve 'auto', and check that the selected hypervisor is available.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ _SET_UP = "run: invoke setup --provider vagrant"
 _JOIN_KVM = "join the group kvm, and log in again: sudo usermod -aG kvm $USER"
 _ENABLE_KVM = "enable virtualization in the firmware, or nested virtualization if this host is a VM"
 _ALLOW_QEMU = "let QEMU's user open /dev/kvm (see: ls -l /dev/kvm), then restart libvirtd"
-# At the first request, libvirt starts QEMU to find out what it supports.
+# Timeout of `virsh domcapabilities`. At the first request, libvirt starts QEMU to probe it.
 _CAPABILITIES_SECONDS = 60
 
 
@@ -39,7 +43,10 @@ def can_use_libvirt() -> bool:
 
 
 def choose(driver: str) -> str:
-    """Return the `vm.driver` of a new cluster. If 'auto' remains, it means libvirt."""
+    """Resolve 'auto' to 'virtualbox' if only VirtualBox is usable; otherwise return `driver`.
+
+    A result of 'auto' means libvirt, with KVM if that works.
+    """
     if driver == "auto" and has_virtualbox() and not can_use_libvirt():
         return VIRTUALBOX
     return driver
@@ -65,7 +72,7 @@ def require(driver: str) -> None:
 def _advise_on_hypervisors() -> list[str]:
     if not has_virtualbox():
         return [_SET_UP, f"or, for vm.driver auto or virtualbox, {INSTALL_VIRTUALBOX}"]
-    # Beside VirtualBox, `setup` starts libvirt, but does not install it.
+    # If VirtualBox is installed, `invoke setup` does not install libvirt, so list its packages.
     missing = [needed.package for needed in prerequisites.FOR_LIBVIRT if not needed.installed()]
     advice = [f"install these packages (Debian's names): {' '.join(missing)}"] if missing else []
     return [*advice, _SET_UP, "or create a cluster in VirtualBox: set vm.driver to virtualbox"]
@@ -79,17 +86,18 @@ def kvm(
 ) -> facts.Kvm:
     """Return whether libvirt's VMs can use KVM, and otherwise the reason and the remedy.
 
-    libvirt runs QEMU as a user of its own, so libvirt knows whether QEMU may open the device. Only
-    a test shows whether KVM then runs a kernel (kvm_probe.py). If this user may not run that test,
-    the processor's flags stand in for it.
+    Two things must hold. First, KVM must really work, which a test VM shows (kvm_probe.py); if this
+    user may not open the device for that test, the CPU's flags are checked instead. Second, QEMU
+    must be allowed to open the device. QEMU runs as its own user, so only libvirt can tell that.
     """
+    # With a missing device, the test itself reports that the device is missing.
     may_test = not device.exists() or os.access(device, os.R_OK | os.W_OK)
     if may_test:
         test_result = facts.kvm(device=device, run=run)
         if not test_result.works:
             return replace(test_result, remedy=_ENABLE_KVM)
         if not (has_libvirt_plugin() and libvirtd.answers(run)):
-            return test_result
+            return test_result  # there is no libvirt to ask
     elif not _has_virtualization_flag(cpuinfo):
         reason = f"the processor has neither vmx nor svm, and this user may not test {device}"
         return facts.Kvm(False, reason, f"{_ENABLE_KVM}; or {_JOIN_KVM}")
