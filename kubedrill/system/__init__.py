@@ -1,4 +1,4 @@
-"""The operating system as kubedrill uses it: processes, waiting, locks, paths and signals.
+"""Wrap the operating system's facilities: processes, waiting, locks, paths and signals.
 
-`shell` is the only gate to subprocess, and `wait` the only place that waits.
+Only `shell` calls subprocess, and only `wait` sleeps and retries.
 """

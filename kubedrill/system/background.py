@@ -1,7 +1,9 @@
-"""Run work in other threads, and end its commands and containers if the main thread gives up.
+"""Run work in a thread pool that can be cancelled, together with its commands and containers.
 
-Ctrl-C raises KeyboardInterrupt only in the main thread. Without this module, that thread would
-wait for the others, perhaps for minutes.
+Ctrl-C raises KeyboardInterrupt only in the main thread, which would then wait for the workers,
+perhaps for minutes. So code that blocks on a subprocess or container wraps the wait in
+`stoppable(stop)`, where `stop` kills that subprocess or container. If the `with workers(...)` block
+raises, all registered `stop` callbacks are called.
 """
 
 from __future__ import annotations
@@ -14,11 +16,12 @@ from typing import ParamSpec, TypeVar
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
+# In a worker thread, the attribute `background` is the `Background` that owns the thread.
 _thread = threading.local()
 
 
 class Background:
-    """The threads of one `with workers(...)` block, and the means to stop their work."""
+    """Thread pool of one `with workers(...)` block, and the callbacks that stop its work."""
 
     def __init__(self, threads: int) -> None:
         self._pool = ThreadPoolExecutor(threads, initializer=self._adopt_current_thread)
@@ -46,7 +49,10 @@ class Background:
 
     @contextlib.contextmanager
     def stopping_by(self, stop: Callable[[], object]) -> Iterator[None]:
-        """Call `stop` if the work is stopped before or during this context. See `stoppable`."""
+        """Register `stop` in this context, and raise CancelledError at its end if stopped.
+
+        If the pool has already been stopped, `stop` is called immediately.
+        """
         with self._lock:
             self._stops.append(stop)
             if self._is_stopped:
@@ -62,7 +68,7 @@ class Background:
 
 @contextlib.contextmanager
 def workers(threads: int) -> Iterator[Background]:
-    """Yield threads, and wait for their work at the end. An exception stops that work first."""
+    """Yield a thread pool, and wait for its work at the end. An exception stops the work first."""
     background = Background(threads)
     try:
         yield background
@@ -74,12 +80,12 @@ def workers(threads: int) -> Iterator[Background]:
 
 
 def is_current() -> bool:
-    """Return whether this thread is one of `workers`."""
+    """Return whether the calling thread belongs to a pool of `workers`."""
     return hasattr(_thread, "background")
 
 
 def stoppable(stop: Callable[[], object]) -> contextlib.AbstractContextManager[None]:
-    """Mark a wait that `stop` can end. This has an effect only in a thread of `workers`.
+    """Return a context for a blocking call that `stop` can abort, if run in a worker thread.
 
     Raises:
         CancelledError: the work was stopped.

@@ -1,7 +1,9 @@
-"""Interpret the result of a drill's check, and refuse mistakes that would always pass.
+"""Interpret the value that a check returns, and reject values that could never fail.
 
-Python takes many things for true: a function that was not called, a list of failed checks, the text
-'False'. A requirement with such a value could never fail.
+A drill is a failure test, which users may write themselves. Its checks return either a truth value,
+or a pair `(ok, why)` with an explanation. Python treats many mistakes as true: a function that was
+not called, a list of failed checks, the text 'False'. A check with such a value would always pass,
+so this module raises an error instead.
 """
 
 from __future__ import annotations
@@ -30,14 +32,21 @@ def read(result: object) -> tuple[bool, str]:
     """
     why = ""
     if isinstance(result, tuple) and len(result) == 2 and _is_ok_and_why(*result):
-        why = str(result[1])
-        result = result[0]
+        result, reason = result
+        why = str(reason)
     _require_truth_value(result)
     return bool(result), why
 
 
 def describe(result: object, measured: object) -> tuple[bool, str]:
-    """Return whether a check holds, and what was seen: `measured`, then the check's own reason."""
+    """Return whether a check holds, and a text for the report.
+
+    Args:
+        result: the check's value, as for `read`.
+        measured: what the drill observed, such as '3 of 3 pods'; '' for nothing. The text consists
+            of this observation and the check's own explanation.
+    """
+    # The caller has swapped the two arguments.
     if isinstance(result, str) and isinstance(measured, bool):
         raise NoTruthValue("a text is always true; give the truth value first, then what was seen")
     holds, why = read(result)
@@ -59,6 +68,8 @@ def require_in_order(period: tuple[float, float] | None) -> None:
 def _require_truth_value(result: object) -> None:
     """Raise NoTruthValue if a result would be true whatever the check has found."""
     kind = type(result).__name__
+    # A pair that gets here is not clearly (ok, why). Reject it if the two readings would disagree.
+    # For example, (0, 5) is true as a tuple, but false if 0 is meant as `ok`.
     if isinstance(result, tuple) and len(result) == 2 and not _is_true_either_way(result[0]):
         raise NoTruthValue("this pair is always true; give (ok, why), with a text for why")
     if isinstance(result, Result):

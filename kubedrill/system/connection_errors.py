@@ -1,13 +1,14 @@
-"""Say in plain words why a connection failed. Pure.
+"""Reduce the error of a failed connection to a short phrase, such as 'connection refused'.
 
-Python's libraries wrap one another's errors, so the cause is found by its words, not by its type.
+ssl, urllib3 and requests wrap one another's errors in long messages. So the cause is recognized by
+the text of the message, not by the type of the exception.
 """
 
 from __future__ import annotations
 
 import re
 
-# The first pattern that matches wins.
+# Pairs of (pattern in the message, phrase to report). The first pattern that matches wins.
 _CAUSES = (
     (r"certificate has expired", "the server's certificate has expired"),
     (r"certificate is not.yet.valid", "the server's certificate is valid only in the future"),
@@ -32,8 +33,8 @@ _CAUSES = (
     (r"no such file or directory", "no such file or socket"),
     (r"\beof\b|closed connection|broken ?pipe|incompleteread|aborted", "the connection was closed"),
 )
-# What Python adds to a message: names of classes and objects, numbers of errors, places in its
-# source.
+# Noise to strip from an unrecognized message: reprs of objects, error numbers, source locations,
+# and the names of connection pools.
 _NOTATION = re.compile(
     r"<[^>]*>[:,]? ?|\[(Errno -?\d+|SSL[^\]]*)\] ?| ?\(_ssl\.c:\d+\)|\w+Pool\([^)]*\): "
 )
@@ -47,6 +48,7 @@ def plain(error: BaseException | str) -> str:
     for pattern, words in _CAUSES:
         if re.search(pattern, text, re.IGNORECASE):
             return words
+    # The cause is unknown, so return the innermost message, cleaned up and shortened.
     nested_errors = _NESTED_ERROR.findall(text)
     if nested_errors:
         _quote, text = nested_errors[-1]

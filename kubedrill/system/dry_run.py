@@ -1,8 +1,12 @@
-"""End a command right before its first change, for `--dry`.
+"""Implement `--dry`, which ends a command right before its first change.
 
-A dry run executes the code of the real run, so it refuses what the real run would refuse by then.
-Each command calls `stop_before_change` where its checks end and its changes begin. In case a
-command forgets that, the functions that change nodes, Docker or a kubeconfig are `forbidden`.
+A dry run executes the same code as a real run, so it fails the same checks. Each command calls
+`stop_before_change` where its checks end and its changes begin. In a dry run, that call raises
+`Stopped`, and the command line prints the "plan" that the exception carries: "this would ...",
+followed by details.
+
+As a safety net for a command that forgets the call, functions that change nodes, Docker or a
+kubeconfig have the decorator `forbidden`.
 """
 
 from __future__ import annotations
@@ -51,7 +55,11 @@ def enabled() -> Iterator[None]:
 
 
 def is_on() -> bool:
-    """Return whether this is a dry run. Use it only to skip work that serves the plan alone."""
+    """Return whether this is a dry run.
+
+    Use this only to skip or add work for the plan. To stop before a change, call
+    `stop_before_change`.
+    """
     return _is_on
 
 
@@ -65,12 +73,12 @@ def stop_before_change(change: str = "", details: Sequence[str] = ()) -> None:
 def preparing(
     describe: Callable[[], tuple[str, Sequence[str]]] = lambda: ("", ()),
 ) -> Iterator[None]:
-    """Run steps that may have to change something first, such as a build, for a larger change.
+    """Wrap preparatory steps, such as a build, that precede a command's main change.
 
-    If a dry run stops in these steps, its plan names the larger change, and then the step.
+    If a dry run stops in these steps, its plan names the main change first, and then the step.
 
     Args:
-        describe: returns the larger change and its details. A real run never calls it.
+        describe: returns the main change and its details. A real run never calls it.
     """
     try:
         yield
@@ -90,7 +98,7 @@ def explained_by(list_details: Callable[[], Sequence[str]]) -> Iterator[None]:
 
 
 def require_real_run(action: str) -> None:
-    """Raise `MissingStop` in a dry run."""
+    """Raise `MissingStop` in a dry run, unless inside `leaving_no_trace`."""
     if _is_on and not _leaves_no_trace.get():
         raise MissingStop(f"a dry run reached {action}, which was not done")
 
@@ -108,7 +116,10 @@ def forbidden(change: Callable[_Parameters, _Result]) -> Callable[_Parameters, _
 
 @contextlib.contextmanager
 def leaving_no_trace() -> Iterator[None]:
-    """Let this thread create something for a check, such as a container, and remove it again."""
+    """Allow changes in this context even in a dry run, because the caller undoes them.
+
+    An example is a temporary container for a check. This applies only to the calling thread.
+    """
     token = _leaves_no_trace.set(True)
     try:
         yield

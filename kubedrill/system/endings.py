@@ -1,7 +1,8 @@
-"""Treat Ctrl-C, SIGTERM, a closed terminal and a closed pipe alike.
+"""Turn Ctrl-C, SIGTERM, a closed terminal and a closed pipe into KeyboardInterrupt.
 
-Each of these endings raises KeyboardInterrupt in the main thread. So code that cleans up after
-Ctrl-C cleans up after the others, too.
+These four events are called "endings". Inside `heeded()`, each of them raises KeyboardInterrupt in
+the main thread. So code that cleans up after Ctrl-C, for example by undoing a fault that it
+injected into a cluster, also cleans up after the others.
 """
 
 from __future__ import annotations
@@ -22,13 +23,13 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _first_signal: int | None = None
 # Whether a write to standard output or standard error has failed since `heeded` began.
 _is_output_lost = False
-# Whether `request` was called. Unlike a signal, no code can swallow this.
+# Whether `request` was called. This flag persists even if code swallows the KeyboardInterrupt.
 _is_requested = False
 
 
 @contextlib.contextmanager
 def heeded() -> Iterator[None]:
-    """Let each ending raise KeyboardInterrupt during this context.
+    """Install signal handlers, so that each ending raises KeyboardInterrupt in this context.
 
     Signals that have a handler, or are ignored as under `nohup`, stay as they are.
     """
@@ -53,11 +54,11 @@ def heeded() -> Iterator[None]:
 
 
 def interrupt(number: int, _frame: FrameType | None) -> None:
-    """Raise KeyboardInterrupt, as a signal handler.
+    """Handle a signal by raising KeyboardInterrupt.
 
-    Only a second Ctrl-C interrupts the clean-up that the first signal began. Other repeated signals
-    are not meant that way: `timeout` sends SIGTERM twice, and this process's parent may pass on the
-    SIGHUP of a closed terminal as SIGINT.
+    Later signals are ignored, so that they do not interrupt the clean-up; only a second Ctrl-C
+    does. Other repeats are not deliberate: `timeout` sends SIGTERM twice, and this process's parent
+    may forward the SIGHUP of a closed terminal as SIGINT.
     """
     global _first_signal
     is_second_ctrl_c = _first_signal == signal.SIGINT and number == signal.SIGINT
@@ -65,6 +66,7 @@ def interrupt(number: int, _frame: FrameType | None) -> None:
         return
     _first_signal = number
     if number == signal.SIGHUP:
+        # Silence streams whose terminal is gone, so that printing does not break the clean-up.
         for stream in (sys.stdout, sys.stderr):
             if _is_hung_up(stream):
                 discard(stream)
@@ -79,22 +81,24 @@ def request() -> None:
 
 
 def raise_if_requested() -> None:
-    """Raise KeyboardInterrupt after `request`. Call this before something new is broken."""
+    """Raise KeyboardInterrupt if `request` was called. Call this before injecting a new fault."""
     if _is_requested:
         raise KeyboardInterrupt
 
 
 def unread(stream: TextIO) -> None:
-    """Handle a stream that cannot be written: discard its output, and end this program.
+    """Handle a failed write to stdout or stderr: discard further output, and end this program.
 
-    This sends a signal instead of raising, because any thread may have printed, and because a fault
-    that is being undone delays signals. If the program is ending already, no signal is sent.
+    This sends a signal instead of raising, because any thread may have printed, and because code
+    that undoes a fault defers signals until it is done. If the program is already ending, no signal
+    is sent.
     """
     global _is_output_lost
     discard(stream)
     if _is_output_lost or _first_signal is not None:
         return
     _is_output_lost = True
+    # If the caller is handling an unrelated exception, do not mask it with an interrupt.
     if sys.exc_info()[0] in (None, OSError, BrokenPipeError):
         signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
@@ -120,6 +124,7 @@ def _is_hung_up(stream: TextIO | None) -> bool:
     with contextlib.suppress(OSError, ValueError, AttributeError):
         assert stream is not None
         poll = select.poll()
+        # With an empty event mask, poll reports only hang-ups and errors.
         poll.register(stream.fileno(), 0)
         return bool(poll.poll(0))
     return False

@@ -1,4 +1,11 @@
-"""The last line of a terminal, which shows what is running while nothing else is printed."""
+"""Show a status line with a spinner at the bottom of the terminal while nothing else prints.
+
+The "live line" shows the elapsed time and what the command is waiting for. `shown` starts a thread
+that draws it. Any code can set its text, with `showing` or `running` for an "activity" that lasts
+for a context, or with `note` for a temporary message. All other output must be written inside
+`erased()`. If the output is not a terminal, `breaking_silence` occasionally prints the same text as
+an ordinary line.
+"""
 
 from __future__ import annotations
 
@@ -15,19 +22,20 @@ from dataclasses import dataclass
 
 from kubedrill.system import wait_words
 
+# Escape sequence that moves to the start of the line and clears it.
 ERASE = "\r\x1b[2K"
 _FRAMES = "|/-\\"
 # Seconds between two frames.
-_TICK = 0.2
+_FRAME_SECONDS = 0.2
 # Seconds of silence before the first frame. Most commands end sooner.
-_QUIET = 0.6
+_QUIET_SECONDS = 0.6
 # Seconds of silence after which a pipe gets the line's text as an ordinary line.
-_QUIET_IN_PIPE = 25.0
+_QUIET_SECONDS_IN_PIPE = 25.0
 
 
 @dataclass(eq=False)
 class _Activity:
-    """What a thread is doing, and what it saw last."""
+    """What a thread is doing (`words`), and the latest state that it observed (`present`)."""
 
     words: str
     thread: int
@@ -60,13 +68,13 @@ def shown() -> Iterator[None]:
 
     def animate() -> None:
         for frame in itertools.cycle(_FRAMES):
-            if ended.wait(_TICK):
+            if ended.wait(_FRAME_SECONDS):
                 return
             # The terminal may have been closed.
             with _lock, contextlib.suppress(OSError, ValueError, termios.error):
                 if ended.is_set() or _suspensions:
                     continue
-                is_quiet = time.monotonic() - _last_output_at >= _QUIET
+                is_quiet = time.monotonic() - _last_output_at >= _QUIET_SECONDS
                 if is_quiet and _may_draw():
                     _draw(f"{time.monotonic() - started_at:7.0f} s {frame} {_compose_text()}")
 
@@ -81,15 +89,15 @@ def shown() -> Iterator[None]:
 
 @contextlib.contextmanager
 def breaking_silence(say: Callable[[str], None]) -> Iterator[None]:
-    """Print the line's text after each long silence of this context, unless a terminal shows it."""
+    """Print the line's text with `say` after each long silence, unless a terminal shows it."""
     global _last_output_at
     ended = threading.Event()
     _last_output_at = time.monotonic()
 
     def tick() -> None:
-        while not ended.wait(_TICK):
+        while not ended.wait(_FRAME_SECONDS):
             with _lock:
-                is_due = time.monotonic() - _last_output_at >= _QUIET_IN_PIPE
+                is_due = time.monotonic() - _last_output_at >= _QUIET_SECONDS_IN_PIPE
                 text = _compose_text() if is_due and not (_is_shown or _suspensions) else ""
             if text:
                 say(text)
@@ -108,7 +116,7 @@ def is_shown() -> bool:
 
 @contextlib.contextmanager
 def erased() -> Iterator[None]:
-    """Make room for output. The line returns after the next silence."""
+    """Erase the line while this context prints. The line returns after the next silence."""
     global _is_drawn, _last_output_at, _note
     with _lock:
         if _is_drawn:
@@ -136,7 +144,7 @@ def suspended() -> Iterator[None]:
 
 
 def running(what: str) -> contextlib.AbstractContextManager[None]:
-    """Name the thing that this process waits for during this context: 'the checks'."""
+    """Show 'waiting for WHAT' in this context, such as 'waiting for the checks'."""
     return showing(f"waiting for {what}")
 
 
@@ -155,7 +163,10 @@ def showing(words: str) -> Iterator[None]:
 
 
 def now(present: str) -> None:
-    """Add the present state to this thread's newest activity. Pass it to `until` as `seen`."""
+    """Append the latest observed state to this thread's newest activity.
+
+    This function fits the `seen` parameter of `wait.until`.
+    """
     thread = threading.get_ident()
     with _lock:
         thread_activities = [activity for activity in _activities if activity.thread == thread]
@@ -164,7 +175,7 @@ def now(present: str) -> None:
 
 
 def note(text: str) -> None:
-    """Show a text until the next output or note."""
+    """Show a text instead of the activities, until the next output or the next note."""
     global _note
     _note = text
 
@@ -186,6 +197,7 @@ def _may_draw() -> bool:
     terminal = sys.stdout.fileno()
     if os.tcgetpgrp(terminal) != os.getpgrp():
         return False
+    # A password prompt turns echo off. Index 3 is the terminal's local flags.
     local_modes = termios.tcgetattr(terminal)[3]
     return bool(local_modes & termios.ECHO)
 
@@ -197,6 +209,7 @@ def _draw(text: str) -> None:
     line = ""
     for letter in text[:free_columns]:
         visible_letter = letter if letter.isprintable() else " "
+        # Wide characters, such as Chinese, take two columns.
         free_columns -= 2 if unicodedata.east_asian_width(visible_letter) in "WF" else 1
         if free_columns < 0:
             break

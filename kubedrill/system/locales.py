@@ -1,4 +1,7 @@
-"""Keep the user's language out of the output that kubedrill reads."""
+"""Run other programs in the C locale, so that kubedrill can parse their output.
+
+Otherwise their messages, numbers and dates would follow the user's language.
+"""
 
 from __future__ import annotations
 

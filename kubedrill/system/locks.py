@@ -1,4 +1,12 @@
-"""Let only one process at a time change a cluster, and tell whether a process is still running."""
+"""Provide file locks between kubedrill processes, and tell whether a process is still running.
+
+`only_one` keeps two commands from changing the same cluster. Next to its lock file, the holder
+writes two small "notes": what it is doing, for the error that others get, and on whose behalf.
+
+The second note exists because drills (failure tests) run in a child process of the command. If the
+command is killed, the child keeps the lock while it cleans up. The next command recognizes this
+case, and waits instead of failing.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +23,11 @@ from kubedrill.errors import Busy
 from kubedrill.system import live_line, paths
 
 # Seconds to wait for a short operation of another process.
-_TURN = 60
+_TURN_SECONDS = 60
 # Seconds to wait for a drill that cleans up after its command has ended.
-_CLEAN_UP = 180
+_CLEAN_UP_SECONDS = 180
 
-# The command for which this process runs drills; None if this process is the command.
+# The parent command, if this process is its child that runs drills; otherwise None.
 _command: Owner | None = None
 
 
@@ -36,29 +44,33 @@ def serve_parent() -> None:
 def only_one(name: str, doing: str = "") -> Iterator[None]:
     """Lock a cluster, so that no other process of this user on this machine changes it.
 
-    If the holder only cleans up after a killed command, wait for it. A script's next step is often
-    `down`.
+    If the current holder is only cleaning up after a killed command, wait for it. A script's next
+    step is often `down`, which should not fail then.
 
     Args:
-        doing: what other processes are told is running: 'the drill drain'.
+        name: the name of the cluster.
+        doing: how other processes' errors describe this one, such as 'the drill drain'.
 
     Raises:
         Busy: another process holds the lock.
     """
     activity_file = paths.state() / "locks" / f"{name}.doing"
     command_file = activity_file.with_suffix(".command")
-    patience = _CLEAN_UP if _has_command_ended(command_file) else 0
+    wait_seconds = _CLEAN_UP_SECONDS if _has_command_ended(command_file) else 0
     todo = "wait until it ends, or use another cluster: --name OTHER"
     with contextlib.ExitStack() as stack:
         try:
             with live_line.running("the clean-up of an interrupted drill"):
-                stack.enter_context(_hold_lock(name, patience, f"using the cluster '{name}'", todo))
+                stack.enter_context(
+                    _hold_lock(name, wait_seconds, f"using the cluster '{name}'", todo)
+                )
         except Busy as error:
             activity = _read_note(activity_file)
             if activity:
                 raise Busy(f"{activity} is running on {name}", todo=error.todo) from None
             raise
-        # A killed process leaves its note. Without a note, others get the general message.
+        # Replace any notes that a killed process has left. Without a note, other processes get the
+        # generic error message.
         command = json.dumps(asdict(_command)) if _command else ""
         for file, text in ((activity_file, doing), (command_file, command)):
             _remove_note(file)
@@ -100,11 +112,12 @@ def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
         Busy: the lock was not free within a minute.
     """
     # The names of clusters never begin with a dot, so this file is not the lock of a cluster.
-    return _hold_lock(f".{what}", _TURN, f"changing {what}", "try again")
+    return _hold_lock(f".{what}", _TURN_SECONDS, f"changing {what}", "try again")
 
 
 @contextlib.contextmanager
 def _hold_lock(name: str, seconds: float, doing: str, todo: str) -> Iterator[None]:
+    """Hold a lock, waiting up to `seconds`. `doing` and `todo` go into the Busy error."""
     directory = paths.state() / "locks"
     directory.mkdir(exist_ok=True)
     from filelock import FileLock, Timeout
@@ -126,7 +139,7 @@ def _hold_lock(name: str, seconds: float, doing: str, todo: str) -> Iterator[Non
 
 @dataclass(frozen=True)
 class Owner:
-    """Identity of a process, which a later process with the same number does not share.
+    """Identity of a process that stays unique even if its PID is reused.
 
     Args:
         started: clock ticks from the boot to the start of the process (proc(5), field 22 of stat).
@@ -180,6 +193,7 @@ def _read_process(pid: int, proc: Path) -> _ProcessStat | None:
         stat = (proc / str(pid) / "stat").read_text()
         # The program's name is in parentheses, and may itself contain blanks and parentheses.
         fields = stat.rpartition(")")[2].split()
+        # After the name come fields 3 (state) and onward of proc(5); index 19 is field 22.
         return _ProcessStat(state=fields[0], started=int(fields[19]))
     return None
 

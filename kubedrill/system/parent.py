@@ -1,4 +1,9 @@
-"""The child's side of `shell.tied`: get a request, send replies, and end with the parent."""
+"""Communicate with the parent process, from a child that `shell.tied` has started.
+
+kubedrill runs drills (failure tests) in such a child. The parent sends one request through a pipe,
+and the child sends replies through another pipe. If the request pipe closes, because the parent was
+interrupted or killed, the child cleans up and exits as after Ctrl-C.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +21,7 @@ class Parent:
     """The process that has started this one with `shell.tied`."""
 
     def __init__(self) -> None:
+        # The parent appends the file descriptors of the two pipes to the command line.
         requests, replies = map(int, sys.argv[-2:])
         for descriptor in (requests, replies):
             os.set_inheritable(descriptor, False)
@@ -44,4 +50,4 @@ class Parent:
     def _await_end(self) -> None:
         # Nothing follows the request, so the pipe becomes readable only when it is closed.
         self._requests.poll(None)
-        endings.request()
+        endings.request()  # makes the main thread raise KeyboardInterrupt

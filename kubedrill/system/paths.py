@@ -33,7 +33,7 @@ def is_installed() -> bool:
 
 
 def cache() -> Path:
-    """Return the directory for builds that can be repeated. All checkouts of this user share it."""
+    """Return the directory for build results, which all checkouts of this user share."""
     return _ensure_xdg_directory("XDG_CACHE_HOME", ".cache")
 
 
@@ -43,8 +43,8 @@ def state() -> Path:
     Only its owner may enter it.
     """
     directory = _ensure_xdg_directory("XDG_STATE_HOME", ".local/state")
-    # Older versions left it open. This fails for a directory of another user, or on a read-only
-    # disk.
+    # Tighten the mode, since earlier releases left the directory readable by others. This fails for
+    # a directory of another user, or on a read-only disk.
     with contextlib.suppress(OSError):
         if directory.stat().st_mode & 0o077:
             directory.chmod(0o700)
@@ -75,16 +75,16 @@ def home() -> Path:
 
 
 def folders() -> tuple[Path, Path]:
-    """Return the directories of `cache` and `state`, which may be missing."""
-    return _xdg_directory("XDG_CACHE_HOME", ".cache"), _xdg_directory(
-        "XDG_STATE_HOME", ".local/state"
-    )
+    """Return the paths of the cache and state directories, without creating them."""
+    cache_directory = _xdg_directory("XDG_CACHE_HOME", ".cache")
+    state_directory = _xdg_directory("XDG_STATE_HOME", ".local/state")
+    return cache_directory, state_directory
 
 
 def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
-    """Create a directory that is named after the current time, between two other parts of its name.
+    """Create a directory in `parent` that is named `before` + timestamp + `after`.
 
-    If another process has just taken that name, the directory gets the next second that is free.
+    If another process has just taken that name, the timestamp is advanced until the name is free.
     """
     moment = time.time()
     while True:
@@ -99,7 +99,7 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
 
 
 def write_whole(file: Path, text: str) -> None:
-    """Replace the text of a file in one step, and create missing directories.
+    """Write a file atomically, and create missing directories.
 
     A full disk leaves the file as it was.
     """
@@ -113,7 +113,7 @@ def write_whole(file: Path, text: str) -> None:
 
 
 def as_root(command: str) -> str:
-    """Return the line by which a user runs a command as root, with this user's caches and state.
+    """Return a shell line that runs `command` with sudo, but with this user's cache and state.
 
     sudo sets HOME to root's, so the command would otherwise build into root's cache.
     """
@@ -132,6 +132,7 @@ def take_over() -> str:
 
 def _xdg_directory(variable: str, fallback: str) -> Path:
     base = os.environ.get(variable, "")
+    # The XDG specification says to ignore a relative path.
     return (Path(base) if base.startswith("/") else home() / fallback) / "kubedrill"
 
 

@@ -1,4 +1,14 @@
-"""Recognize secrets, and keep them out of all that kubedrill prints, saves or copies. Pure."""
+"""Recognize secrets, and keep them out of everything that kubedrill prints, saves or copies.
+
+There are three techniques:
+
+- Known secrets are found by their pattern, or by the name of their flag or field (`scrub`, `value`,
+  `tree`).
+- URLs and request bodies that the user gives to a probe (a client that measures downtime) may
+  contain anything. They are shortened to parts that are known to be harmless (`shorten_url`).
+- The `list_*` functions return the possibly secret strings of such a request, which `hide_words`
+  then removes from other programs' logs.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +18,9 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import quote, unquote
 
-# Stands for a secret.
+# Replacement for a secret.
 HIDDEN = "<secret>"
-# Stands for text that nobody can tell from a secret.
+# Replacement for text that might be a secret.
 OMITTED = "..."
 
 # Names of secret values, such as --azure-token, bootstrapToken and etcd's --initial-cluster-token,
@@ -28,32 +38,31 @@ _SECRET_PATTERNS = (
     re.compile(r"(?<=://)[^/\s:@]+:[^/\s@]+(?=@)"),  # a user and a password in a URL
     re.compile(r"(?i)(?<=bearer )[\w.~+/=-]{8,}"),
 )
-# Any other variable may hold a login or name a proxy, whatever its name is.
+# Allowlist of environment variables. Any other variable may hold a login or name a proxy.
 _HARMLESS_VARIABLES = re.compile(
     r"GO(GC|MAXPROCS|MEMLIMIT|DEBUG|TRACEBACK)|TZ|KUBE_(FEATURE|CACHE|WATCHLIST)_\w+|DISABLE_HTTP2"
     r"|HTTP2_(READ_IDLE|PING)_TIMEOUT_SECONDS"
     r"|ETCD_(HEARTBEAT_INTERVAL|ELECTION_TIMEOUT|SNAPSHOT_COUNT|QUOTA_BACKEND_BYTES|LOG_LEVEL"
     r"|AUTO_COMPACTION_(MODE|RETENTION)|MAX_(WALS|SNAPSHOTS|REQUEST_BYTES)|METRICS)"
 )
-# Nobody can tell a token from a name. So a path keeps only the parts that are usual for health
-# checks.
+# Allowlist of the segments of a URL's path, which are typical of health checks. Any other segment
+# could be a token.
 _USUAL_IN_PATHS = re.compile(
     r"(|-|v\d{1,2}|_{0,2}(actuator|alive|api|check|health|health-?check|healthy|healthz|heartbeat"
     r"|index\.html|info|live|liveness|livez|metrics|ping|readiness|ready|readyz|startup|status|up"
     r"|version)_{0,2})"
 )
-# What comes before the path: SCHEME://HOST:PORT, or NAMESPACE/NAME:PORT. A text without both may be
-# HOST/PATH.
+# Splits a URL. The group `place` is what precedes the path: SCHEME://HOST:PORT, a Service as
+# NAMESPACE/NAME:PORT, or a bare HOST.
 _URL_PARTS = re.compile(
     r"(?P<place>[^/?#]*://[^/?#]*|[^/?#.:]+/[^/?#]*|[^/?#]*)"
     r"(?P<path>[^?#]*)(?P<query>\?[^#]*)?(?P<fragment>#.*)?",
     re.DOTALL,
 )
-# How Go's HTTP client begins an error: with the whole URL.
+# Prefix of an error of Go's HTTP client, which contains the whole URL: 'Get "http://...": '.
 _GO_URL = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
-# Characters of the shortest text that is replaced in logs. A shorter one, such as '1', is a part of
-# too many others.
-_SHORTEST = 6
+# Shorter strings, such as '1', are not hidden in logs, because they occur in too much other text.
+_MIN_SECRET_LENGTH = 6
 
 
 def value(name: str, text: str) -> str:
@@ -62,6 +71,7 @@ def value(name: str, text: str) -> str:
     Args:
         name: the name of the flag or field, which may mark the whole value as a secret.
     """
+    # Under a secret's name, an empty value, a boolean or a file's path is still harmless.
     if _SECRET_NAME.search(name) and text not in ("", "true", "false") and not text.startswith("/"):
         return HIDDEN
     return scrub(text)
@@ -106,7 +116,7 @@ def without_logins(text: str) -> str:
 
 
 def without_url(detail: str) -> str:
-    """Return an error of the probe in a pod without the URL of its request."""
+    """Strip the URL from an error of Go's HTTP client, which kubedrill's probe in a pod uses."""
     return _GO_URL.sub("", detail)
 
 
@@ -140,7 +150,7 @@ def list_url_secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
     for secret in candidates:
         forms |= {secret, unquote(secret), quote(secret), json.dumps(secret)[1:-1]}
     public_url = shorten_url(text)
-    return {form for form in forms if len(form) >= _SHORTEST and form not in public_url}
+    return {form for form in forms if len(form) >= _MIN_SECRET_LENGTH and form not in public_url}
 
 
 def list_body_secrets(body: str) -> set[str]:
@@ -150,7 +160,7 @@ def list_body_secrets(body: str) -> set[str]:
     numbers = re.findall(r"\d+", body)
     candidates = {body, *json_strings, *form_values, *numbers}
     forms = candidates | {unquote(candidate) for candidate in candidates}
-    return {form for form in forms if len(form) >= _SHORTEST}
+    return {form for form in forms if len(form) >= _MIN_SECRET_LENGTH}
 
 
 def _split_url(text: str) -> dict[str, str]:

@@ -1,7 +1,12 @@
-"""Run commands on this machine. The only module that calls subprocess.
+"""Run commands on this machine. This is the only module that calls subprocess.
 
-Commands whose output kubedrill reads are not translated (locales.py). Those that print for the user
-keep the user's language.
+- `run` and `pipe` capture output for kubedrill to read, and so use the C locale (locales.py).
+- `interactive`, `attended` and `attached` hand the terminal to the command, in the user's locale.
+- `tied` starts a child that exchanges messages with this process, and exits with it.
+- `start_daemon` starts a process that outlives this one.
+
+The "ending signals" are SIGINT, SIGTERM and SIGHUP. `live_line.suspended()` hides kubedrill's
+status line while a child uses the terminal.
 """
 
 from __future__ import annotations
@@ -109,7 +114,11 @@ def _run_to_end(
     timeout: float | None,
     sink: TextIO | None,
 ) -> Result:
-    """Do what subprocess.run does. A command in the background can be stopped with its children."""
+    """Run a command like subprocess.run, but allow a background worker to be cancelled.
+
+    In a worker thread, the command gets its own process group, so that cancelling also terminates
+    its children.
+    """
     with subprocess.Popen(
         list(argv),
         env=env,
@@ -208,8 +217,9 @@ def attended(
     def pass_on_signal(number: int, _frame: object) -> None:
         nonlocal interrupted, passed_on
         interrupted = True
-        # `timeout` sends SIGTERM twice, and a second Ctrl-C would interrupt the clean-up that the
-        # first one began.
+        # `timeout` sends SIGTERM twice, and a second SIGINT would interrupt the child's clean-up.
+        # The terminal sends Ctrl-C to the child by itself, so forward only the other signals, and
+        # once.
         if number != signal.SIGINT and process is not None and not passed_on:
             passed_on = True
             process.send_signal(signal.SIGINT)
@@ -217,6 +227,7 @@ def attended(
     try:
         with _handling_endings(pass_on_signal), live_line.suspended():
             process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
+            # A signal arrived before the child existed.
             if interrupted and not passed_on:
                 process.send_signal(signal.SIGINT)
             status = process.wait()
@@ -232,13 +243,16 @@ def tied(
     *,
     env: Mapping[str, str],
 ) -> TerminalExit:
-    """Run a child that ends with this process, and wait for its clean-up. See `parent.Parent`.
+    """Run a child that exits when this process does, and wait for the child's clean-up.
 
-    Only this process can write to the pipe that carries the request. It closes the pipe at any
-    ending signal, and the kernel does so at its death. Signals alone would not do: SIGKILL cannot
-    be passed on, and nobody can tell whether a SIGINT has reached the child, too.
+    The child (see `parent.Parent`) treats the closing of its request pipe as Ctrl-C. This process
+    closes the pipe at any ending signal, and the kernel closes it if this process dies. Forwarding
+    signals would not be enough: SIGKILL cannot be forwarded, and there is no way to tell whether a
+    SIGINT has also reached the child.
 
     Args:
+        request: a picklable object that is sent to the child.
+        on_reply: called with each message from the child.
         env: the child's whole environment.
     """
     from multiprocessing.connection import Pipe
@@ -247,44 +261,45 @@ def tied(
     replies, child_replies = Pipe(duplex=False)
     descriptors = (child_requests.fileno(), child_replies.fileno())
     is_interrupted = False
-    is_sent = False
+    is_request_sent = False
 
-    def cut_tie(_number: int, _frame: object) -> None:
+    def close_request_pipe(_number: int, _frame: object) -> None:
         nonlocal is_interrupted
         was_interrupted = is_interrupted
         is_interrupted = True
-        if is_sent and not was_interrupted:
+        if is_request_sent and not was_interrupted:
             requests.close()
 
-    with _handling_endings(cut_tie), live_line.suspended(), requests, replies:
+    with _handling_endings(close_request_pipe), live_line.suspended(), requests, replies:
         with child_requests, child_replies:
             process = subprocess.Popen(
                 [*argv, *map(str, descriptors)],
                 env=env,
                 pass_fds=descriptors,
-                # A command that prints JSON has redirected all other output.
+                # If stdout is reserved for JSON, sys.stdout points to stderr. Redirect the child
+                # likewise.
                 stdout=_STANDARD_ERROR if sys.stdout is sys.stderr else None,
             )
         with contextlib.suppress(BrokenPipeError):  # the child has ended, and its status says why
             requests.send(request)
-        is_sent = True
-        if is_interrupted:
+        is_request_sent = True
+        if is_interrupted:  # a signal arrived before the request was sent
             requests.close()
         with contextlib.suppress(EOFError):
             while True:
                 on_reply(replies.recv())
         status = process.wait()
-        is_sent = False
+        is_request_sent = False
     return TerminalExit(status, is_interrupted)
 
 
 @contextlib.contextmanager
 def _handling_endings(handler: Callable[[int, object], None]) -> Iterator[None]:
-    """Call a handler for each ending signal while a child runs.
+    """Install `handler` for the ending signals while a child runs.
 
-    A KeyboardInterrupt could lose the status of a child that ends at that moment. Enter this
-    context before the child starts, because it inherits ignored signals: a process that a script
-    starts in the background ignores Ctrl-C.
+    A KeyboardInterrupt instead could lose the status of a child that exits at that moment. Enter
+    this context before starting the child, because a child inherits ignored signals, and a process
+    that a script starts in the background ignores SIGINT.
     """
     old_handlers = {
         number: signal.signal(number, handler)
@@ -313,6 +328,7 @@ def attached(argv: Sequence[str], *, added: str = "") -> int:
     stdin = None if may_read(0) else subprocess.DEVNULL
     if not added:
         return _to_shell_status(attended(argv, stdin=stdin).status)
+    # Filter stderr through a pipe, and hold back its end if that looks like the added line.
     read_end, write_end = os.pipe()
     added_prefix = added.partition("{}")[0].encode()
     withheld = b""
@@ -335,11 +351,12 @@ def attached(argv: Sequence[str], *, added: str = "") -> int:
 
 
 def _to_shell_status(status: int) -> int:
+    """Convert subprocess's -N for "killed by signal N" to the shell's 128 + N."""
     return 128 - status if status < 0 else status
 
 
 def _copy_except_ending(source: int, sink: int, prefix: bytes) -> bytes:
-    """Copy a stream until it ends. Withhold and return an ending of `prefix` and a number."""
+    """Copy `source` to `sink`, but hold back a final `prefix` plus number, and return that part."""
     pending = b""
     while chunk := os.read(source, 1 << 16):
         pending += chunk
@@ -351,7 +368,10 @@ def _copy_except_ending(source: int, sink: int, prefix: bytes) -> bytes:
 
 
 def _find_possible_ending(data: bytes, prefix: bytes) -> int:
-    """Return the index from which the data may turn out to be `prefix` and a number."""
+    """Return the index of a suffix of `data` that could grow into `prefix` plus a number.
+
+    Returns len(data) if there is no such suffix.
+    """
     whole_ending = re.search(rb"%b\d*\n?\Z" % re.escape(prefix), data)
     if whole_ending:
         return whole_ending.start()
@@ -369,7 +389,7 @@ def on_terminal(stream: TextIO | None) -> bool:
 def may_read(number: int) -> bool:
     """Return whether this process may read the file descriptor with this number.
 
-    A background job that reads its terminal is stopped.
+    A background job must not read its terminal, because the kernel would suspend it (SIGTTIN).
     """
     try:
         return not os.isatty(number) or os.tcgetpgrp(number) == os.getpgrp()
@@ -397,7 +417,7 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
 
     Args:
         log: a file to which both output streams are appended.
-        tied: give it a standard input that ends with this process.
+        tied: give the process a pipe as standard input, which closes when this process exits.
     """
     try:
         with log.open("a") as sink:
@@ -429,5 +449,5 @@ def _decode(stream: str | bytes | None) -> str:
     return stream if isinstance(stream, str) else stream.decode(errors="replace")
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Ending = TerminalExit

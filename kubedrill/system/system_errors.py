@@ -1,4 +1,9 @@
-"""Explain errors of the operating system: a full disk, a missing permission, a limit."""
+"""Turn errors of the operating system, such as a full disk, into messages with advice.
+
+`explained` replaces the traceback of an OSError whose cause the user can fix. The other functions
+check in advance that kubedrill can write to its directories, which hold builds, locks, and the
+results of runs (executions of a failure test).
+"""
 
 from __future__ import annotations
 
@@ -11,14 +16,14 @@ from pathlib import Path
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.system import paths
 
-# A run, its logs and locks need this much at least.
+# Free space that a directory needs at least, for the results, logs and locks of one run.
 _MINIMUM_BYTES = 2**20
 OTHER_FOLDERS = (
     "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
 )
 _OR_OTHER_DISK = f"or {OTHER_FOLDERS}"
-# What a user can change. Other errors of the system are mistakes in kubedrill, whose traceback is
-# needed.
+# Message and advice by errno, for causes that a user can fix. Any other error is a bug in
+# kubedrill, and keeps its traceback.
 _REASONS = {
     errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _OR_OTHER_DISK)),
     errno.EDQUOT: (
@@ -44,10 +49,7 @@ _REASONS = {
 
 
 def explained(error: OSError | RuntimeError) -> KubedrillError | None:
-    """Return an error that names the cause and the next step.
-
-    None if a user cannot change the cause.
-    """
+    """Return an error that names the cause and gives advice; None if the user cannot fix it."""
     evidence = [str(error)]
     if isinstance(error, RuntimeError):
         if "start new thread" not in str(error):
@@ -66,7 +68,7 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
         return KubedrillError(
             "this user lacks the permission for a file", evidence=evidence, todo=todo
         )
-    # From tempfile.
+    # The module tempfile raises this if it finds no usable directory.
     if error.errno == errno.ENOENT and error.filename is None and "temporary" in str(error):
         return KubedrillError(
             "no directory for temporary files can be written",
@@ -82,7 +84,7 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
 
 
 def problem_with(folder: Path) -> str:
-    """Return why a run could not be written to a directory. Empty if it could."""
+    """Return why a directory cannot take a test file of 1 MiB; '' if it can."""
     try:
         with tempfile.TemporaryFile(dir=folder) as test_file:
             test_file.write(bytes(_MINIMUM_BYTES))
@@ -92,9 +94,9 @@ def problem_with(folder: Path) -> str:
 
 
 def unwritable() -> tuple[str, ...]:
-    """Return why builds, runs and locks could not be written, a line for each directory.
+    """Return a line for the cache and for the state directory, if it cannot be written.
 
-    Nothing is created.
+    A missing directory is not created; its nearest existing parent is tested instead.
     """
     problems = []
     for directory in paths.folders():
@@ -105,7 +107,7 @@ def unwritable() -> tuple[str, ...]:
 
 
 def require_writable(*folders: Path) -> None:
-    """Raise if a directory cannot be written. Called before work that would be in vain."""
+    """Raise if a directory cannot be written. Call this before long work that needs it."""
     problems = []
     for directory in folders:
         if problem := problem_with(directory):

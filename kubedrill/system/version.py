@@ -1,6 +1,6 @@
-"""The version of kubedrill, with its commit if that is known.
+"""Report the version of kubedrill, with its git commit if that is known.
 
-setup.py imports this module, so it must need no other package.
+setup.py imports this module, so it must not depend on any third-party package.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Wait for a condition with `until()`. No other function waits or retries."""
+"""Poll for a condition with `until()`, the only function in kubedrill that sleeps or retries."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from kubedrill.system import check_results, connection_errors
 
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds
 # before the end.
-_TICK = 1e-6
+_TOLERANCE_SECONDS = 1e-6
 # Seconds before the first call of `because`, and between two calls. Most waits are shorter.
 _EXPLAIN_EVERY = 5.0
-# Seconds for which a reason must stand before it counts as Hopeless. Kubernetes notices a change up
-# to 10 s later: that is how long the scheduler waits before it tries a pod again.
+# Seconds for which `because` must keep returning a Hopeless error before the wait ends. Kubernetes
+# may notice a change up to 10 s late: the scheduler waits that long before it retries a pod.
 _HOPELESS_AFTER = 10.0
 
 T = TypeVar("T")
@@ -55,10 +55,10 @@ def until(
         what: a name of the condition, for the error.
         every: seconds between two reads.
         transient: errors of `read` that only mean "not yet".
-        seen: called with what is missing, each time that changes.
-        because: finds out why the check fails, if it fails for some seconds. If time runs out, the
-            first line of the error has this reason. If the reason is Hopeless for 10 s, the wait
-            ends with it.
+        seen: progress callback, called with the check's explanation each time that changes.
+        because: diagnoses why the check fails, and returns an error or None. It is called every
+            5 s and at the timeout, whose error then includes the diagnosis. If it keeps returning
+            a `Hopeless` error (waiting will not help) for 10 s, that error is raised early.
         clock: the source of time.
 
     Raises:
@@ -66,7 +66,7 @@ def until(
             read raised a transient error, that error is the cause.
         Hopeless: `because` found a reason that does not go away by waiting.
     """
-    import tenacity  # late: `status` never waits
+    import tenacity  # imported late, so that commands that never wait start faster
 
     started_at = clock.monotonic()
     explained_at = started_at
@@ -98,7 +98,8 @@ def until(
         else:
             last_error = None
             ok, why = check_results.read(check(state))
-            why = why or "the check does not hold"  # the state itself may be a secret
+            # Do not fall back on printing the state, which may contain a secret.
+            why = why or "the check does not hold"
             state_or_none = state
         if not ok and why != last_seen and seen is not None:
             seen(why)
@@ -111,10 +112,10 @@ def until(
         return within - (clock.monotonic() - started_at)
 
     def out_of_time(_: tenacity.RetryCallState) -> bool:
-        return seconds_left() <= _TICK
+        return seconds_left() <= _TOLERANCE_SECONDS
 
     def pause(_: tenacity.RetryCallState) -> float:
-        # The last read is at the end, not up to `every` after it.
+        # Shorten the last pause, so that the last read happens at the deadline.
         return max(0.0, min(every, seconds_left()))
 
     retrying = tenacity.Retrying(
@@ -146,5 +147,5 @@ def _describe_error(error: Exception) -> str:
     return str(error) if isinstance(error, KubedrillError) else connection_errors.plain(error)
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Verdict = CheckResult

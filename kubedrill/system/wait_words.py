@@ -1,6 +1,8 @@
-"""Word a wait so that it cannot be read as a fact: 'waiting for the API to respond'. Pure.
+"""Rephrase the description of a goal as a progress message: 'waiting for ...'.
 
-Drills and steps name the state that they want, since that text is printed once it is reached.
+Code describes a wait or a step by its goal, such as 'all nodes are Ready', because that text is
+printed once the goal is reached. Shown during the wait, it would read as a fact. So these functions
+rewrite it, with simple patterns, to 'waiting for all nodes to be Ready'.
 """
 
 from __future__ import annotations
@@ -10,13 +12,15 @@ import re
 _VERBS = (
     "respond|run|serve|end|stop|start|succeed|take|accept|hold|lead|use|know|get|resolve|announce"
 )
+# Splits a simple clause at its verb, which must be a form of "be" or "have", or one of _VERBS.
 _CLAUSE = re.compile(
     rf"(?P<subject>.+?) (?P<verb>is|are|has|have|(?:{_VERBS})s?)(?P<rest>(?: .*)?)"
 )
 # Signs of a second verb or of a negation. Such a clause has no simple infinitive.
 _COMPOUND = re.compile(r"[,:;]|\b(and|but|that|which|does|no|not)\b")
 _INFINITIVES = {"is": "be", "are": "be", "has": "have"}
-# Titles of steps, and what each waits for. The first pattern that matches wins.
+# Pairs of (pattern of a step's title, replacement that follows 'waiting for'). The first pattern
+# that matches wins.
 _STEPS = (
     (r"(\S+): (?:started|already running)", r"\1 to start"),
     (r"(\S+): (kubeadm (?:init|join|upgrade \w+)).*", r"\2 on \1"),
@@ -31,7 +35,10 @@ _MORE_THAN_A_NOUN = re.compile(r"[,:]|\w(ed|ing) ")
 
 
 def for_state(state: str) -> str:
-    """Return the words of a wait for a state, such as 'all nodes are Ready'."""
+    """Return the progress message for a desired state.
+
+    For example, 'all nodes are Ready' gives 'waiting for all nodes to be Ready'.
+    """
     clause = _CLAUSE.fullmatch(state)
     if clause is None or _COMPOUND.search(state):
         return f"waiting until {state}"
@@ -40,8 +47,11 @@ def for_state(state: str) -> str:
 
 
 def for_step(title: str) -> str:
-    """Return the words of a wait for the end of a step, such as 'flannel applied'."""
-    if re.match(r"\w+ing ", title):  # it says what is going on
+    """Return the progress message for a step, given its title.
+
+    For example, 'flannel applied' gives 'waiting for flannel to be applied'.
+    """
+    if re.match(r"\w+ing ", title):  # a title such as 'building ...' already describes progress
         return title
     for pattern, awaited in _STEPS:
         match = re.fullmatch(pattern, title)
@@ -55,6 +65,6 @@ def for_step(title: str) -> str:
 
 
 def with_present(wait: str, present: str) -> str:
-    """Append the first line of the present state to the words of a wait."""
+    """Append the first line of the currently observed state to a progress message."""
     first_line = present.strip().partition("\n")[0]
     return f"{wait}; now: {first_line}" if first_line else wait

@@ -1,4 +1,8 @@
-"""Find out whether a file or a directory can be written, without writing it."""
+"""Find out whether a file or a directory can be written, without writing it.
+
+Commands use this to reject a bad output path before they begin long work. The functions raise the
+OSError that the real write would raise.
+"""
 
 from __future__ import annotations
 

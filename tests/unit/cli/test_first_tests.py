@@ -171,7 +171,7 @@ def test_only_a_cluster_that_goes_next_is_not_cleaned_up(
 
 
 def test_a_long_silence_in_a_pipe_is_broken(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(live_line, "_QUIET_IN_PIPE", 0)
+    monkeypatch.setattr(live_line, "_QUIET_SECONDS_IN_PIPE", 0)
     lines: list[str] = []
     has_spoken = threading.Event()
 

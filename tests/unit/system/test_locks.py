@@ -57,7 +57,7 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
 
 
 def test_a_turn_that_never_comes_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(locks, "_TURN", 0.05)
+    monkeypatch.setattr(locks, "_TURN_SECONDS", 0.05)
     with (
         locks.in_turn("networks"),
         locks.only_one("networks"),
