@@ -1,1 +1,1 @@
-"""Output for people: the console, safe text, and the program's name in hints."""
+"""Print output for the user: progress, tables, wrapped text, and suggested commands."""

@@ -1,4 +1,4 @@
-"""Remember which command this process serves, so that a report can say how to repeat it."""
+"""Remember which kubedrill command is running, so that a report can say how to repeat it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True)
 class CommandLine:
-    """A command with those of its flags that differ from their defaults. They may hold secrets."""
+    """A command's name (`task`) and its flags that differ from their defaults.
+
+    The flags may hold secrets, so they are left out of the repr.
+    """
 
     task: str = ""
     flags: Mapping[str, object] = field(default_factory=dict, repr=False)
@@ -18,11 +21,11 @@ _current = CommandLine()
 
 
 def remember(line: CommandLine) -> None:
-    """Make this the command that is being served."""
+    """Record the command that this process is running."""
     global _current
     _current = line
 
 
 def recall() -> CommandLine:
-    """Return the command that is being served. Its task is '' if a program uses kubedrill."""
+    """Return the running command. Its `task` is '' if kubedrill is used as a library."""
     return _current

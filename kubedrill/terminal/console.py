@@ -1,4 +1,12 @@
-"""Print progress: a line and a time for each step. Only this module and `live_line` print."""
+"""Print progress messages, tables and errors for the user.
+
+Commands print through a `Console`, which prefixes each progress line with the elapsed time and
+hides registered secrets. Apart from this module, only `live_line` prints. The "live line" is a
+status line with a spinner at the bottom of a terminal; it must be erased around all other output.
+
+Text passes through `hinted`, which adapts suggested commands: it replaces `invoke` with the program
+that the user called, and adds the cluster's --name if necessary.
+"""
 
 from __future__ import annotations
 
@@ -24,36 +32,35 @@ if TYPE_CHECKING:
     from rich.console import Console as RichConsole
     from rich.text import Text
 
-# Columns of a table in a file or in CI, which have no width; 80 would break every row.
+# Width of tables if the output is a file or a CI log. The default of 80 would wrap every row.
 _WIDTH_WITHOUT_TERMINAL = 180
 # Columns of the longest word that a table keeps whole.
 _LONGEST_WORD = 24
-# Bell, backspace, vertical tab, form feed and carriage return are dropped, as on a terminal.
+# Table for str.translate that drops bell, backspace, vertical tab, form feed and carriage return.
 _CONTROLS = dict.fromkeys((7, 8, 11, 12, 13))
-# If the output is not a terminal: seconds without output before a temporary line is printed.
+# If the output is not a terminal, a `Passing` line is printed only after this many silent seconds.
 _PASSING_AFTER = 30
-# A Secret in YAML or JSON.
+# Matches `kind: Secret` in a YAML or JSON manifest.
 _SECRET = re.compile(r"""\bkind["']?: *["']?Secret\b""")
 
 
 class Passing(str):
-    """Temporary line for `say`.
+    """Marks a text for `Console.say` as a temporary progress message.
 
-    A terminal shows it in the live line; elsewhere, few such lines are printed.
-
-    An empty `Passing` erases the previous one.
+    A terminal shows it in the live line. Other output gets it only after a long silence. An empty
+    `Passing` erases the previous one.
     """
 
 
 class Waiting(str):
-    """Line for `say` about a wait.
+    """Marks a text for `Console.say` as a message about a wait.
 
-    A terminal shows it in the live line; elsewhere it is a line like any other.
+    A terminal shows it in the live line. Other output gets it as an ordinary line.
     """
 
 
 class Detail(str):
-    """Line for `say` that is printed only with `--verbose`. The log always has it."""
+    """Marks a text for `Console.say` as printed only with `--verbose`. It is always logged."""
 
 
 def several(number: int, thing: str) -> str:
@@ -133,7 +140,8 @@ class _StandardStream:
             operation(stream)
         except OSError:
             has_failed = True
-        # Outside of `except`, since `unread` looks whether the caller handles an error of its own.
+        # This call discards further output and interrupts the program. It must be outside the
+        # `except` block, because it checks whether the caller is handling an exception.
         if has_failed:
             endings.unread(stream)
 
@@ -230,7 +238,8 @@ class Console:
     def log(self, text: str) -> None:
         """Add a line to the file of `keeping_log`.
 
-        A full disk must not keep a fault from its undo.
+        Write errors are ignored: a full disk must not keep kubedrill from undoing a fault that it
+        has injected into a cluster.
         """
         file = self._log
         if file is None:
@@ -302,7 +311,7 @@ class Console:
             with live_line.showing(wait_words.for_step(self.redacted(what))):
                 yield
         except dry_run.Stopped:
-            raise  # the step has not begun
+            raise  # `--dry` ended the command; the step did not fail
         except BaseException as error:
             ending = "interrupted" if isinstance(error, KeyboardInterrupt) else "FAILED"
             self.say(f"{what}: {ending} after {time.monotonic() - began:.1f} s")
@@ -337,6 +346,7 @@ class Console:
         cells = [list(map(hinted, row)) for row in rows]
         lines = [list(columns), *cells] if any(columns) else cells
         widths = []
+        # The width of a column is that of its widest cell.
         for column in itertools.zip_longest(*lines, fillvalue=""):
             widths.append(max(map(terminal_text.width_of, column)))
         if self._terminal is None and _fits_without_wrapping(lines, widths):
@@ -349,15 +359,17 @@ class Console:
         headers = [Column(name, overflow="fold") for name in columns]
         if self._terminal and cells:
             word_widths = [_longest_word(column) for column in zip(*lines, strict=False)]
+            # Each column needs room for its longest word, plus two spaces.
             narrowest_table = sum(min(width, _LONGEST_WORD) + 2 for width in word_widths)
             if narrowest_table > self._terminal.width:
-                # An address that is cut in two looks like another one.
+                # Print plain rows instead of splitting words: half an address looks like another
+                # address.
                 self._print_plain_rows(lines, widths)
                 return
             is_too_wide = sum(widths) > self._terminal.width
             leading_columns = list(zip(headers, widths, word_widths, strict=False))[:-1]
             for header, width, word_width in leading_columns:
-                # Leave room for a long last column.
+                # If the last column is much wider than this one, narrow this one to leave it room.
                 if is_too_wide and widths[-1] > 2 * width:
                     header.max_width = max(word_width, _LONGEST_WORD)
         table = Table(

@@ -1,8 +1,10 @@
-"""Write the commands in hints as the user must type them.
+"""Adapt the commands that kubedrill suggests ("hints"), so that the user can paste them.
 
-Texts in the code say `invoke`, and often name no cluster. Everything that shows them to a person
-(console, pytest, pages, reports) passes them through `hinted`, which puts in the right program and
-the cluster's name.
+Messages in the code always say `invoke TASK`, and often omit the cluster. Everything that shows a
+message (console, pytest, pages, reports) passes it through `hinted`, which makes two changes:
+
+- `invoke` becomes `kubedrill` if the user runs the installed program, not a checkout.
+- `--name CLUSTER` is added for a cluster other than the default, and removed for the default.
 """
 
 from __future__ import annotations
@@ -15,11 +17,11 @@ from kubedrill.system import paths
 NAME = "kubedrill"
 # This variable tells child processes, such as pytest, that the user called `kubedrill`.
 VARIABLE = "KUBEDRILL_CALLED"
-# The cluster of a command without --name, and the variable that names another one.
+# Name of the cluster if a command has no --name, and the environment variable that overrides it.
 DEFAULT_CLUSTER = "lab"
 CLUSTER_VARIABLE = "KUBEDRILL_NAME"
-# These two lists repeat the commands of `cli`, which this package may not import. Importing `cli`
-# fails if they differ from its declarations.
+# The commands that act on one cluster, and all other commands. These lists duplicate the
+# declarations in `cli`, which this package may not import. Importing `cli` fails if they differ.
 ON_ONE_CLUSTER = (
     "add-node",
     "addons",
@@ -65,16 +67,18 @@ OTHER_TASKS = (
     "up",
 )
 TASKS = tuple(sorted({form.split()[0] for form in ON_ONE_CLUSTER + OTHER_TASKS}))
-# Only the names of tasks match. A cluster's own messages, such as "failed to invoke webhook", stay
-# unchanged.
+# Matches 'invoke ' only before the name of a command, so that a message from Kubernetes such as
+# "failed to invoke webhook" stays unchanged.
 _TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)})(?![-\w]))")
-# A command that works on one cluster, and names none yet. In backticks it is only mentioned.
+# Matches a command that acts on one cluster and has no --name, --all or --help before the next
+# command. A command in backticks is only being mentioned, and does not match.
 _FOR_A_CLUSTER = re.compile(
     rf"(?<!`)\binvoke (?=(?:{'|'.join(ON_ONE_CLUSTER)})(?![-\w]))[-\w]+"
     r"(?![-\w])(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"
 )
-# Commands that take the default cluster. Those that delete data keep their --name, since a user may
-# paste them into a terminal that lacks the variable.
+# _WITH_DEFAULT is a regex alternation of the commands from which a redundant --name is removed.
+# Commands that delete data keep their --name, because the user may paste them into a terminal with
+# a different default cluster.
 _DELETING = {"checkpoint", "down", "remove-node", "restore"}
 _TAKING_A_NAME = {form.split()[0] for form in ON_ONE_CLUSTER} | {"checkup", "measure", "up"}
 _WITH_DEFAULT = "|".join(sorted(_TAKING_A_NAME - _DELETING))
@@ -84,17 +88,17 @@ _cluster = ""
 
 
 def called() -> None:
-    """Make hints name the program `kubedrill`, in this process and in those that it starts."""
+    """Record that the user ran `kubedrill`, so hints say so here and in child processes."""
     os.environ[VARIABLE] = "yes"
 
 
 def program() -> str:
-    """Return the program that the user calls."""
+    """Return the program name for hints: 'kubedrill' or 'invoke'."""
     return NAME if os.environ.get(VARIABLE) or paths.is_installed() else "invoke"
 
 
 def about(cluster: str) -> None:
-    """Make hints name this cluster from now on, unless it is the default. '' for no cluster."""
+    """Set the cluster that later hints name with --name. '' or the default cluster adds no flag."""
     global _cluster
     cluster_of_variable = os.environ.get(CLUSTER_VARIABLE, "")
     is_default = cluster == DEFAULT_CLUSTER and cluster_of_variable in ("", cluster)
@@ -119,8 +123,10 @@ def hinted(text: str, *, keep_names: bool = False) -> str:
 
 
 def _without_default_name(text: str) -> str:
+    """Remove `--name DEFAULT` from commands that would use the default cluster anyway."""
     default = re.escape(os.environ.get(CLUSTER_VARIABLE) or DEFAULT_CLUSTER)
-    # A configuration file may name another cluster.
+    # Keep --name in a command with --config, since that file may name another cluster. The
+    # arguments of a command end at the next 'invoke ', '; ' or ': '.
     arguments = r"(?:(?!invoke |--config|[;:] ).)*?"
     command = (
         rf"(\binvoke (?:{_WITH_DEFAULT})(?![-\w]){arguments}) --name "

@@ -1,12 +1,16 @@
-"""Lay out text for a terminal: wrap it at words, and find the verdicts in it. Pure."""
+"""Prepare text for display: wrap it, choose words to color, and escape the user's text.
+
+Wrapping never splits a shell command, or a number from its unit. It also handles Chinese, into
+which kubedrill's course is translated. "Verdicts" are result words such as PASS and FAILED.
+"""
 
 from __future__ import annotations
 
 import re
 import unicodedata
 
-# A command reaches to the end of its line, or to a mark that ends it in a sentence. It is never
-# wrapped, since users paste it. The terminal itself continues a longer one on the next line.
+# Pattern of a shell command within a message. A command extends to the end of its line, or to
+# punctuation that ends it in a sentence. It is never wrapped, because users paste it.
 _COMMAND = (
     # In backticks, or after a prompt.
     r"`[^`]*`|(?:(?<=\$ )|(?<= # )).*"
@@ -23,7 +27,8 @@ _WIDE = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
 _FIGURE = r"\(?\d[\d.]* (?:s|ms|min|%)(?!\w)[^\s\u2e80-\u9fff]*"
 # Spaces, and the pieces of a line that are never split. The last alternative is an ordinary word.
 _PIECES = rf"\s+|(?:{_COMMAND})[^\s\u2e80-\u9fff]*|{_WIDE}|{_FIGURE}|\(?[^\s\u2e80-\u9fff]+"
-# Verdicts: in capitals, at the beginning of a line, or alone in a column.
+# Template that matches lowercase verdicts only where they stand alone: at the start of a line or
+# column, and before a colon or the end of the column.
 _ALONE = r"(?:^|(?<=  ))(?:{})(?=  |:|$)"
 _GOOD_WORD = _ALONE.format("passed|met|ok|solved")
 _BAD_WORD = _ALONE.format("failed|error")
@@ -33,7 +38,9 @@ COLORS = (
     (rf"\b(?:PASS|PASSED)\b|{_GOOD_WORD}|^Ready\b", "bold green"),
     (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_BAD_WORD}|^NotReady\b", "bold red"),
     (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_DOUBTFUL_WORD}", "bold yellow"),
+    # A line about an effect that a failure test caused deliberately.
     (r"^  on purpose  .*", "dim"),
+    # Headings, and the introduction of an exercise in the course, in English and Chinese.
     (r"^-- \w+$|^(?:A colleague reports|同事反映|Your task|你的任务)[\s\S]*", "bold"),
 )
 
@@ -47,7 +54,9 @@ def wrapped(text: str, width: int, indent: int = 0) -> str:
     """Wrap each line of a text at spaces, and between Chinese characters.
 
     Args:
-        indent: columns that are taken before the text. Further lines begin below its first word.
+        width: the width of the terminal, in columns.
+        indent: the width of a prefix that the caller prints before the text. Continuation lines
+            are indented to match.
     """
     return "\n".join(_wrap_line(line, width, indent) for line in text.split("\n"))
 
@@ -55,7 +64,8 @@ def wrapped(text: str, width: int, indent: int = 0) -> str:
 def _wrap_line(line: str, width: int, indent: int) -> str:
     if indent + width_of(line) <= width:
         return line
-    # Further lines begin below the text that follows an arrow, a bullet or a first column.
+    # Indent continuation lines past a leading arrow, bullet or first column, but by at most a third
+    # of the width.
     marker = re.match(r" *(?:-> |- |\S+  +(?=\S))?", line)
     marker_width = marker.end() if marker else 0
     hanging_indent = " " * min(indent + marker_width, width // 3)
@@ -66,6 +76,7 @@ def _wrap_line(line: str, width: int, indent: int) -> str:
         if piece.isspace():
             spaces = piece
             continue
+        # Never break directly after an arrow or a prompt.
         has_text = lines[-1].strip() not in ("", "->", "$")
         if has_text and used_columns + len(spaces) + width_of(piece) > width:
             lines.append(hanging_indent)
@@ -78,7 +89,7 @@ def _wrap_line(line: str, width: int, indent: int) -> str:
 
 
 def printable(text: str) -> str:
-    """Return a line of the user's text without characters that would steer a terminal."""
+    """Replace control characters in a line with spaces, so that it cannot affect the terminal."""
     return "".join(letter if letter.isprintable() else " " for letter in text)
 
 
