@@ -1,6 +1,6 @@
-"""Code that exists only for programs which were written for earlier releases.
+"""Keep programs working that were written against earlier releases of kubedrill.
 
-`modules.py` lists the released modules that have moved. The other modules hold released code that
-kubedrill itself no longer uses. Current modules refer to it by name, with the tools of
-`_renamed.py`, so it is imported only when an old program needs it.
+`modules.py` maps the names of modules that have moved. The other modules hold released code that
+kubedrill itself does not use. Current modules refer to that code only by name, through the helpers
+in `_renamed.py`, so it is imported only when an old program needs it.
 """

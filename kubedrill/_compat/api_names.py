@@ -1,6 +1,6 @@
-"""Older names that `kubedrill.api` still offers.
+"""Define aliases that `kubedrill.api` exports for programs written against earlier releases.
 
-They are assigned here, so that type checkers know them.
+They are ordinary assignments, not dynamic lookups, so that type checkers know them.
 """
 
 from kubedrill.faults.model import ClusterView, NotUndone

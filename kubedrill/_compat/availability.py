@@ -1,4 +1,9 @@
-"""Released functions on the figures of a probe that kubedrill itself no longer calls."""
+"""Keep two functions on probe statistics for programs written against earlier releases.
+
+A probe is a client that sends requests to a cluster during a drill (a failure test). Each request
+is a "sample", and `ProbeFigures` summarizes the samples. kubedrill itself does not call these
+functions.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,14 @@ def judgeable(
     max_stall: float,
     max_overhead: float,
 ) -> Verdict:
-    """Return whether a probe has enough samples, and its sampler used little enough of a core."""
+    """Return whether a probe's measurements are reliable, and a sentence with the numbers.
+
+    Args:
+        lane: the description of the probe.
+        minimum_samples: the number of samples that the probe needs at least.
+        max_stall: ignored; accepted for existing callers.
+        max_overhead: the largest fraction of a CPU core that the probe may have used.
+    """
     is_enough = figures.samples >= minimum_samples and figures.overhead <= max_overhead
     overhead = f"the sampler used {figures.overhead:.0%} of a core"
     return is_enough, f"{lane.name}: {figures.samples} samples, {overhead}"

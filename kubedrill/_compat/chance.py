@@ -1,4 +1,8 @@
-"""The first release's statistics for trends. They hold for values that scatter normally."""
+"""Test whether a new measurement differs significantly from earlier ones.
+
+The first release used these statistics to detect changed timings, assuming normally distributed
+values. They are kept for programs written against that release. A "chance" is a p-value.
+"""
 
 from __future__ import annotations
 
@@ -7,29 +11,32 @@ import math
 import statistics
 from collections.abc import Sequence
 
-# The share of false findings that is accepted.
+# Accepted false discovery rate.
 FALSE = 0.05
-# Rousseeuw and Croux, Alternatives to the Median Absolute Deviation, 1993: the factor from Qn to a
-# standard deviation, and its corrections for few values.
+# Factor from the estimator Qn to a standard deviation, and its small-sample corrections, indexed by
+# the number of values. Source: Rousseeuw and Croux, Alternatives to the Median Absolute Deviation,
+# 1993.
 _NORMAL = 2.2219
 _FEW = (0.0, 0.0, 0.399, 0.994, 0.512, 0.844, 0.611, 0.857, 0.669, 0.872)
 
 
 def spread_of(values: Sequence[float]) -> float:
-    """Estimate the standard deviation by Qn, which outliers do not move."""
+    """Estimate the standard deviation with the estimator Qn, which is robust against outliers."""
     count = len(values)
     if count < 2:
         return 0.0
+    # Qn is roughly the first quartile of all pairwise distances.
     distances = sorted(abs(first - second) for first, second in itertools.combinations(values, 2))
     half = count // 2 + 1
     offset = 1.4 if count % 2 else 3.8
     correction = _FEW[count] if count < len(_FEW) else count / (count + offset)
     spread = _NORMAL * correction * distances[half * (half - 1) // 2 - 1]
+    # Qn is 0 if many values are equal.
     return spread or statistics.stdev(values)
 
 
 def of_value(value: float, earlier: Sequence[float], least: float) -> float:
-    """Return the chance that a further value is as far from the median of earlier ones.
+    """Return the p-value of `value`'s distance from the median of `earlier`.
 
     Args:
         earlier: at least 10 values.
@@ -45,7 +52,7 @@ def of_value(value: float, earlier: Sequence[float], least: float) -> float:
 
 
 def tail(t: float, degrees: int) -> float:
-    """Return the share of Student's t distribution beyond -t and t.
+    """Return the two-sided p-value of `t` in Student's t distribution.
 
     The formulas are 26.7.3 and 26.7.4 of Abramowitz and Stegun.
     """
@@ -64,7 +71,7 @@ def tail(t: float, degrees: int) -> float:
 
 
 def largest_that_counts(chances: Sequence[float]) -> float:
-    """Return the largest significant chance, by Benjamini and Hochberg; -1 if there is none."""
+    """Return the largest p-value that is significant by Benjamini-Hochberg; -1 if there is none."""
     largest = -1.0
     for rank, chance in enumerate(sorted(chances), 1):
         if chance <= FALSE * rank / len(chances):

@@ -1,4 +1,11 @@
-"""Released functions on clusters, nodes and the host that kubedrill itself no longer calls."""
+"""Keep functions on clusters, nodes and the host for programs written against earlier releases.
+
+kubedrill itself does not call them. They are unrelated to one another; each is reached through the
+module that once defined it.
+
+A cluster's "stored strings" are the key-value metadata that hold its settings and the address of
+its API server (see providers/record.py).
+"""
 
 from __future__ import annotations
 
@@ -28,7 +35,7 @@ from kubedrill.system import shell
 def require_no_unfinished_removal(cluster: Cluster) -> None:
     """Raise if the removal of the second control plane was interrupted.
 
-    Some nodes then no longer use the load balancer.
+    That removal also takes away the load balancer, so some nodes may already bypass it.
     """
     cluster.require_finished(ignore=["restore", "upgrade", "add-node"])
 
@@ -52,11 +59,11 @@ def without_ports(known: Mapping[str, str], ports: Mapping[str, str]) -> dict[st
 
 
 def install(node: Node, cargo: Bundle, *programs: str) -> None:
-    """Do what `Bundle.install` does, under its released name."""
+    """Install binaries from a bundle into a node, by calling `Bundle.install`."""
     cargo.install(node, *programs)
 
 
-# What nodes are, by provider.
+# The word for each provider's nodes in messages, such as 'VMs'.
 NODES_ARE: Mapping[str, str] = {provider: kind.plural for provider, kind in KINDS.items()}
 
 
@@ -65,10 +72,10 @@ def record_spec(provider: Provider, spec: ClusterSpec) -> None:
     change(provider, spec.name, {**metadata(provider, spec.name), SPEC: spec.to_json()})
 
 
-# A script that prints how many milliseconds a fixed piece of work takes.
+# Shell script that runs a CPU benchmark, and prints its duration in milliseconds.
 WORK = f"a=$(date +%s%N); {_SHELL_LOOP}; b=$(date +%s%N); echo $(((b-a)/1000000))"
-# A lower factor is noise of a busy machine.
-_WORTH_IT = 2.0
+# A smaller slowdown is treated as noise from a busy machine.
+_MIN_SLOWDOWN = 2.0
 
 
 def measure(node: Node) -> float:
@@ -87,7 +94,7 @@ def measure(node: Node) -> float:
 def factor(seconds: float) -> float:
     """Return how many times slower than real hardware a node is, from its seconds for WORK."""
     slowdown = seconds / REFERENCE
-    return 1.0 if slowdown < _WORTH_IT else round(min(slowdown, _MAX_SLOWDOWN), 1)
+    return 1.0 if slowdown < _MIN_SLOWDOWN else round(min(slowdown, _MAX_SLOWDOWN), 1)
 
 
 # A command that succeeds once the container of a node's etcd has a directory for its log.
@@ -96,11 +103,11 @@ Standing = Literal["starts", "overtaken", "serves"]
 
 
 def standing(log: str) -> Standing:
-    """Return how far a new member of etcd has come.
+    """Return the state of a new etcd member, given its log.
 
     Returns:
-        'overtaken' if the member has its first snapshot, but has not seen its own registration in
-        etcd's log since.
+        'serves' once the member has published itself to the cluster; 'overtaken' if it has applied
+            its first snapshot but has not seen its own registration since; otherwise 'starts'.
     """
     if '"published local member to cluster through raft"' in log:
         return "serves"
@@ -156,7 +163,7 @@ def candidates() -> dict[str, Version]:
 
 
 def __getattr__(name: str) -> str:
-    """Return PLATFORM. It is no constant, since it depends on Docker's host."""
+    """Compute the module attribute PLATFORM on access, since it depends on Docker's host."""
     if name == "PLATFORM":
         return load.platform()
     raise AttributeError(name)

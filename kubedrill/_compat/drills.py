@@ -1,4 +1,15 @@
-"""Released functions on drills, labs and check-ups that kubedrill itself no longer calls."""
+"""Keep functions on drills, exercises and checkups for programs written for earlier releases.
+
+kubedrill itself does not call them. They are unrelated to one another; each is reached through the
+module that once defined it.
+
+Terms:
+- Drill: a failure test. A "run" is one execution, and a "requirement" is one of its assertions.
+- Probe (in stored fields: `lane`): a client that sends requests ("samples") during a run. Its
+  "figures" are the statistics of these requests.
+- Finding: a risk that the command `checkup` detects in a workload's configuration.
+- Lab: an exercise of kubedrill's course.
+"""
 
 from __future__ import annotations
 
@@ -28,16 +39,19 @@ from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
 
 def of_objects(found: Iterable[Object]) -> list[Workload]:
-    """Return the workloads that serve users among objects of the API."""
+    """Return the workloads that serve users, given a list of Kubernetes objects."""
     return inventory(found).serving
 
 
 def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:
-    """Return the findings of some workloads, worst first. `findings_of` knows more of the cluster.
+    """Return the findings for some workloads, worst first.
+
+    Prefer `findings_of`, which also takes the rest of the cluster into account.
 
     Args:
-        nodes: number of nodes that take pods. With one, pods cannot be spread.
+        nodes: the number of schedulable nodes. With a single node, pods cannot be spread.
     """
+    # The rules need Node objects, so make up that many Ready nodes.
     ready = {"conditions": [{"type": "Ready", "status": "True"}]}
     blank_nodes = [{"metadata": {"name": str(number)}, "status": ready} for number in range(nodes)]
     inventory = replace(_inventory_of(workloads), nodes=tuple(blank_nodes))
@@ -45,11 +59,12 @@ def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:
 
 
 def changed(findings: Sequence[Finding], workloads: Sequence[Workload]) -> str:
-    """Return the patches of findings as YAML for `kubectl apply`."""
+    """Return the patches that fix the findings, as YAML for `kubectl apply`."""
     return patch_file.text(findings, _inventory_of(workloads))
 
 
 def _inventory_of(workloads: Sequence[Workload]) -> Inventory:
+    """Return an inventory of workloads and their PodDisruptionBudgets, without duplicates."""
     budgets = {}
     for workload in workloads:
         for budget in (*workload.budgets, *workload.all_budgets):
@@ -57,14 +72,14 @@ def _inventory_of(workloads: Sequence[Workload]) -> Inventory:
     return Inventory(tuple(workloads), budgets=tuple(budgets.values()))
 
 
-# The commands that are for one cluster.
+# Matches the suggested commands that act on one cluster, and so need --name.
 _OF_CLUSTER = re.compile(
     r"invoke (?:course --(?:exam --check|exam|break|check|hint|solution|undo)|shell \S+)"
 )
 
 
 def for_cluster(line: str, cluster: str) -> str:
-    """Add --name to the commands of a line. `Console` now does that itself."""
+    """Add --name to the commands in a line. `Console` does this by itself when it prints."""
     return line if cluster == DEFAULT_CLUSTER else _OF_CLUSTER.sub(rf"\g<0> --name {cluster}", line)
 
 
@@ -74,7 +89,11 @@ def typed(cluster: Cluster, line: str) -> str:
 
 
 def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[str]:
-    """Return what the nodes lack for a fault, each with the reason."""
+    """Return a reason for each prerequisite of a fault that its node lacks.
+
+    Args:
+        find: returns the node with a given name.
+    """
     return [lack.reason for lack in lacks_of_plan(find, needs)]
 
 
@@ -121,9 +140,10 @@ def log_lines(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[str]:
 def while_off(
     samples: Sequence[Sample], interval: float, off: Sequence[tuple[float, float]], run_end: float
 ) -> tuple[Sample, ...]:
-    """Return the samples unchanged.
+    """Return the samples unchanged; all other arguments are ignored.
 
-    Requests that nobody sent are a gap in the record, and `outages.gaps` gives its bounds.
+    No samples need to be made up for a period in which a probe was not running, because
+    `outages.gaps` reports such a period.
     """
     return tuple(samples)
 
@@ -135,11 +155,11 @@ def worst(run: Run) -> ProbeFigures | None:
 
 
 def headline(run: Run) -> str:
-    """Return the most important figure of a run.
+    """Return one line with the most important result of a run.
 
-    That is the first requirement of the drill that is not met, else the first that is undecided,
-    else the first that is met. Without requirements it is the probe that was down longest: only the
-    drill can say which probes matter.
+    This is the first requirement that is not met, or else the first undecided requirement, or else
+    the first requirement that is met. For a run without requirements, it is the probe with the most
+    downtime.
     """
     if run.requirements:
         requirement = min(run.requirements, key=lambda candidate: STATES.index(candidate.state))
@@ -155,15 +175,16 @@ def headline(run: Run) -> str:
 def says_nothing(told: str) -> bool:
     """Return whether an error text from a JUnit file belongs to an inconclusive drill.
 
-    This is for outside programs. The properties `verdict` and `cause` of each test case say the
-    same.
+    The properties `verdict` and `cause` of each test case carry the same information.
     """
     return told.startswith(str(DrillInconclusive.__doc__))
 
 
+# Thresholds with which earlier releases decided whether a probe's measurements were reliable.
 MINIMUM_SAMPLES = 30
 MAX_STALL = 1.0
-# Share of a core that a probe may use. The cluster that it measures might feel a larger share.
+# Largest fraction of a core that a probe may use. More could slow down the cluster that it
+# measures.
 MAX_OVERHEAD = 0.10
-# The probes of pods without those of the user's own services.
+# The built-in probes that run inside a pod, without those for the user's own Services.
 INSIDE = ("pod-service", "pod-dns")

@@ -1,4 +1,17 @@
-"""Released functions and classes of builds that kubedrill itself no longer uses."""
+"""Keep functions and classes for building node images, for programs written for earlier releases.
+
+kubedrill itself does not use them; most delegate to `Builder`.
+
+Terms:
+- Part: one component of a node, such as containerd or etcd.
+- Source: where the parts come from: 'modules' (compiled from Go modules), 'packages' (official
+  binaries) or 'conda-forge'.
+- Image store: a volume with the container images and binaries of one Kubernetes version.
+
+Common parameters: `engine` is the Docker client, `kubernetes` a version, `suite` the release of the
+nodes' Linux distribution, `compiler` the output of `go version`, `missing` the Linux capabilities
+that Docker lacks, and `say` prints a progress message.
+"""
 
 from __future__ import annotations
 
@@ -49,16 +62,17 @@ def ensure_node_image(
     Build the image if it is missing.
     """
     minor = versions.newest_minor()
-    # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
+    # Pass only the parts of the node image. A builder builds every part that it is given, and
+    # Kubernetes would take 18 minutes to compile.
     all_parts = sources.usual(sources.MODULES, minor, suite)
     image_parts = tuple(part for part in all_parts if part.name in (*BINARIES, CNI))
     return Builder(engine, minor, suite, image_parts, frozenset(), say, compiler).node_image()
 
 
 class OfSource(Builder):
-    """Builder of the usual list of a source.
+    """Builder that takes its list of parts from the source in the class attribute `SOURCE`.
 
-    Released versions had a class with these arguments for each source.
+    Earlier releases had one class with this constructor for each source.
     """
 
     SOURCE = sources.MODULES
@@ -72,9 +86,9 @@ class OfSource(Builder):
         missing: frozenset[str],
         say: Callable[[str], None],
     ) -> None:
-        """Choose the list.
+        """Choose the list of parts.
 
-        Without a compiler, the source 'packages' leaves out all that is compiled.
+        Without a compiler, the source 'packages' leaves out all parts that must be compiled.
         """
         part_lists = sources.lists(self.SOURCE, kubernetes, suite)
         wants_all = compiler is not None or self.SOURCE != sources.PACKAGES
@@ -95,7 +109,7 @@ class Packages(OfSource):
 def convert(
     source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False
 ) -> tuple[str, ...]:
-    """Return the full names of `convert_with_digests`."""
+    """Convert an image archive with `convert_with_digests`, and return only the image names."""
     return tuple(convert_with_digests(source, target, platform, name, trusted=trusted))
 
 
@@ -112,7 +126,7 @@ def store_parts(kubernetes: str) -> tuple[str, ...]:
 
 
 def conda_programs(version: str, say: Callable[[str], None]) -> Path:
-    """Return the `binaries` of a Kubernetes version, such as '1.34.3'."""
+    """Return the path of conda-forge's binaries for a Kubernetes version, such as '1.34.3'."""
     return conda_forge.binaries(parts.KUBERNETES, version, say)
 
 
@@ -120,7 +134,7 @@ PACKAGES = ("containerd", "containernetworking-plugins", "etcd-client", "etcd-se
 
 
 def debian_programs(say: Callable[[str], None]) -> Path:
-    """Return a directory with a link to the `binaries` of each part."""
+    """Return a directory with one symlink per part, to that part's binaries from Debian."""
 
     def link(directory: Path) -> None:
         directory.mkdir()
@@ -131,12 +145,12 @@ def debian_programs(say: Callable[[str], None]) -> Path:
 
 
 def etcd_version(folder: Path) -> str:
-    """Return the version of the etcd that `programs` fetched, such as '3.5.30'."""
+    """Return the pinned version of Debian's etcd, such as '3.5.30'. `folder` is ignored."""
     return pinned.read_pins(parts.DEBIAN)[parts.ETCD].version
 
 
 def for_more_nodes(engine: Docker, made: NodeImages, node: str, version: str) -> NodeImages:
-    """Return the images for further container nodes, with the image store of an existing node."""
+    """Return `made` with the image store that the existing `node` mounts, for adding nodes."""
     return with_store(made, stores_of(engine, node), version)
 
 

@@ -1,4 +1,16 @@
-"""Released functions around the judge that kubedrill itself no longer calls."""
+"""Keep functions that judge a drill's results, for programs written against earlier releases.
+
+kubedrill itself does not call them; they delegate to the package `judge`.
+
+Terms:
+- Drill: a failure test. A "run" is one execution, which ends in a "verdict": passed, failed or
+  inconclusive.
+- Probe (in stored fields: `lane`): a client that sends requests during a run. Its "figures" are the
+  statistics of these requests, including outages ("gaps").
+- Requirement: one assertion of a drill, such as a limit on downtime, with its result.
+- Window: a period of the run, as (start, end) in seconds.
+- Excuse: a reason why the host, not the cluster, may be to blame for a missed limit.
+"""
 
 from __future__ import annotations
 
@@ -16,18 +28,21 @@ from kubedrill.results import run
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored, Window
 
+# Alias for code that was written against earlier releases.
 Untrustworthy = Inconclusive
+# Kinds of requirements that depend on timing.
 TIMED = (*requirements.ON_REQUESTS, "within")
+# In earlier releases, a busy CPU excused a delay of at most this many times its limit.
 STRETCHED = 4
 
 
 def busy(reason: str) -> Excuse | None:
-    """Return the excuse of this host's busy cores; None without a reason."""
+    """Return an excuse that blames the host's busy CPU; None if `reason` is empty."""
     return Excuse(reason, "busy") if reason else None
 
 
 def gaps(figures: ProbeFigures, between: Window | None, longer: float = 0) -> tuple[Window, ...]:
-    """Return the outages of more than `longer` seconds that count for a part of the run."""
+    """Return the outages of more than `longer` seconds in a window (None for the whole run)."""
     outages = counted(figures, between)
     return tuple(
         (outage.start, outage.end) for outage in outages if outage.bad and outage.measured > longer
@@ -43,16 +58,36 @@ def gap(
     unseen: float = UNSEEN,
     in_a_row: int = 0,
 ) -> Requirement:
-    """Return the requirement that a probe had no longer outage, from its figures alone."""
+    """Judge the requirement that no outage of a probe lasted more than `at_most` seconds.
+
+    This works from the probe's figures alone, without its individual requests.
+
+    Args:
+        title: the probe's name in the report.
+        between: the window to judge; None for the whole run.
+        when: describes that window in the requirement's text.
+        unseen: the longest tolerated time without a request, in seconds.
+        in_a_row: how many consecutive requests must fail to prove an outage, if single requests
+            also fail by chance.
+    """
     probe = ProbeInfo(figures.lane, title, figures.interval or requirements.USUAL, "service", "new")
     sampling = requirements.describe_sampling(probe, figures, unseen=unseen, in_a_row=in_a_row)
     window = between or (0, sampling.until)
     outages = counted(figures, between) if window[0] < sampling.until else ()
-    # The outages in which the sampler sent no request for too long.
+    # Find the periods in which the probe sent no request for too long. If such a period lasts until
+    # the end, the probe itself has died.
     unsampled = [outage for outage in outages if outage.silent > unseen]
     pauses = [(outage.end - outage.silent, outage.end) for outage in unsampled]
     has_died = any(not outage.bad and outage.end == sampling.until for outage in unsampled)
-    observed = Observed(window, (), figures.samples, outages, (), pauses, has_died)
+    observed = Observed(
+        window,
+        sent=(),
+        in_all=figures.samples,
+        gaps=outages,
+        skipped=(),
+        pauses=pauses,
+        has_died=has_died,
+    )
     result = limits.judge_observed(RequestLimit(DOWNTIME, at_most, between), observed, sampling)
     return requirements.of_result(result, figures, sampling, when)
 
@@ -69,7 +104,15 @@ def again(
     check: Callable[[Restored | None], WritesCheck],
     judge: Callable[[Restored | None], Judgement],
 ) -> Requirement:
-    """Judge a saved requirement again, as far as figures alone allow that."""
+    """Judge a saved requirement again with the current rules, as far as the figures allow.
+
+    Args:
+        one: the saved requirement.
+        titles: the title of each probe, by probe name.
+        figures: the figures of each probe, by probe name.
+        check: checks the run's recorded writes, for requirements about lost data.
+        judge: checks the run's recorded operations for linearizability.
+    """
     rule = one.rule
     probe = rule.get("lane", "")
     if one.kind not in ("gap", "no-failure") or probe not in figures:
@@ -94,6 +137,8 @@ def verdict(
     """Return the verdict of a run and its reason.
 
     Args:
+        ending: how the drill's code ended.
+        doubts: reasons to distrust the measurements.
         late: reasons why missed time limits say nothing about the cluster. They turn a failed run
             into an inconclusive one, unless a requirement is proven not to be met.
     """

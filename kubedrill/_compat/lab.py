@@ -1,4 +1,10 @@
-"""The released base classes of `Lab`, which has taken over all their methods."""
+"""Keep the names of `Lab`'s base classes in earlier releases, for programs that use them.
+
+`Lab` is the object through which a drill (a failure test) acts on its cluster and states its
+requirements. In earlier releases it inherited from `Requirements`, `Expectations` and `Demands`.
+Here these names stand for a subclass of `Lab`, and a metaclass keeps `isinstance(lab,
+Requirements)` true for every `Lab`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +31,7 @@ class _BaseOfLab(type):
 
 
 class Requirements(Lab, metaclass=_BaseOfLab):
-    """A `Lab` with the released constructor, which takes no journal."""
+    """A `Lab` with the constructor of earlier releases, which takes no journal of faults."""
 
     def __init__(
         self, cluster: Cluster, monitor: Monitor, narrator: Narrator, now: Callable[[], float]
@@ -36,5 +42,5 @@ class Requirements(Lab, metaclass=_BaseOfLab):
 Expectations = Requirements
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Demands = Requirements

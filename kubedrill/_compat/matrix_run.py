@@ -1,4 +1,10 @@
-"""The former `kubedrill.matrix.run`, which ran jobs through pytest's options and its JUnit file."""
+"""Run a matrix of drills through pytest, for programs that import `kubedrill.matrix.run`.
+
+kubedrill itself does not use this module. A drill is a failure test, and the "matrix" lists the
+cluster configurations on which each drill runs. The matrix is divided into jobs. A job consists of
+groups, and the drills of a group share one new cluster. Each group is one pytest process, whose
+results are read from its JUnit file.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +25,9 @@ from kubedrill.system.shell import TerminalExit
 
 Run = Callable[[Sequence[str]], TerminalExit]
 Outcome = Literal["passed", "failed", "inconclusive"]
-# Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe,
-# and those of programs that do not handle them. pytest's status 2 is not included: it means Ctrl-C,
-# but also that a file of drills cannot be imported.
+# Exit statuses of an interrupted command: 128 + N from kubedrill, which handles signal N, and -N
+# from a program that does not. pytest's status 2 is not included, because it means both Ctrl-C and
+# that a file of drills cannot be imported.
 _SIGNALS = (*endings.SIGNALS, signal.SIGPIPE)
 ENDED = tuple(status for number in _SIGNALS for status in (128 + number, -number))
 
@@ -40,7 +46,12 @@ class DrillResult:
 def run(
     jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.attended
 ) -> list[DrillResult]:
-    """Run jobs in order. If one fails or crashes, the others still run; Ctrl-C ends all of them."""
+    """Run jobs in sequence. If one fails or crashes, the others still run; Ctrl-C ends them all.
+
+    Args:
+        say: prints a progress message.
+        attended: runs a command on the user's terminal.
+    """
     results: list[DrillResult] = []
     for number, job in enumerate(jobs, 1):
         say(
@@ -135,15 +146,15 @@ def _run_group(job: Job, group: Group, attended: Run) -> tuple[TerminalExit, lis
 
 def _provider_flags(job: Job) -> list[str]:
     # `setup` prepares this host for containers unless VMs are asked for.
-    provider = job.cell.get("provider", CONTAINERS)
+    provider = job.cell.get("provider", CONTAINERS)  # `cell` is the job's cluster configuration
     return ["--provider", provider] if KINDS[provider].virtual else []
 
 
 def _read_outcome(case: ElementTree.Element) -> Outcome:
     """Return the outcome of a drill.
 
-    A missing verdict is excused only by busy cores. Every other cause must be fixed by somebody, so
-    the drill counts as failed.
+    An inconclusive drill stays inconclusive only if a busy CPU was the cause. Any other cause needs
+    a fix, so the drill then counts as failed.
     """
     properties = _read_properties(case)
     if properties.get("verdict") == "inconclusive" and properties.get("cause") != "other":
@@ -168,5 +179,5 @@ def _read_properties(case: ElementTree.Element) -> dict[str, str]:
     return {entry.get("name", ""): entry.get("value", "") for entry in case.iter("property")}
 
 
-# Name of earlier releases.
+# Alias for code that was written against earlier releases.
 Result = DrillResult

@@ -1,5 +1,10 @@
-"""Modules of earlier releases, and where their contents are now."""
+"""Map the module names of earlier releases to the modules that hold their contents.
 
+The import hook in `_moved.py` reads `MOVED`, so that a program can still import a module under its
+old name. If an old module was split, its name maps to several current modules.
+"""
+
+# Targets that several entries of MOVED share.
 _OLD_JUDGE = "kubedrill._compat.judging"
 _LAB = (_OLD_JUDGE, "kubedrill.scenario.lab", "kubedrill._compat.lab")
 _AVAILABILITY = (
@@ -9,8 +14,8 @@ _AVAILABILITY = (
 )
 _RULES = ("kubedrill.judge.requirements", _OLD_JUDGE)
 _VERDICT = (_OLD_JUDGE, "kubedrill.judge.verdict")
-# Modules that have kept their names in another package: the old package, the new one, and the
-# modules.
+# Modules that moved to another package and kept their names, as (old package, new package, names
+# separated by spaces). The loop at the end of this file adds them to MOVED.
 _REGROUPED = (
     (
         "kubedrill",
@@ -126,8 +131,8 @@ _REGROUPED = (
     ("kubedrill.scenario", "kubedrill.scenario.user_services", "watching"),
 )
 
-# From the old name to the modules that now hold what it held.
-# kubedrill.trends held only modules.
+# Maps each old module name to the current modules that hold its contents. The entry for
+# kubedrill.trends is empty, because that package held only submodules.
 MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.addons.fault": ("kubedrill.faults.control_plane.addons",),
     "kubedrill.addons.install": ("kubedrill.addons.manager",),

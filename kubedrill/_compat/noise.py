@@ -1,4 +1,10 @@
-"""The first release's rule for changed figures, which compares the newest value with a spread."""
+"""Detect timings that have changed across runs, by the rule of kubedrill's first release.
+
+kubedrill itself does not use this module; it is kept for programs written against that release. A
+`Series` holds the values of one measurement, such as a failover time, over many runs. Its newest
+value is compared with the median and the spread of the earlier values. A "chance" is a p-value: how
+likely noise alone would produce such a difference.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +16,9 @@ from kubedrill._compat import chance
 from kubedrill.report.changes import SECONDS, SHARE, Key, Series, going_on, series
 from kubedrill.results.history import Record
 
-# The number of earlier values that may be as far off as the newest one.
+# A value is not a change if more than this many earlier values are closer to it than to the median.
 AS_FAR = 1
-# The smallest assumed spread, as a share of the smallest difference that is reported.
+# Lower bound of the assumed spread, as a fraction of the smallest difference that is reported.
 LEAST = 1 / 3
 
 
@@ -36,27 +42,29 @@ class NoisyChange:
 
 
 def chance_of(one: Series) -> float | None:
-    """Return the chance that the newest value differs so much; None if it cannot be judged."""
+    """Return the p-value of a series' newest value; None if the series cannot be judged."""
+    # The hypervisor took too much CPU time during the newest run, or there are too few values.
     if one.disturbed or one.short:
         return None
     newest = one.points[-1].value
     median = statistics.median(one.earlier)
+    # A change must exceed both a fraction of the median (SHARE) and an absolute time (SECONDS).
     threshold = max(SHARE * median, SECONDS)
     if abs(newest - median) <= threshold:
         return 1.0
-    are_as_far = [abs(value - newest) < abs(value - median) for value in one.earlier]
-    # The newest value may continue those just before it.
-    while are_as_far and are_as_far[-1]:
-        are_as_far.pop()
-    if sum(are_as_far) > AS_FAR:
+    resembles_newest = [abs(value - newest) < abs(value - median) for value in one.earlier]
+    # Do not count similar values directly before the newest one: they may be the same change.
+    while resembles_newest and resembles_newest[-1]:
+        resembles_newest.pop()
+    if sum(resembles_newest) > AS_FAR:
         return 1.0
     return chance.of_value(newest, one.earlier, LEAST * threshold)
 
 
 def changes(records: Iterable[Record]) -> list[NoisyChange]:
-    """Return all changes that chance does not explain, the relatively largest first."""
+    """Return the significant changes in a history of runs, largest relative change first."""
     trends_with_chance = []
-    for trend in going_on(series(records)):
+    for trend in going_on(series(records)):  # only series that are still being measured
         likelihood = chance_of(trend)
         if likelihood is not None:
             trends_with_chance.append((trend, likelihood))

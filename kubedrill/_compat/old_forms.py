@@ -1,6 +1,16 @@
-"""Released signatures and members whose successors differ.
+"""Keep function signatures and class members of earlier releases working.
 
-Current code refers to them with `@old_signature` and `MovedMember`.
+kubedrill itself does not call this code. Current modules name it in `@old_signature`, which
+redirects calls that have the old arguments, and in `MovedMember`, which attaches a function here to
+a class. A function with a `self` parameter therefore acts as a method of the annotated class; those
+named `init_with_*` are old constructors. The functions are otherwise unrelated.
+
+Terms:
+- Source: where a node's components come from: 'modules' (compiled from Go modules), 'packages'
+  (official binaries) or 'conda-forge'.
+- Drill: a failure test. A "probe" is a client that sends requests ("samples") during a drill.
+- Hollow node: a Node object that kwok simulates, without a machine behind it.
+- kind: the tool of that name, against which kubedrill benchmarks itself.
 """
 
 from __future__ import annotations
@@ -41,6 +51,7 @@ from kubedrill.scenario.sampling.monitor import INTERVAL, Monitor
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
+# Command that prints the two log lines which show how far a new etcd member has started.
 _ETCD_LOG = (
     """grep -hE '"(applied snapshot|published local member to cluster through raft)"' """
     "/var/log/pods/kube-system_etcd-*/etcd/*.log"
@@ -78,7 +89,11 @@ def ensure_kind_image(
 def judge_remote_cluster(
     nodes: Sequence[Object], lacking: Sequence[Right], where: str, *, on_nodes: bool
 ) -> list[DoctorFinding]:
-    """Return the rows of `doctor` for a cluster in which nothing else hinders a drill."""
+    """Return the findings of `doctor` for an existing cluster, assuming no other obstacles.
+
+    Args:
+        lacking: the RBAC permissions that the user lacks.
+    """
     return doctor.judge(nodes, lacking, {}, where, on_nodes=on_nodes)
 
 
@@ -98,7 +113,7 @@ def init_with_missed(
     missed: int,
     broken: tuple[str, ...],
 ) -> None:
-    """Fill a recording whose `missed` comes before `broken`."""
+    """Initialize a `Recording` from the old argument order, with `missed` before `broken`."""
     Recording.__init__(self, samples, overhead, broken, missed=missed)
 
 
@@ -111,10 +126,14 @@ def init_with_source(
     proxy: str = "",
     source: str = sources.PACKAGES,
 ) -> None:
-    """Fill a first control plane from a source. All but 'packages' have the image for volumes."""
+    """Initialize a `FirstControlPlane` from a source, instead of from a list of components.
+
+    Every source except 'packages' includes the image of the volume provisioner.
+    """
     volumes = parts.NodePart(parts.VOLUMES, "", parts.COMPILED)
     node_parts = () if source == sources.PACKAGES else (volumes,)
     FirstControlPlane.__init__(self, up, flannel_image, api_host, api_port, proxy, node_parts)
+    # Write to the instance's dictionary, which takes precedence over the property `source` below.
     vars(self)["source"] = source
 
 
@@ -142,14 +161,14 @@ def init_with_figure(
     kubernetes: str = "",
     figure: str = "",
 ) -> None:
-    """Fill an entry of the index, and keep its figure."""
+    """Initialize an `IndexEntry`, a run in the index of reports, with the old field `figure`."""
     about_run = (drill, title, verdict, reason, started, duration, kubernetes)
     IndexEntry.__init__(self, when, folder, link, problem, *about_run)
     vars(self)["figure"] = figure
 
 
 def _read_figure(entry: IndexEntry) -> str:
-    """Return the most important figure of an entry's run. Empty without a readable report."""
+    """Return the headline result of an entry's run; '' if the run has no readable report."""
     if entry.report_file is None:
         return ""
     return drills.headline(run.load(entry.report_file.parent))
@@ -159,9 +178,10 @@ figure = property(_read_figure)
 
 
 def late(self: Monitor) -> list[str]:
-    """Return the probes that have too few samples, or whose sampler used too much of a core."""
+    """Return a reason for each probe that has too few samples, or used too much CPU time."""
     if not self.samples():
         return []
+    # Scale the minimum to the actual sampling interval, and to the slowness of the nodes.
     minimum = round(drills.MINIMUM_SAMPLES * INTERVAL * self._cluster.slow / self._interval)
     reasons = []
     for probe in self.list_probes():
@@ -176,7 +196,10 @@ def late(self: Monitor) -> list[str]:
 
 
 def announce(self: Joins, leader: Node, joining: Sequence[str]) -> bool:
-    """Add all future members to etcd, so that they may join at once. Return whether that worked."""
+    """Add all joining nodes to etcd's member list in advance, so that they can join in parallel.
+
+    Returns whether that worked. `leader` is the first control plane node.
+    """
     context = self._context
     if context.has_slow_nodes() or context.has_joined(leader):
         return False
@@ -193,7 +216,7 @@ def announce(self: Joins, leader: Node, joining: Sequence[str]) -> bool:
 
 
 def until_it_begins(self: Joins, node: Node, join: Future[None]) -> None:
-    """Wait until the etcd of a new member is about to start."""
+    """Wait until the etcd container of a joining node exists, or until its `join` has ended."""
     _await_in_node(
         self._context,
         node,
@@ -207,7 +230,8 @@ def hasten_etcd(self: Joins, joining: Sequence[tuple[Node, Future[None]]]) -> No
     """Restart each new member of etcd that has missed its own registration, and would wait 7 s."""
     context = self._context
     has_own_log_level = "log-level" in context.spec.extra_args.get("etcd", {})
-    # Without a single new member, etcd would have no quorum.
+    # Detection needs etcd's default log level. A lone new member is not restarted, because etcd
+    # would have no quorum without it.
     if context.has_slow_nodes() or has_own_log_level or len(joining) < 2:
         return
     for node, join in joining:
@@ -218,10 +242,12 @@ def hasten_etcd(self: Joins, joining: Sequence[tuple[Node, Future[None]]]) -> No
 
 
 def _has_missed_registration(context: BringUpContext, node: Node, join: Future[None]) -> bool:
+    """Watch a new etcd member's log, and return whether the member is stuck after its snapshot."""
     states: list[Standing] = []
 
     def check_settled(log: Result) -> CheckResult:
         states.append(standing(log.stdout))
+        # 'overtaken' means that the member has applied a snapshot, but does not serve yet.
         is_stuck = states[-2:] == ["overtaken", "overtaken"]
         return states[-1] == "serves" or is_stuck, f"its state is '{states[-1]}'"
 
@@ -244,7 +270,7 @@ def _await_in_node(
 
     def check_unless_joined(result: Result) -> CheckResult:
         if join.done():
-            join.result()
+            join.result()  # raises if the join has failed
             return True, f"{node.name} has joined"
         return check(result)
 

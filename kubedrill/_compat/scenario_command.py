@@ -1,4 +1,8 @@
-"""The former function behind `invoke scenario`, which took flags and no request."""
+"""Keep the signature that the function behind `invoke scenario` had in earlier releases.
+
+That command runs drills (failure tests). The current implementation takes one `DrillRequest`; this
+adapter builds the request from separate arguments.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,15 @@ def scenario(
     elsewhere: Elsewhere | None = None,
     watching: Watching | None = None,
 ) -> int:
-    """Run drills, and return the exit status."""
+    """Run the drills in `names`, and return the exit status.
+
+    Args:
+        everything: run all drills.
+        name: the name of the cluster.
+        flags: the command's boolean flags by name, such as 'keep'.
+        elsewhere: an existing cluster to run on, which kubedrill did not create.
+        watching: the user's own services to measure.
+    """
     request = DrillRequest(
         names=tuple(names),
         cluster=name,
