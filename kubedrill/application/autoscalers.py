@@ -1,4 +1,8 @@
-"""HorizontalPodAutoscalers and KEDA's ScaledObjects, in the words of the user's object. Pure."""
+"""Read and describe the replica limits of HorizontalPodAutoscalers and KEDA's ScaledObjects.
+
+The command `checkup` warns if an autoscaler may scale a workload down to a single pod. The two
+kinds name their limits differently, and messages use the field names of the user's own object.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +10,12 @@ from kubedrill.kube.objects import Object
 
 HPA = "HorizontalPodAutoscaler"
 KEDA = "ScaledObject"
-# The fields for the fewest and the most pods.
+# For each kind, the names of the fields for the minimum and the maximum number of replicas.
 FIELDS = {HPA: ("minReplicas", "maxReplicas"), KEDA: ("minReplicaCount", "maxReplicaCount")}
 
 
 def read_minimum(autoscaler: Object) -> int:
-    """Return the fewest pods that an autoscaler leaves."""
+    """Return an autoscaler's minimum number of replicas."""
     if autoscaler["kind"] == KEDA:
         return int(autoscaler["spec"].get("minReplicaCount", 0))
     return int(autoscaler["spec"].get("minReplicas", 1))
@@ -24,9 +28,10 @@ def allows_only_one(autoscaler: Object) -> bool:
 
 
 def describe_minimum(autoscaler: Object) -> str:
-    """Say which field lets an autoscaler leave a single pod."""
+    """Return a clause that names the setting which lets an autoscaler scale down to one pod."""
+    # KEDA generates an HPA for each ScaledObject. The user has to change the ScaledObject.
     match autoscaler["metadata"]:
-        case {"ownerReferences": [{"kind": "ScaledObject", "name": name}]}:  # KEDA's own
+        case {"ownerReferences": [{"kind": "ScaledObject", "name": name}]}:
             return f"its ScaledObject {name} has a minReplicaCount below 2"
     minimum_field, maximum_field = FIELDS[autoscaler["kind"]]
     noun = KEDA if autoscaler["kind"] == KEDA else "autoscaler"

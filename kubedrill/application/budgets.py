@@ -1,5 +1,7 @@
 """PodDisruptionBudgets: which pods they cover, and which evictions they allow. Pure.
 
+kubedrill uses this to tell whether a node drain would be blocked, or would evict every replica.
+
 Kubernetes decides on evictions in pkg/registry/core/pod/storage/eviction.go.
 """
 
@@ -52,7 +54,7 @@ class Budget:
         """Return whether the budget blocks the eviction of a pod that it selects.
 
         Args:
-            hopeless: ask whether it blocks forever, rather than now.
+            hopeless: if True, ask whether it blocks the eviction permanently, rather than now.
         """
         policy = self.item["spec"].get("unhealthyPodEvictionPolicy")
         if policy == "AlwaysAllow" and not objects.is_ready(pod):

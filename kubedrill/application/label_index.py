@@ -1,4 +1,7 @@
-"""Find pods by a label selector without looking at all of them. Pure."""
+"""An index for finding pods by label selector, without testing every pod.
+
+It is used to relate Services and PodDisruptionBudgets to the workloads whose pods they select.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +16,10 @@ _Value = TypeVar("_Value")
 
 
 class LabelIndex(Generic[_Value]):
-    """Values, each filed under the namespace and the labels of a pod."""
+    """Maps pods to arbitrary values, such as their workloads, and looks them up by selector."""
 
     def __init__(self, entries: Iterable[tuple[Object, _Value]]) -> None:
+        # Each entry is filed under (namespace,), and under (namespace, key, value) for each label.
         self._entries: dict[tuple[str, ...], list[tuple[Object, _Value]]] = {}
         for pod, value in entries:
             namespace = pod["metadata"]["namespace"]
@@ -29,6 +33,8 @@ class LabelIndex(Generic[_Value]):
             return []
         wanted = selector.get("matchLabels") or {}
         keys = [(namespace,), *((namespace, *label) for label in wanted.items())]
+        # A matching pod is filed under all of these keys, so it is enough to test the shortest
+        # list.
         candidates = min((self._entries.get(key, []) for key in keys), key=len)
         selected = []
         for pod, value in candidates:
@@ -42,7 +48,10 @@ class LabelIndex(Generic[_Value]):
 
 
 def selector_of(item: Object) -> Object | None:
-    """Return the label selector of an object. That of a Service selects nothing if it is empty."""
+    """Return an object's selector as a LabelSelector; None if it selects nothing.
+
+    A Service's selector is a plain map of labels, and selects nothing if it is empty.
+    """
     selector: Object | None = item["spec"].get("selector")
     if item.get("kind") != "Service":
         return selector

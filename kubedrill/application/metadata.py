@@ -1,4 +1,4 @@
-"""Read the metadata of objects, and select objects by it. Pure."""
+"""Small helpers that read the metadata of Kubernetes objects, given as parsed JSON."""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Read Kubernetes objects with their file and line, for `checkup`, `rehearse` and `up --apply`."""
+"""Read Kubernetes objects from manifests, and remember the file and line of each field.
+
+The commands `checkup`, `rehearse` and `up --apply` read the user's files, Helm charts and
+kustomizations through `read`. Each object becomes a `Located`, so that messages can point to its
+source. An `Installation` is the set of objects that applying those inputs would create. An
+*omission* is input that was left out, and is reported to the user.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,9 @@ from kubedrill.kube.objects import Object
 # The keys and indexes that lead to a field of an object.
 FieldPath = tuple[str | int, ...]
 
+# Used as the file name of objects that kubedrill adds itself.
 OF_KUBEDRILL = "the objects of kubedrill"
+# The reason of an omission.
 NEVER_INSTALLED = "hooks that `helm install` does not run"
 # `helm template` writes this line before each object.
 _SOURCE = "# Source: "
@@ -27,21 +35,21 @@ _VARIABLE = re.compile(r"\{\{|\$\{")
 
 
 class Located(dict[str, Any]):
-    """A Kubernetes object from a file.
+    """A Kubernetes object as a dictionary, with attributes that say where it came from.
 
     Attributes:
         file: the path as the user wrote it, or `files.STDIN`.
-        line: the line of its first key, from 1.
-        template: the file of a Helm chart from which it was rendered; '' if there is none.
+        line: the line of the object's first key, from 1.
+        template: the Helm template from which it was rendered; '' if there is none.
         source: the kustomization from which it was rendered; '' if there is none.
-        revision: the git revision that has the file; '' if the file is on the disk.
-        is_old: whether it is of the old version, while a rehearsal adapts both.
-        names_namespace: whether the file names the object's namespace.
-        written: the object as the file has it, without defaults. It must not be changed.
+        revision: the git revision that the file was read from; '' for the working tree.
+        is_old: whether it belongs to the old version, when `rehearse` tests an upgrade.
+        names_namespace: whether the file sets the object's namespace.
+        written: the object as it is in the file, without defaults. It must not be changed.
         replaces: earlier definitions of the same object that differ from this one.
-        refusals: each field for which the API would refuse the object, and why.
-        chart_versions: those of the chart from which it was rendered, and of its program.
-        random_keys: those of a Secret's data that its chart makes up anew in each upgrade.
+        refusals: each field for which the API server would reject the object, and why.
+        chart_versions: the `version` and `appVersion` of its chart.
+        random_keys: the keys of a Secret's data that its chart regenerates in each upgrade.
         has_random_pods: whether each upgrade changes its pod template.
     """
 
@@ -66,7 +74,7 @@ class Located(dict[str, Any]):
 
     @property
     def is_derived(self) -> bool:
-        """Whether it is in no file, but was made for an object of another kind."""
+        """Whether kubedrill predicted this object from one of another kind, as a Pod from a Job."""
         return bool(self["kind"] != self.written.get("kind", self["kind"]))
 
     @property
@@ -81,7 +89,7 @@ class Located(dict[str, Any]):
 
     @property
     def has_lines(self) -> bool:
-        """Whether it is from a text that the user has, so that a line number helps."""
+        """Whether the object was read directly from the user's file, so that line numbers apply."""
         return not self.is_of_chart and not self.source
 
     @property
@@ -121,7 +129,7 @@ class Located(dict[str, Any]):
         return line
 
     def invalid(self, why: str) -> InvalidSpec:
-        """Return the error for this object."""
+        """Return an InvalidSpec error that points to this object's source."""
         place = f"{self.file}, line {self.line}" if self.has_lines else self.place()
         return InvalidSpec(f"{place}: {why}", todo=[files.CORRECT_IT])
 
@@ -149,7 +157,11 @@ def read(
 def install(
     manifests: Sequence[ManifestFile], namespace: str, omitted: Sequence[Omission] = ()
 ) -> Installation:
-    """Return what an installation makes of manifests."""
+    """Return the objects that installing the manifests would create.
+
+    Helm hooks that an installation does not run are left out. If an object is defined twice, the
+    last definition wins.
+    """
     omissions = list(omitted)
     later_hooks = []
     by_identity: dict[object, Located] = {}
@@ -179,8 +191,10 @@ def of_kubedrill(content: Object) -> Located:
 
 
 def _identify(item: Located, namespace: str) -> object:
+    """Return a key that is equal for two definitions of the same object."""
     metadata = item["metadata"]
-    if not metadata.get("name"):  # each generated name is new
+    # An object with `generateName` is never a duplicate.
+    if not metadata.get("name"):
         return id(item)
     namespace = str(metadata.get("namespace") or namespace or "default")
     # Helm keeps hooks apart from the other objects.
@@ -262,7 +276,8 @@ def _fill_object(item: Located, written: Any) -> None:
     if not files.is_object(written):
         raise item.invalid(files.NO_OBJECT)
     item.written = written
-    item.update(json.loads(json.dumps(written)))  # each use of an alias becomes a copy
+    # The round trip through JSON copies values that YAML aliases share.
+    item.update(json.loads(json.dumps(written)))
     metadata = item["metadata"] if isinstance(item.get("metadata"), dict) else {}
     name = metadata.get("name") or metadata.get("generateName")
     namespace = metadata.get("namespace")

@@ -1,4 +1,8 @@
-"""Input that is not examined or not applied. None is dropped without a line. Pure."""
+"""Report the files and objects that kubedrill did not examine or apply.
+
+Code that reads the user's manifests records an `Omission` for everything that it skips, so that no
+input is dropped silently.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ _NAMED_AT_MOST = 8
 
 
 class Omission(NamedTuple):
-    """A file or an object that was left out. `reason` is the same for all of a kind."""
+    """A file or an object that was left out. Omissions with the same `reason` share a line."""
 
     reason: str
     name: str

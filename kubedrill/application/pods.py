@@ -1,4 +1,4 @@
-"""Read pod specs, their containers, and numbers of pods. Pure."""
+"""Helpers that read pod specs and their containers, given as parsed JSON."""
 
 from __future__ import annotations
 
@@ -60,12 +60,12 @@ def _names_image(entry: object) -> bool:
 
 
 def grace_period(pod: Object) -> int:
-    """Return the seconds that a pod's spec gives it to end, or else Kubernetes' default."""
+    """Return a pod spec's termination grace period in seconds, or Kubernetes' default."""
     return int(pod.get("terminationGracePeriodSeconds", 30))
 
 
 def resolve_percent(amount: int | str, total: int) -> float:
-    """Return a number of pods as it is, and a percentage as that part of the total, not rounded."""
+    """Convert a value such as 2 or '25%' to a number of pods, without rounding."""
     text = str(amount)
     if text.endswith("%"):
         return total * int(text.removesuffix("%")) / 100

@@ -1,4 +1,9 @@
-"""Find the port, and the container, through which clients use a workload. Pure."""
+"""Guess which port of a Service clients use, and which container serves it.
+
+Manifests do not say which of several ports is the main one, so this module ranks ports by their
+names, declarations and probes. kubedrill sends its test requests to the best port, and suggests a
+readiness probe for it. "Probe" here always means a kubelet probe.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,8 @@ _METRICS = re.compile(r"metrics?$|prometheus|telemetry|monitoring|exporter")
 _DEBUG = re.compile(r"debug|jdwp|jmx|pprof|admin")
 _HEALTH = re.compile(r"health|ready|readiness|live|probe|status|manage|ping")
 _WEB = frozenset(("http", "web", "api", "server"))
-_PLACEHOLDER = 55555
+# kompose (which converts Compose files) writes this port for a program that has none.
+_KOMPOSE_PLACEHOLDER_PORT = 55555
 # The kinds of probes that connect to a port.
 _HANDLERS = ("httpGet", "tcpSocket", "grpc")
 
@@ -72,8 +78,8 @@ class Port:
 
     @property
     def for_clients(self) -> bool:
-        """Whether clients use the port. kompose writes a placeholder for a program without any."""
-        is_placeholder = self.target == _PLACEHOLDER and not self.container
+        """Whether clients use the port: it is neither for metrics nor a placeholder."""
+        is_placeholder = self.target == _KOMPOSE_PLACEHOLDER_PORT and not self.container
         return not self.for_metrics and not is_placeholder
 
     @property
@@ -100,6 +106,7 @@ class Port:
         words = self._words
         for_debugging = any(_DEBUG.search(word) for word in words)
         for_web = not _WEB.isdisjoint(words)
+        # False sorts before True, so each element names a drawback, the worst first.
         return (self.for_metrics, for_debugging, not self.container, not self.probed, not for_web)
 
     @property
@@ -122,7 +129,7 @@ class Port:
 
 
 def ranked(services: Sequence[Object], pod: Object) -> list[Port]:
-    """Return the TCP ports of Services, the one that clients most likely use first.
+    """Return the TCP ports of Services, sorted so that the most likely client port comes first.
 
     Args:
         pod: the spec of the pods behind the Services.
@@ -134,12 +141,18 @@ def ranked(services: Sequence[Object], pod: Object) -> list[Port]:
 
 
 def is_headless(service: Object) -> bool:
-    """Return whether a Service has no address of its own."""
+    """Return whether a Service has no cluster IP."""
     return bool(service["spec"].get("clusterIP") == "None")
 
 
 def why_not_probed(ports: Sequence[Port]) -> str:
-    """Return why a probe of the first port might never succeed; '' if the server surely listens."""
+    """Return why it is unsafe to suggest a readiness probe on the best port; '' if it is safe.
+
+    A probe on a port where nothing listens would keep the pods unready.
+
+    Args:
+        ports: the result of `ranked`.
+    """
     best = ports[0]
     target = best.target
     container = best.container
@@ -152,7 +165,8 @@ def why_not_probed(ports: Sequence[Port]) -> str:
         return f"the container {server['name']} does not declare port {target}"
     if "name" in best.port and _DEBUG.search(best.port["name"]):
         return f"port {target} may be switched off"
-    # A declared port may be switched off, too. One that the kubelet checks already is open.
+    # Even a declared port may be disabled. If other ports rank equally, only an existing probe
+    # proves that this port is open.
     rivals = [port for port in ports if port.rank == best.rank and port.target not in best.names]
     if rivals and not best.probed:
         return "its Services have several ports, and nothing shows which one is surely open"

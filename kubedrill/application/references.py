@@ -1,4 +1,8 @@
-"""The ConfigMaps, Secrets, claims and service account that a pod names. Pure."""
+"""List the ConfigMaps, Secrets, PersistentVolumeClaims and ServiceAccount that a pod uses.
+
+kubedrill uses this to find references to missing objects, and to tell how a changed ConfigMap or
+Secret affects running pods. `spec` is always a pod spec, as parsed JSON.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +15,8 @@ from kubedrill.kube.objects import Object
 # A kind, a namespace and a name.
 Reference = tuple[str, str, str]
 _PASSWORD = re.compile(r"pass(word|wd|phrase)?\b|token|(secret|master|encryption|api).?key", re.I)
-# The keys by which containers and volumes name an object, each with the key of its name.
-_REQUIRED = {
+# Maps each field that refers to an object to that object's kind, and to the subfield with its name.
+_REFERENCE_FIELDS = {
     "secretKeyRef": ("Secret", "name"),
     "secretRef": ("Secret", "name"),
     "secret": ("Secret", "secretName"),
@@ -24,7 +28,7 @@ _REQUIRED = {
 
 
 def is_password(key: str) -> bool:
-    """Return whether the key of a Secret is named like one that others must know, too."""
+    """Return whether the key of a Secret is named like a password, token or shared key."""
     return bool(_PASSWORD.search(key.replace("_", "-")))
 
 
@@ -42,16 +46,19 @@ def list_required(spec: Object, namespace: str) -> list[Reference]:
 
 
 def list_required_keys(spec: Object, namespace: str) -> list[tuple[Reference, list[str]]]:
-    """Return what `list_required` does, each with the keys that it must have."""
-    holders = list(spec.get("volumes") or ())
+    """Return the objects of `list_required`, each with the data keys that the pod needs from it."""
+    entries_with_references = list(spec.get("volumes") or ())
     for container in pods.all_containers(spec):
-        holders += container.get("envFrom") or ()
-        holders += [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
+        entries_with_references += container.get("envFrom") or ()
+        entries_with_references += [
+            variable.get("valueFrom") or {} for variable in container.get("env") or ()
+        ]
     references = []
-    for holder in holders:
-        for key, (kind, name_key) in _REQUIRED.items():
+    for holder in entries_with_references:
+        for key, (kind, name_key) in _REFERENCE_FIELDS.items():
             source = holder.get(key) or {}
             if source.get(name_key) and not source.get("optional"):
+                # A variable names one `key` directly. A volume lists its keys under `items`.
                 entries = filter(None, [source, *(source.get("items") or ())])
                 keys = [entry["key"] for entry in entries if entry.get("key")]
                 references.append(((kind, namespace, source[name_key]), keys))
@@ -59,17 +66,18 @@ def list_required_keys(spec: Object, namespace: str) -> list[tuple[Reference, li
 
 
 def list_with_account(spec: Object, namespace: str) -> list[Reference]:
-    """Return what `list_required` does, and the pod's service account if it names one."""
+    """Return the objects of `list_required`, plus the pod's ServiceAccount if it names one."""
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
     accounts = [("ServiceAccount", namespace, account)] if account else []
     return [*list_required(spec, namespace), *accounts]
 
 
 def list_uses(spec: Object) -> dict[tuple[str, str], dict[str, bool]]:
-    """Return the keys that a pod uses, by the kind and name of each ConfigMap and Secret.
+    """Return which keys a pod uses of each ConfigMap and Secret, and whether they can update.
 
-    The key '' stands for all keys. Each key maps to whether its value is fixed in a running pod.
-    Variables, and files that are mounted with subPath, are fixed when a container starts.
+    The result is {(kind, name): {key: is_frozen}}, where the key '' stands for all keys. A value is
+    frozen if a running container never sees a change, which is true of environment variables and of
+    files mounted with subPath.
     """
     uses: dict[tuple[str, str], dict[str, bool]] = {}
     with_sub_path = set()

@@ -1,4 +1,9 @@
-"""Derive the request that tests a Service from the probes of its pods. Pure."""
+"""Derive the request that tests a Service from the probes of its pods. Pure.
+
+To measure an application's downtime, kubedrill needs a request that succeeds while the application
+is healthy. The best guess is the request that the kubelet's readiness or liveness probe sends.
+Without such a probe, kubedrill only opens a TCP connection.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,8 @@ GOOD = "200-399"
 # The URL in a probe that runs curl or wget.
 _LOCAL_HOST = r"(?:localhost|127\.0\.0\.1)"
 _LOCAL_URL = re.compile(rf"(?P<tls>https://)?{_LOCAL_HOST}:(?P<port>\d+)(?P<path>/[\w./?&=%-]*)")
-# Options of these two that change the request. Their values are often variables of the pod.
+# Options of curl and wget that change the request. Such a command cannot be copied, because the
+# values are often variables of the pod.
 _OTHER_REQUEST = re.compile(
     r"\s(-[a-zA-Z]*[HuXdEb]|--(header|(http-)?user|request|method|data|post-data|cert|cookie))"
 )
@@ -54,7 +60,7 @@ class Request:
 
 
 def derive_request(port: Port) -> Request:
-    """Return the request with which the kubelet checks a port; without one, a connection."""
+    """Return the request with which the kubelet probes a port, or else a plain TCP connection."""
     connection = Request(named(port.service), port.port["port"])
     for probe in port.probes("readinessProbe") + port.probes("livenessProbe"):
         if "grpc" in probe:
@@ -93,6 +99,7 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
         path = _quote_path(service[1]) if service else ""
         return replace(connection, protocol="grpc", path=path, tls="-tls" in command)
     url = _LOCAL_URL.search(command)
+    # `port.names` has the pod's port both as a number and as a name.
     if url and int(url["port"]) in port.names and not _OTHER_REQUEST.search(command):
         return replace(connection, protocol="http", path=url["path"], tls=bool(url["tls"]))
     return connection

@@ -1,4 +1,8 @@
-"""The Services to which an Ingress or a route of the Gateway API sends requests. Pure."""
+"""Find the Services to which an Ingress or a Gateway API route sends requests.
+
+"Route" here means any of KINDS. kubedrill uses the backends to find references to missing Services,
+and the rules to build example requests that test an application through its routes.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from kubedrill.application.objects import FieldPath
 from kubedrill.kube.objects import Object
 
 KINDS = ("Ingress", "HTTPRoute", "GRPCRoute")
-# The fields that only `find_rules` reads, in the form of shapes.py.
+# A small schema, in the format of shapes.py, for the fields that only `find_rules` reads.
 _MATCH = {"path": {"type": str, "value": str}}
 _PATH = {"path": str}
 _SHAPE = {
@@ -20,12 +24,17 @@ _SHAPE = {
     "tls": [{"hosts": [str]}],
     "rules": [{"host": str, "http": {"paths": [_PATH]}, "matches": [_MATCH]}],
 }
-# The beginning of a path, up to what only a regular expression has.
+# Matches the literal beginning of a path, up to the first syntax of a regular expression.
 _LITERAL = re.compile(r"(/([\w~%@:,=-]|\.(?![*+?]))*)*", re.ASCII)
 
 
 class Backend(NamedTuple):
-    """A reference to a Service. `port` is a number, a name, or None if the reference has none."""
+    """A route's reference to a Service.
+
+    Args:
+        port: a number, a name, or None if the reference has no port.
+        field: the path of the reference within the route, such as ('spec', 'rules', 0, ...).
+    """
 
     namespace: str
     name: str
@@ -56,14 +65,16 @@ def find_rules(route: Object) -> Iterator[RouteRule]:
     for certificate in spec.get("tls", ()):
         tls_hosts += certificate.get("hosts", ())
     for backend in find_backends(route):
-        if backend.field[1] == "defaultBackend":
+        if backend.field[:2] == ("spec", "defaultBackend"):
             yield RouteRule("", "/", backend)
             continue
         # The field is spec.rules[N].http.paths[M] in an Ingress, else spec.rules[N].backendRefs.
-        rule = spec["rules"][backend.field[2]]
+        _, _, rule_index, *field_in_rule = backend.field
+        rule = spec["rules"][rule_index]
         if route["kind"] == "Ingress":
             host = rule.get("host", "")
-            path = rule["http"]["paths"][backend.field[5]].get("path")
+            _, _, path_index, *_ = field_in_rule
+            path = rule["http"]["paths"][path_index].get("path")
             has_tls = host in tls_hosts
             yield RouteRule(_example_host(host), _example_path(path), backend, has_tls)
             continue
@@ -75,6 +86,7 @@ def find_rules(route: Object) -> Iterator[RouteRule]:
 
 def count_other_rules(route: Object) -> int:
     """Return how many rules or paths of a route lead to no Service, as redirects do."""
+    # The field path of each Ingress path, or of the whole rule if it has no paths.
     places: list[FieldPath] = []
     for number, rule in enumerate(route["spec"].get("rules", ())):
         paths = rule.get("http", {}).get("paths", ()) if route["kind"] == "Ingress" else ()
@@ -117,7 +129,8 @@ def find_backends(route: Object) -> Iterator[Backend]:
         if "service" not in backend:
             continue
         port = backend["service"].get("port", {})
-        # With this port, the load balancer controller of AWS takes the name for an action.
+        # The AWS load balancer controller treats a backend with this port as an action, not a
+        # Service.
         if port.get("name") != "use-annotation":
             wanted = port.get("number") or port.get("name")
             yield Backend(namespace, backend["service"]["name"], wanted, (*path, "service"))
@@ -132,6 +145,7 @@ def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool
         if (item["kind"], item["metadata"]["namespace"]) != ("ReferenceGrant", backend.namespace):
             continue
         try:
+            # In a shape, '!' marks a required key. A malformed grant grants nothing.
             spec = shapes.check_shape(item.get("spec"), {"from!": [dict], "to!": [dict]}, "spec")
         except shapes.Misshapen:  # it grants nothing
             continue

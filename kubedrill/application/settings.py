@@ -1,4 +1,9 @@
-"""What the files tell of a program: its settings, and its permissions. Pure."""
+"""Collect a workload's configuration and RBAC permissions from the user's manifest files.
+
+The rules of the command `checkup` search these to recognize how a program behaves. *Settings* are a
+container's command, arguments and environment variables. The `Inventory` holds all objects from the
+files; `workload.template` is the workload's pod spec.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +67,7 @@ def list_permissions(workload: Workload, inventory: Inventory) -> list[Object]:
 
 
 def may_label_pods(workload: Workload, inventory: Inventory) -> bool:
-    """Return whether the files permit a workload to change pods."""
+    """Return whether RBAC lets a workload patch or update pods, and so change their labels."""
     for permission in list_permissions(workload, inventory):
         writes = {"patch", "update", "*"}.intersection(permission["verbs"])
         if writes and {"pods", "*"}.intersection(permission.get("resources") or ()):

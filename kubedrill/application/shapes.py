@@ -1,11 +1,14 @@
-"""Check the fields that the model reads, as the API would. Nobody has done that for files. Pure.
+"""Check the types of the manifest fields that kubedrill reads, and normalize their values.
 
-A shape is one of these:
+Objects from a cluster have passed the API server's validation, but objects from files have not.
+After `check_shape`, other code can read their fields without further checks. A *shape* is a small
+schema, written as one of these:
 
-    a type, or a tuple of types
-    a pattern for a number or a text
-    a list with the shape of its entries
-    a dictionary of keys and their shapes; '!' marks a required key, and '*' stands for any key
+- a type, or a tuple of types
+- a regular expression that the value, as a string, must match
+- a list with one element: the shape of all entries
+- a dictionary of keys and their shapes; the suffix '!' marks a required key, and the key '*' stands
+  for any other key
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+# Accepts any scalar, and converts it to a string.
 _TEXT = re.compile(r".*", re.DOTALL)
 _NUMBER_OR_PERCENT = re.compile(r"\d{1,9}%?")
 _PORT = (int, str)
@@ -92,8 +96,8 @@ METADATA = {
     "managedFields": [dict],
     **_LABELS_AND_ANNOTATIONS,
 }
-# The spec of each kind that the model reads, by API group and kind. '' stands for all groups of
-# Kubernetes itself, so that an object with a wrong apiVersion is still examined.
+# The shape of the spec of each kind that kubedrill reads, by API group and kind. '' stands for all
+# built-in groups, so that an object with a wrong apiVersion is still examined.
 SPECS: dict[tuple[str, str], Any] = {
     ("", "Deployment"): _WORKLOAD,
     ("", "DaemonSet"): _WORKLOAD,
@@ -139,8 +143,8 @@ _TYPE_NAMES = {
     list: "a list",
     _PORT: "a number or a name",
 }
-# Characters of a wrong value that an error shows.
-_SHOWN = 40
+# An error message quotes a wrong value up to this length.
+_MAX_QUOTED_CHARACTERS = 40
 
 
 class Misshapen(ValueError):
@@ -148,10 +152,13 @@ class Misshapen(ValueError):
 
 
 def check_shape(value: Any, shape: Any, path: str) -> Any:
-    """Return a copy of a value without null fields, and with text where the shape wants text.
+    """Check a value against a shape, and return a normalized copy without null fields.
 
     Args:
         path: the name of the value in errors, such as 'spec'.
+
+    Raises:
+        Misshapen: the value does not fit the shape.
     """
     if isinstance(shape, re.Pattern):
         return _check_pattern(value, shape, path)
@@ -164,7 +171,7 @@ def check_shape(value: Any, shape: Any, path: str) -> Any:
 
 
 def drop_nulls(value: Any) -> Any:
-    """Return a copy of a value without null fields at any depth. For the API they are missing."""
+    """Return a copy of a value without null fields at any depth. The API treats them as missing."""
     if isinstance(value, dict):
         return {key: drop_nulls(field) for key, field in value.items() if field is not None}
     if isinstance(value, list):
@@ -196,7 +203,8 @@ def _check_fields(fields: Any, shapes: dict[str, Any], path: str) -> dict[str, A
             raise Misshapen(f"{path}.{key} is missing")
     checked = {}
     for key, field in fields.items():
-        if field is None and shapes is _LABELS:  # Go keeps the key of a map
+        # The API server decodes a null label as an empty string, and keeps its key.
+        if field is None and shapes is _LABELS:
             field = ""
         if field is None:
             continue
@@ -211,7 +219,10 @@ def _check_fields(fields: Any, shapes: dict[str, Any], path: str) -> dict[str, A
 
 
 def _is_zero_value(field: object, shape: object) -> bool:
-    """For the API, `protocol: ""` and `targetPort: 0` are missing. Programs in Go write them."""
+    """Return whether the API treats a value as missing, like `protocol: ""` or `targetPort: 0`.
+
+    Generators that are written in Go often emit such values.
+    """
     if shape is _PORT:
         return field in (0, "")
     return shape is str and field == ""
@@ -224,4 +235,4 @@ def _require_type(value: Any, wanted: Any, path: str) -> None:
 
 
 def _quote(value: Any) -> str:
-    return repr(str(value)[:_SHOWN])
+    return repr(str(value)[:_MAX_QUOTED_CHARACTERS])

@@ -1,7 +1,7 @@
-"""What a pod writes, and what survives the pod. Pure.
+"""Classify a pod's volumes: which ones it can write to, and which ones outlive the pod.
 
-The functions take the spec of a pod, from the API or from a file.
-https://kubernetes.io/docs/concepts/storage/volumes/
+kubedrill uses this to warn about data that a drain or an upgrade would lose. `spec` is always a pod
+spec, from the API or from a file. See https://kubernetes.io/docs/concepts/storage/volumes/
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ EPHEMERAL = "ephemeral"
 HOST_PATH = "hostPath"
 CLAIM = "persistentVolumeClaim"
 # The kubelet fills volumes of these types, and a pod cannot change them.
-_GIVEN = ("configMap", "secret", "downwardAPI", "projected", "image")
-# A hostPath in or above one of these gives access to the node's own files. The rest of /etc and
-# /usr has users' data, too: /etc/shop, /usr/share/nginx/html.
+_READ_ONLY_TYPES = ("configMap", "secret", "downwardAPI", "projected", "image")
+# A hostPath that is inside one of these, or contains one, gives access to the node's own files.
+# /etc and /usr are not listed as a whole, because they can hold application data too: /etc/shop,
+# /usr/share/nginx/html.
 _SYSTEM_PATHS = """
     /bin /boot /dev /lib /opt/cni /proc /run /sbin /sys /var/run
     /etc/ca-certificates /etc/cni /etc/containerd /etc/kubedrill /etc/kubernetes /etc/ssl
@@ -48,7 +49,7 @@ class PodVolume:
     @property
     def read_only(self) -> bool:
         """Whether no container can write to the volume, however it is mounted."""
-        return self.type in _GIVEN or bool(self.source.get("readOnly"))
+        return self.type in _READ_ONLY_TYPES or bool(self.source.get("readOnly"))
 
     @property
     def ends_with_pod(self) -> bool:
@@ -114,7 +115,10 @@ def written_while_running(spec: Object) -> list[VolumeMount]:
 
 def is_system_path(path: str) -> bool:
     """Return whether a path of a node leads to the node's own files, and not to users' data."""
-    return any(is_below(path, own) or is_below(own, path) for own in _SYSTEM_PATHS.split())
+    return any(
+        is_below(path, system_path) or is_below(system_path, path)
+        for system_path in _SYSTEM_PATHS.split()
+    )
 
 
 def empty_dir_path(pod: Object, volume: PodVolume) -> str:

@@ -1,4 +1,8 @@
-"""Find admission webhooks that, once down, block the requests which would bring them back.
+"""Find admission webhooks that, once down, block the requests needed to bring them back.
+
+For example, a webhook with `failurePolicy: Fail` that checks all new pods also blocks its own
+replacement pod. The command `checkup` reports such a *deadlock*. The objects that Kubernetes must
+write for the webhook to recover are called *vital* here.
 
 https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
 """
@@ -11,7 +15,7 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from kubedrill.application.label_index import selector_of
-from kubedrill.application.metadata import key_of, labels_of, named
+from kubedrill.application.metadata import labels_of, named
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels, match_labels, match_selector
 
@@ -46,7 +50,14 @@ class VitalObjects(NamedTuple):
 
 
 class Deadlock(NamedTuple):
-    """Objects that a webhook blocks while it is down. `unknown` has words after 'whether'."""
+    """A finding: objects that a webhook blocks while it is down.
+
+    Args:
+        what: the problem, as a sentence.
+        unknown: '' if the finding is certain. Otherwise the open question, worded to follow
+            'whether'.
+        is_of_own_pods: whether the blocked objects belong to the webhook's own pods.
+    """
 
     what: str
     fix: str
@@ -56,12 +67,13 @@ class Deadlock(NamedTuple):
 
 @dataclass(frozen=True)
 class Webhook:
-    """One webhook of a configuration that calls a Service.
+    """One webhook that calls a Service in the cluster.
 
     Args:
-        fields: the entry of the configuration's `webhooks` with this `index`.
-        pod_labels: those of the pods that serve it; None if they are unknown.
-        namespaces: the labels of the namespaces that are known.
+        configuration: the MutatingWebhookConfiguration or ValidatingWebhookConfiguration.
+        fields: the entry at `index` in the configuration's list `webhooks`.
+        pod_labels: the labels of the pods that serve the webhook; None if they are unknown.
+        namespaces: the labels of each known namespace.
     """
 
     configuration: Object
@@ -84,7 +96,8 @@ class Webhook:
         """Yield the objects that the webhook blocks while it is down, but needs to come back."""
         if self.fields.get("failurePolicy", "Fail") != "Fail":
             return
-        reported_namespaces = set()  # the objects of one namespace have one fix
+        # Report each namespace once, because one fix covers all its objects.
+        reported_namespaces = set()
         for vital in self._list_vital_objects():
             if vital.namespace in reported_namespaces or not self._selects(vital):
                 continue
@@ -109,9 +122,9 @@ class Webhook:
         ]
 
     def _selects(self, vital: VitalObjects) -> bool:
-        """Return whether the API sends a request for these objects to the webhook.
+        """Return whether the API server would send requests for these objects to the webhook.
 
-        An unknown label counts as missing, so a webhook that one must opt in to is spared.
+        Unknown labels count as absent, so a webhook that requires an opt-in label is not reported.
         """
         rules = self.fields.get("rules", ())
         scopes = ("*", "Namespaced" if vital.namespace else "Cluster")
@@ -125,6 +138,7 @@ class Webhook:
         return selects_namespace and match_selector(object_selector, vital.labels or {})
 
     def _describe_doubt(self, vital: VitalObjects) -> str:
+        """Return `Deadlock.unknown`: what cannot be determined from the available objects."""
         if self.fields.get("matchConditions"):
             return "its matchConditions exempt them"
         if self.pod_labels is None:
@@ -153,16 +167,19 @@ def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
             if "service" not in fields["clientConfig"]:
                 continue
             service = services.get(named({"metadata": fields["clientConfig"]["service"]}))
+            # A Service without a selector points outside the cluster. A missing Service may not.
             if service is None or selector_of(service):
                 pod_labels = _find_pod_labels(service, items) if service else None
                 webhooks.append(Webhook(configuration, index, fields, pod_labels, namespaces))
-    for webhook in webhooks:  # findings name their subject by a namespace, in files as in a cluster
+    # A configuration is cluster-scoped, but findings are listed by namespace. Give it the namespace
+    # of its pods.
+    for webhook in webhooks:
         webhook.configuration["metadata"]["namespace"] = webhook.namespace
     return webhooks
 
 
 def _drop_nulls(value: Any) -> Any:
-    """Unlike that of shapes.py, this also drops the empty entries of lists."""
+    """Return a copy without null fields or list entries. `shapes.drop_nulls` keeps entries."""
     if isinstance(value, dict):
         return {key: _drop_nulls(field) for key, field in value.items() if field is not None}
     if isinstance(value, list):
@@ -172,12 +189,13 @@ def _drop_nulls(value: Any) -> Any:
 
 def _find_pod_labels(service: Object, items: Sequence[Object]) -> Labels | None:
     for item in items:
-        if item["kind"] in _WITH_PODS and key_of(item)[1] == key_of(service)[1]:
-            labels = labels_of(item["spec"].get("template", item))
-            if match_labels(service["spec"]["selector"], labels):
-                return (
-                    {_TEMPLATE_HASH_LABEL: "", **labels} if item["kind"] == "Deployment" else labels
-                )
+        if item["kind"] not in _WITH_PODS:
+            continue
+        if item["metadata"]["namespace"] != service["metadata"]["namespace"]:
+            continue
+        labels = labels_of(item["spec"].get("template", item))
+        if match_labels(service["spec"]["selector"], labels):
+            return {_TEMPLATE_HASH_LABEL: "", **labels} if item["kind"] == "Deployment" else labels
     return None
 
 

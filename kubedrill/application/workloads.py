@@ -1,4 +1,10 @@
-"""Relate each workload to its pods, Services, PodDisruptionBudgets and autoscaler. Pure."""
+"""Relate each workload to its pods, Services, PodDisruptionBudgets and autoscaler.
+
+`inventory` takes Kubernetes objects as parsed JSON, from a cluster or from manifest files, and
+returns an `Inventory` of `Workload` objects. The rules of the command `checkup` read the inventory
+to report *findings* about availability, and other commands use it to choose which Services to test.
+"Budget" is short for PodDisruptionBudget.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +29,7 @@ from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
 CONTROLLERS = ("Deployment", "StatefulSet", "DaemonSet")
-# Kinds of Argo and OpenShift that are like a Deployment. They are read from files alone.
+# Kinds of Argo Rollouts and OpenShift that act like a Deployment. They are read only from files.
 CUSTOM_CONTROLLERS = ("Rollout", "DeploymentConfig")
 # Flagger copies a workload, and appends -primary to the first of these labels in its selector.
 _FLAGGER_LABELS = ("app", "name", "app.kubernetes.io/name")
@@ -89,7 +95,7 @@ class Workload:
 
     @property
     def scaled(self) -> Object:
-        """The object whose `replicas` is the number of pods."""
+        """The object whose `replicas` sets the number of pods: the Argo Rollout, if any."""
         return self.rollout or self.item
 
     @property
@@ -99,7 +105,7 @@ class Workload:
 
     @property
     def fewest(self) -> int:
-        """Number of pods that the workload has when its autoscaler has scaled it down."""
+        """The lowest number of pods: the autoscaler's minimum (at least 1), or else `replicas`."""
         if self.autoscaler is None:
             return self.replicas
         return max(1, autoscalers.read_minimum(self.autoscaler))
@@ -128,7 +134,7 @@ class Workload:
 
     @cached_property
     def serving_pod(self) -> Object:
-        """The same as `new_pod`, but with Flagger a pod of the copy that it runs."""
+        """Like `new_pod`, but for the pods that get traffic: with Flagger, the '-primary' copy."""
         for key in _FLAGGER_LABELS:
             if self.canary and key in self.selector.get("matchLabels", ()):
                 primary = f"{self.selector['matchLabels'][key]}-primary"
@@ -156,7 +162,7 @@ class Workload:
 
     @property
     def has_disk(self) -> bool:
-        """Whether all pods share a PersistentVolumeClaim, so that two may write the same files."""
+        """Whether this is a Deployment with a PersistentVolumeClaim, which all its pods share."""
         volumes = self.template.get("volumes") or ()
         has_claim = any("persistentVolumeClaim" in volume for volume in volumes)
         return self.kind == "Deployment" and has_claim
@@ -189,7 +195,7 @@ class Workload:
         return self.ports[0].target
 
     def address(self) -> str:
-        """Return `request` as `--service` takes it."""
+        """Return `request` in the format of the flag `--service`, such as shop/cart:80/ready."""
         return self.request.address
 
     @property
@@ -203,16 +209,19 @@ class Inventory:
     """The objects of an application, from files or from a cluster.
 
     Args:
-        workloads: all of them, also those without a Service or without pods.
-        unread: the kinds that the user may not read, as kubectl names them.
+        workloads: all of them, including those without a Service or without pods.
+        unread: the kinds that the user has no permission to read, as kubectl names them.
         skipped: the system namespaces that were left out.
         of_files: whether the objects come from files, so that pods and nodes are unknown.
-        others: the other objects in files that are for Kubernetes itself, such as ConfigMaps.
-        custom: the objects in files from which an operator may create pods and Services.
-        mixed_namespaces: the namespaces that the files name, if some objects name none.
-        previous: the version that runs today, if `--from` names it.
-        unexamined: all objects of custom kinds in files that no rule has a model of.
-        later_hooks: Helm's hooks that only an upgrade or a rollback runs.
+        rollouts: the Argo Rollouts that refer to another workload for their pod template.
+        others: the remaining built-in objects in the files, such as ConfigMaps.
+        custom: the custom resources in the files from which an operator may create pods and
+            Services.
+        omissions: the input that was not examined.
+        mixed_namespaces: the namespaces that the files name explicitly, if other objects name none.
+        previous: the version that runs in production, if `--from` names it.
+        unexamined: all custom resources in the files whose kinds no rule reads.
+        later_hooks: the Helm hooks that run only in an upgrade or a rollback.
     """
 
     workloads: tuple[Workload, ...] = ()
@@ -329,9 +338,10 @@ class Inventory:
         return LabelIndex(entries)
 
     def other_homes(self, item: Object) -> tuple[str, ...]:
-        """Return the namespaces that an installation may merge with that of an object.
+        """Return the other namespaces that may turn out to be the object's own after installation.
 
-        Charts write the namespace into some objects only, and Helm gives it to the others.
+        Charts often set the namespace on only some objects. The others appear to be in `default`
+        here, although Helm would install them into the same namespace as the rest.
         """
         if not self.mixed_namespaces:
             return ()
@@ -414,6 +424,7 @@ def target_key(item: Object, field: str) -> tuple[str, ...]:
 
 
 def _by_target(items: Iterable[Object], field: str) -> dict[tuple[str, ...], Object]:
+    """Index objects by the key of the workload that `spec[field]` of each refers to."""
     return {target_key(item, field): item for item in items}
 
 
@@ -424,6 +435,7 @@ def _index_workloads(workloads: Sequence[Workload]) -> LabelIndex[Workload]:
 def _relate(workloads: Sequence[Workload], others: Inventory) -> Iterator[Workload]:
     """Yield each workload with the objects that belong to it."""
     index = _index_workloads(workloads)
+    # A Workload contains dictionaries and is not hashable, so `id` serves as its key.
     services = defaultdict(list)
     for service in others.services:
         if ports.tcp(service["spec"]):
@@ -456,7 +468,8 @@ def _is_finished_pod(item: Object) -> bool:
 def _find_owners(pod: Object) -> Iterator[tuple[str, ...]]:
     namespace = pod["metadata"]["namespace"]
     for owner in pod["metadata"].get("ownerReferences") or ():
-        if owner["kind"] == "ReplicaSet":  # it has the name of its Deployment, and a hash
+        # A Deployment names its ReplicaSets DEPLOYMENT-HASH.
+        if owner["kind"] == "ReplicaSet":
             yield "Deployment", namespace, owner["name"].rpartition("-")[0]
         else:
             yield owner["kind"], namespace, owner["name"]

@@ -1,1 +1,5 @@
-"""What the API server and its controllers would do with objects that come from files."""
+"""Imitate the API server and its controllers for objects that come from manifest files.
+
+The command `checkup` can then apply the same rules to files as to a live cluster. Start reading
+with `defaults.py`.
+"""

@@ -1,4 +1,13 @@
-"""Add the API's defaults and status to objects from files, so that the same rules apply. Pure."""
+"""Make objects from manifest files look as if they had been read from a cluster.
+
+The command `checkup` runs the same rules on files as on a live cluster. For files, this module does
+the work of the API server and the controllers: it validates each object, fills in defaults, and
+predicts the status of each PodDisruptionBudget. The result is an `Inventory`.
+
+An object is *modelled* if `shapes.py` has a *shape* (a small schema) for its kind, because the
+rules read its spec. A *refusal* is a reason why the API server would reject an object. An
+*omission* is input that was not examined, and is reported to the user.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +27,8 @@ from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
-# Of each kind in one namespace. A selector may select all pods there.
+# The limit for each kind in one namespace. It bounds the work of matching selectors, each of which
+# may select every pod in the namespace.
 MAX_OBJECTS = 2000
 # Files do not say how many nodes there are, and so how many pods a DaemonSet has.
 _ASSUMED_NODES = 3
@@ -30,12 +40,13 @@ def inventory(
     omissions: Sequence[Omission] = (),
     later_hooks: Sequence[Located] = (),
 ) -> Inventory:
-    """Return what a cluster would have after `kubectl apply`, but for pods and nodes.
+    """Return the objects as a cluster would have them after `kubectl apply`, without running pods.
 
     Args:
-        namespace: that of objects without one, and the only one to examine. With '', objects
-            without one are in `default`, and all namespaces are examined.
-        omissions: what the reader has left out.
+        namespace: the default namespace, and the only one to examine. With '', the default is
+            `default`, and all namespaces are examined.
+        omissions: the input that was already left out when the files were read.
+        later_hooks: the Helm hooks that run only in an upgrade or a rollback.
     """
     omissions = list(omissions)
     modelled = []
@@ -68,7 +79,7 @@ def inventory(
 
 
 def _list_rollouts_without_template(related: Inventory) -> list[Any]:
-    """Return the Rollouts whose workloadRef leads out of the files."""
+    """Return the Argo Rollouts whose workloadRef names a workload that is not in the files."""
     used = {id(workload.rollout) for workload in related.workloads}
     return [rollout for rollout in related.rollouts if id(rollout) not in used]
 
@@ -85,7 +96,7 @@ def _require_within_limit(items: Sequence[Located]) -> None:
 
 
 def _find_mixed_namespaces(items: Sequence[Located]) -> tuple[str, ...]:
-    """Return the namespaces that files name, if other objects name none and so are in default."""
+    """Return the explicit namespaces, if other objects have none and fell into `default`."""
     assumed = {item["metadata"]["namespace"] for item in items if not item.names_namespace}
     if "default" not in assumed:
         return ()
@@ -159,8 +170,10 @@ def _fill_in_budgets(related: Inventory) -> None:
     workload_pods: Counter[str] = Counter()
     for workload in related.workloads:
         for budget in workload.budgets:
+            # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
             workload_pods[str(budget)] += workload.fewest
     for budget in related.budgets:
+        # Strays are pods that belong to no known workload, such as those of Jobs.
         strays = related.stray_index.selected_by(budget.item)
         other_pods = sum(operators.count_pods(pod) for pod in strays)
         status = _predict_status(budget, workload_pods[str(budget)] + other_pods)

@@ -1,4 +1,10 @@
-"""Files are not the whole cluster: predict what controllers and operators add to them. Pure."""
+"""Predict the objects that controllers and operators would add to the user's manifests.
+
+The command `checkup` examines manifest files without a cluster. It must not report a Service
+without pods if a Job or an operator would create those pods, nor a missing Service if Flagger would
+create it. Objects are *modelled* if the rules of `checkup` read their kind, and *unmodelled*
+otherwise.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +17,9 @@ from kubedrill.application.omissions import Omission
 from kubedrill.application.workloads import Workload, target_key
 from kubedrill.kube.objects import Object
 
-# Endings of common custom kinds that only configure something. They must not excuse a wrong name.
-_CONFIGURING = (
+# Suffixes of common custom kinds that only configure something and create no pods or Services.
+# Their presence must not suppress a finding about a reference to a missing object.
+_CONFIG_ONLY_SUFFIXES = (
     "Authentication",
     "Autoscaler",
     "Certificate",
@@ -32,17 +39,17 @@ _CONFIGURING = (
     "VirtualService",
 )
 _REPLICATING = ("ReplicaSet", "ReplicationController")
-# The key under which a predicted pod has the number of its copies; 0 if that is unknown.
+# An extra key in a predicted pod: the number of replicas that it stands for; 0 if unknown.
 _COPIES = "copies"
 
 
 def may_create_pods(item: Object) -> bool:
     """Return whether an operator may create pods or Services for an object of an unknown kind."""
-    return not schemas.is_built_in(item) and not item["kind"].endswith(_CONFIGURING)
+    return not schemas.is_built_in(item) and not item["kind"].endswith(_CONFIG_ONLY_SUFFIXES)
 
 
 def list_omissions(unmodelled: Sequence[Located]) -> Iterator[Omission]:
-    """Name the objects that no rule reads, although they may serve clients or route requests."""
+    """Yield a notice for each unexamined object that might run pods or route requests."""
     for item in unmodelled:
         if may_create_pods(item) or item["kind"] in _REPLICATING:
             title = f"{item['kind']} {named(item)} ({item['apiVersion']})"
@@ -52,12 +59,12 @@ def list_omissions(unmodelled: Sequence[Located]) -> Iterator[Omission]:
 
 
 def add_created_objects(modelled: Sequence[Located], others: Sequence[Located]) -> list[Located]:
-    """Return the modelled objects, with Flagger's Services and the pods of other objects."""
+    """Return the modelled objects, plus Flagger's Services and the predicted pods of `others`."""
     by_key = {key_of(item): item for item in modelled}
     for canary in modelled:
         if canary["kind"] == "Canary":
             target = by_key.get(target_key(canary, "targetRef"))
-            # Flagger takes over a Service that exists.
+            # Flagger takes over an existing Service of the same name, so replace that Service.
             by_key.update({key_of(item): item for item in _predict_services(canary, target)})
     predicted_pods = [_predict_pod(item) for item in others]
     return [*by_key.values(), *(pod for pod in predicted_pods if pod)]
@@ -76,6 +83,7 @@ def _predict_pod(item: Located) -> Located | None:
             metadata = {**item["metadata"], "labels": pod_labels}
             replicas = item["spec"].get("replicas")
             copies = replicas if isinstance(replicas, int) else 0
+            # `like` makes an object that keeps the file and line of `item`, for messages.
             pod = item.like({"kind": "Pod", "metadata": metadata, "spec": {}, _COPIES: copies})
             pod.refusals = ()
             return pod

@@ -1,6 +1,11 @@
-"""Kubernetes' own schemas: which kinds and fields the API has. tests/api_schemas.py collects them.
+"""Validate built-in objects against Kubernetes' API schemas, without a cluster.
 
-A type is the name of a structure or a scalar. `[]` before it makes a list, and `{}` a map.
+The command `checkup` uses this to find manifests that the API server would reject. The schemas are
+in schemas.json, which tests/api_schemas.py generates. The file has two tables: 'kinds' maps
+'APIVERSION KIND' to a type name, and 'types' maps a type name to its 'fields' and its 'required'
+fields.
+
+A type name denotes a structure or a scalar. The prefix `[]` makes it a list, and `{}` a map.
 """
 
 from __future__ import annotations
@@ -16,8 +21,10 @@ from kubedrill.application.objects import FieldPath, dotted
 from kubedrill.config.quantities import is_quantity
 from kubedrill.kube.objects import Object
 
+# A reason why the API server would reject an object: the path of the field, and a message.
 Refusal = tuple[FieldPath, str]
 
+# For each scalar type: the Python types that match it, and its description in messages.
 _SCALARS: dict[str, tuple[tuple[type, ...], str]] = {
     "string": ((str,), "text; put it in quotes"),
     "integer": ((int,), "a whole number"),
@@ -25,7 +32,7 @@ _SCALARS: dict[str, tuple[tuple[type, ...], str]] = {
     "boolean": ((bool,), "true or false"),
     "int-or-string": ((int, str), "a whole number or text"),
 }
-# The schemas call these fields required, but the API takes their zero values.
+# The schemas mark these fields as required, but the API accepts them as missing (Go's zero value).
 _MAY_BE_ZERO = ("value", "seconds", "served", "storage", "group", "limits")
 
 
@@ -39,6 +46,7 @@ def _load() -> dict[str, Any]:
 def _list_versions() -> dict[str, list[str]]:
     """Return the apiVersions of each kind, a stable one first."""
     versions: dict[str, list[str]] = {}
+    # Sorting by length puts 'v1' before 'v1beta1'.
     for key in sorted(_load()["kinds"], key=len):
         api_version, kind = key.split()
         versions.setdefault(kind, []).append(api_version)
@@ -69,7 +77,7 @@ def is_built_in(item: Object) -> bool:
 
 
 def check_object(item: Object) -> Iterator[Refusal]:
-    """Yield what no supported Kubernetes accepts of a built-in object."""
+    """Yield the errors for which every supported Kubernetes version would reject an object."""
     kind = item["kind"]
     type_name = _load()["kinds"].get(f"{item['apiVersion']} {kind}")
     if type_name:
@@ -97,7 +105,7 @@ def _check_value(value: Any, type_name: str, path: FieldPath) -> Iterator[Refusa
 
 
 def _name_wanted_type(value: object, type_name: str) -> str:
-    """Return a type in words if the value has another; else ''."""
+    """Return a description of the expected type if the value does not have it; else ''."""
     if type_name == "quantity":
         return "" if is_quantity(value) else "a quantity, such as 500m or 2Gi"
     if type_name.startswith("[]"):

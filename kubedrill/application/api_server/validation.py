@@ -1,6 +1,8 @@
-"""What the API refuses although its schemas allow it: fields that contradict each other. Pure.
+"""Find errors that the API server rejects although its schemas allow them.
 
-The rules are in pkg/apis/*/validation of Kubernetes. Only those of the model's fields are here.
+These are mostly fields that contradict each other. The command `checkup` reports them for manifest
+files, without a cluster. Each check yields *refusals*: pairs of a field's path and a message. The
+rules come from pkg/apis/*/validation in Kubernetes, and cover only the fields that kubedrill reads.
 """
 
 from __future__ import annotations
@@ -23,11 +25,11 @@ from kubedrill.kube.objects import Object
 _PORT_NAME = re.compile(r"(?=.*[a-z])(?=.{1,15}$)[a-z0-9]+(-[a-z0-9]+)*")
 _PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
 _ACTIONS = frozenset(("exec", "httpGet", "tcpSocket", "grpc", "sleep"))
-_POD = ("spec", "template", "spec")
+_POD_SPEC_PATH = ("spec", "template", "spec")
 
 
 def check_spec(kind: str, spec: Object) -> Iterator[Refusal]:
-    """Yield the refusals of a spec that has its shape and its defaults."""
+    """Yield the refusals of a spec. Its types must be checked, and its defaults filled in."""
     if kind in CONTROLLERS:
         yield from _check_controller(spec)
         yield from _check_containers(spec)
@@ -58,9 +60,11 @@ def _check_containers(spec: Object) -> Iterator[Refusal]:
     volumes = [volume["name"] for volume in pod.get("volumes", ())]
     volumes += [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", ())]
     names = set()
-    yield from _check_unique("the volume", _list_values(pod, "volumes", "name"), (*_POD, "volumes"))
+    yield from _check_unique(
+        "the volume", _list_values(pod, "volumes", "name"), (*_POD_SPEC_PATH, "volumes")
+    )
     for volume in pod.get("volumes", ()):
-        yield from _check_one_of(volume.keys() - {"name"}, (*_POD, "volumes"))
+        yield from _check_one_of(volume.keys() - {"name"}, (*_POD_SPEC_PATH, "volumes"))
     for path, container in _list_containers(pod):
         if container["name"] in names:
             yield path, f"two containers have the name {container['name']}"
@@ -75,11 +79,11 @@ def _check_containers(spec: Object) -> Iterator[Refusal]:
 def _list_containers(pod: Object) -> Iterator[tuple[FieldPath, Object]]:
     for key in ("initContainers", "containers"):
         for index, container in enumerate(pod.get(key, ())):
-            yield (*_POD, key, index), container
+            yield (*_POD_SPEC_PATH, key, index), container
 
 
 def find_repeated_keys(pod: Object) -> Iterator[Refusal]:
-    """Yield what only server-side apply refuses in the pod of a workload."""
+    """Yield duplicate variables and ports in a pod spec, which only server-side apply rejects."""
     for path, container in _list_containers(pod):
         yield from _check_unique(
             "the variable", _list_values(container, "env", "name"), (*path, "env")
@@ -88,7 +92,7 @@ def find_repeated_keys(pod: Object) -> Iterator[Refusal]:
 
 
 def _check_choices(container: Object, path: FieldPath) -> Iterator[Refusal]:
-    """Find keys that stand twice, and fields that exclude each other."""
+    """Yield a container's duplicate keys, and its mutually exclusive fields."""
     for field, key in (("ports", "name"), ("volumeMounts", "mountPath")):
         yield from _check_unique(f"the {key}", _list_values(container, field, key), (*path, field))
     for probe in _PROBES:

@@ -1,1 +1,5 @@
-"""The new version of an application, and the version that runs today. Start with `versions.py`."""
+"""Read two versions of the user's application: the new one, and the one in production.
+
+The commands `checkup` and `rehearse` compare them when `--from` is given. Start reading with
+`versions.py`.
+"""

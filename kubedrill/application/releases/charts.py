@@ -1,4 +1,9 @@
-"""Turn `--chart` and `--values` into a chart that knows what the cluster's API serves."""
+"""Build a `HelmChart` from the command-line flags `--chart`, `--values` and related ones.
+
+kubedrill renders the user's chart without a real cluster. Templates often test
+`.Capabilities.APIVersions`, so the result also lists the API versions that a cluster would serve:
+Kubernetes' stable kinds, the kinds of known CRDs, and those from `--api-versions`.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +30,15 @@ def of_flags(
     kubernetes: str = "",
     release: str = "",
 ) -> list[HelmChart]:
-    """Return the chart at a path; none if the path is ''.
+    """Validate the flags, and return a list with the one chart; an empty list if `path` is ''.
 
     Args:
-        installed: objects that the cluster gets first. The chart sees the kinds of their CRDs.
-        api_versions: further ones, as Helm's flag of that name takes them.
+        values: the files of `--values`.
+        installed: objects that are installed before the chart. The chart sees their CRDs.
+        settings: the values of `--set`.
+        api_versions: further API versions, in the form of Helm's flag of that name.
+        kubernetes: the Kubernetes version to render for, such as '1.34'.
+        release: the name of the Helm release.
     """
     chart_flags = {
         "values": values,
@@ -59,7 +68,10 @@ def of_flags(
             f"--kubernetes: '{kubernetes}' is no version", todo=["write it like 1.34"]
         )
     served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *extra_versions]
-    exact_version = f"{version[1]}{version[2] or '.0'}" if version else ""
+    exact_version = ""
+    if version:
+        minor, patch = version.groups()
+        exact_version = f"{minor}{patch or '.0'}"
     return [HelmChart(path, values, served, release, settings=settings, kubernetes=exact_version)]
 
 

@@ -1,4 +1,10 @@
-"""Turn what `kubectl get -o yaml` printed into the manifests that would create it again. Pure."""
+"""Turn the output of `kubectl get -o yaml` back into manifests that can be applied.
+
+With `--from`, the user names the version of an application that runs in production, often as such
+an export. An export contains status, allocated addresses and objects that controllers created.
+`restore` removes all of that, so the old version can be compared with the new one, or installed in
+a test cluster.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +32,7 @@ _WRITTEN_BY_OTHERS = (
     "job-name",
     "meta.helm.sh/",
 )
-# Fields of a spec that belong to the cluster from which an object was exported.
+# Fields of a spec that the source cluster allocated, and that another cluster must not reuse.
 _ALLOCATED = {
     "Service": ("clusterIPs", "ipFamilies", "healthCheckNodePort"),
     "PersistentVolumeClaim": ("volumeName",),
@@ -38,8 +44,9 @@ _IN_EVERY_CLUSTER = (
     ("Service", "kubernetes"),
     ("ServiceAccount", "default"),
 )
-_RECORDS = ("Endpoints", "Event", "Lease", "Node")
-_SECRET_TYPES = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
+# Kinds, and types of Secrets, that the cluster or Helm maintains and no user applies.
+_CLUSTER_MANAGED_KINDS = ("Endpoints", "Event", "Lease", "Node")
+_GENERATED_SECRET_TYPES = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
 
 
 def is_exported(item: Located) -> bool:
@@ -49,7 +56,7 @@ def is_exported(item: Located) -> bool:
 
 
 def restore(installation: Installation) -> Installation:
-    """Return the objects without what a cluster has added, and without those that it created."""
+    """Strip cluster-assigned fields from exported objects, and drop controller-created objects."""
     objects = []
     omissions = list(installation.omissions)
     for item in installation.objects:
@@ -63,9 +70,11 @@ def restore(installation: Installation) -> Installation:
 
 
 def _is_created_by_others(item: Located, everything: Sequence[Located]) -> bool:
-    if item["metadata"].get("ownerReferences") or item["kind"] in _RECORDS:
+    if item["metadata"].get("ownerReferences") or item["kind"] in _CLUSTER_MANAGED_KINDS:
         return True
-    if (item["kind"], item.name) in _IN_EVERY_CLUSTER or item.get("type") in _SECRET_TYPES:
+    if (item["kind"], item.name) in _IN_EVERY_CLUSTER or item.get(
+        "type"
+    ) in _GENERATED_SECRET_TYPES:
         return True
     if item["kind"] == "PersistentVolume":
         return "pv.kubernetes.io/provisioned-by" in annotations_of(item)
@@ -89,6 +98,7 @@ def _as_manifest(item: Located, everything: Sequence[Located]) -> Located:
     metadata = manifest["metadata"]
     manifest["metadata"] = {key: metadata[key] for key in _KEPT_METADATA if key in metadata}
     spec = _read_mapping(manifest, "spec")
+    # A Job's controller also adds labels to the pod template, so clean that too.
     holders: list[object] = [manifest]
     if item["kind"] == "Job":
         holders.append(spec.get("template"))
@@ -111,6 +121,7 @@ def _has_own_replicas(item: Located, everything: Sequence[Located]) -> bool:
     try:
         return "replicas" in _read_mapping(json.loads(annotations_of(item)[APPLIED]), "spec")
     except (KeyError, TypeError, ValueError):
+        # Without a last-applied manifest, the count is the user's unless an autoscaler targets it.
         scalers = [other for other in everything if other["kind"] in autoscalers.FIELDS]
         targets = [
             _read_mapping(scaler, "spec", "scaleTargetRef").get("name") for scaler in scalers
@@ -119,7 +130,7 @@ def _has_own_replicas(item: Located, everything: Sequence[Located]) -> bool:
 
 
 def _read_mapping(value: object, *keys: str) -> dict[str, Any]:
-    """Return the fields at a path; none if the files have something else there."""
+    """Return the dictionary at a path of keys; an empty one if something else is there."""
     for key in keys:
         value = value.get(key) if isinstance(value, dict) else None
     return value if isinstance(value, dict) else {}
@@ -134,6 +145,6 @@ def find_release_name(objects: Sequence[Object]) -> str:
         if "Helm" in (labels.get("app.kubernetes.io/managed-by"), labels.get("heritage")):
             names.add(labels.get("release") or labels.get("app.kubernetes.io/instance"))
     release_names = [name for name in names if isinstance(name, str)]
-    # Some charts append the namespace to the label.
+    # Some charts append the namespace to the label, so accept names that extend the shortest.
     shortest = min(release_names, key=len, default="")
     return shortest if all(name.startswith(shortest) for name in release_names) else ""

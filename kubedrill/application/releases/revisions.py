@@ -1,4 +1,9 @@
-"""Copy files as a git revision has them. The user's checkout and index stay as they are."""
+"""Copy files from a git revision into a temporary directory.
+
+With `--from REVISION`, the commands `checkup` and `rehearse` compare the user's manifests or chart
+with that older version. The copy is made through a temporary git index, so the user's working tree
+and index stay untouched. Submodules are included.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +22,11 @@ from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.system import shell
 
 _TIMEOUT = 120
+# Advice for errors: the alternative to a revision.
 _AS_FILES = "give the old version as files: --from DIRECTORY"
-_LINK = "120000"
-_SUBMODULE = "160000"
+# git's file modes of a symbolic link and of a submodule.
+_SYMLINK_MODE = "120000"
+_SUBMODULE_MODE = "160000"
 # With these settings, a temporary index would write into the repository, or lack files.
 _DISABLED_SETTINGS = ("core.splitIndex", "core.sparseCheckout", "core.fsmonitor")
 
@@ -40,10 +47,14 @@ class _TreeEntry(NamedTuple):
 
 
 class Revision:
-    """A commit of the repository that some paths are in. Its copy lasts as long as this object.
+    """A temporary copy of some paths at one commit. It is deleted with this object.
+
+    Args:
+        name: the revision as the user wrote it.
+        paths: the files and directories to copy. The first one determines the repository.
 
     Raises:
-        InvalidSpec: the first path is in no repository, or that lacks the commit or a submodule.
+        InvalidSpec: the first path is in no repository, or the commit or a submodule is missing.
     """
 
     def __init__(self, name: str, paths: Sequence[str]) -> None:
@@ -66,9 +77,10 @@ class Revision:
         self.check_out(paths)
 
     def _find_top(self, path: Path, error: str) -> Path:
-        """Return the top directory of a path's repository.
+        """Return the root of the repository to which the revision refers.
 
-        For a path in a submodule, a revision is one of the repository that the user is in.
+        If the path is in a submodule, go up to the superproject that contains the working
+        directory.
         """
         inner = path if path.is_dir() else path.parent
         result = self._git(inner, "rev-parse", "--show-toplevel")
@@ -90,10 +102,10 @@ class Revision:
         return str(self._copy / str(inner)) if exists else ""
 
     def is_tracked(self, path: str) -> bool:
-        """Return whether git knows a path now. It does not know rendered files, or secrets."""
+        """Return whether git currently tracks a path. Rendered files and secrets often are not."""
         if self._relative_to_top(path) is None:
             return False
-        # git runs beside the path, which may be in a submodule.
+        # Run git in the path's own directory, because the path may be in a submodule.
         resolved = _resolve(path)
         if resolved.is_dir():
             listing = self._git(resolved, "ls-files", "--", ".")
@@ -102,23 +114,28 @@ class Revision:
         return bool(listing.stdout)
 
     def check_out(self, paths: Sequence[str]) -> None:
-        """Copy further paths, with the submodules that they are in or have."""
+        """Copy further paths, including submodules that contain them or lie below them."""
         inner = [path for path in map(self._relative_to_top, paths) if path is not None]
         self._copy_tree(Path(), self._commit, inner)
 
     def _copy_tree(self, module: Path, commit: str, wanted: Sequence[Path]) -> None:
-        """Copy files of the repository or one of its submodules. All paths start at the top."""
+        """Copy the wanted paths from one repository, and then from its submodules.
+
+        Args:
+            module: the submodule, or `Path()` for the top repository. Like `wanted`, it is relative
+                to the top repository's root.
+        """
         prefixes = tuple(f"{path}/".removeprefix("./") for path in wanted)
         entries = self._list_tree(module, commit)
         chosen = [entry for entry in entries if entry.prefix.startswith(prefixes)]
-        # Links and kustomizations lead to other files of the repository.
-        has_links = any(entry.mode == _LINK for entry in chosen)
+        # Symbolic links and kustomizations can refer to any other file, so then copy everything.
+        has_links = any(entry.mode == _SYMLINK_MODE for entry in chosen)
         has_bases = any(Path(entry.name).name in rendering.KUSTOMIZATIONS for entry in chosen)
         needs_all = has_links or has_bases
         self._copy_entries(module, commit, entries if needs_all else chosen)
 
         for entry in entries:
-            if entry.mode != _SUBMODULE:
+            if entry.mode != _SUBMODULE_MODE:
                 continue
             submodule = module / entry.name
             has_wanted_path = any(prefix.startswith(entry.prefix) for prefix in prefixes)
@@ -190,7 +207,7 @@ def _resolve(path: str) -> Path:
 
 
 def _advise_fetch(name: str) -> str:
-    """Return a command that creates the name. A clone of one branch fetches no other by itself."""
+    """Return the git command that fetches a revision that a shallow clone lacks."""
     if re.fullmatch(r"[0-9a-f]{40}", name):
         return f"git fetch origin {name}"
     if re.search(r"[~^@]", name):

@@ -1,4 +1,9 @@
-"""Give the chart of a git revision the subcharts that it had then."""
+"""Supply the dependencies of a Helm chart that was copied from an older git revision.
+
+With `--from REVISION`, kubedrill renders the user's chart as it was at that revision, to compare it
+with the current chart. The directory charts/ is usually not in git, so the copy lacks its
+subcharts. `add_to` takes them from the working tree or the revision, or runs `helm pull`.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +34,12 @@ _MAX_DEPTH = 10
 
 @dataclass(frozen=True)
 class Subchart:
-    """An entry of a chart's `dependencies`. `version` may be a range."""
+    """An entry of a chart's `dependencies`.
+
+    Args:
+        version: may be a range.
+        locked: the exact version, from the entry or from Chart.lock; '' if unknown.
+    """
 
     name: str
     repository: str
@@ -38,9 +48,9 @@ class Subchart:
 
 
 def require_current(chart: Path) -> None:
-    """Raise InvalidSpec if the archives in a chart's directory charts are not what it asks for.
+    """Raise InvalidSpec if the archives in a chart's charts/ do not match its dependencies.
 
-    Helm would use them, and the comparison would miss each change of a subchart.
+    Helm would use the stale archives, and the comparison would miss the changes in subcharts.
     """
     for subchart in _list_subcharts(chart):
         archives = _list_archives(subchart, chart)
@@ -50,7 +60,7 @@ def require_current(chart: Path) -> None:
             if source.is_dir() and all(_differs(archive, source) for archive in archives):
                 problem = f"differs from {subchart.repository}"
         elif archives and subchart.locked:
-            versions = [path.stem[len(subchart.name) + 1 :].lstrip("v") for path in archives]
+            versions = [_read_version(path, subchart).lstrip("v") for path in archives]
             if subchart.locked.lstrip("v") not in versions:
                 problem = f"is not version {subchart.locked}"
         if problem:
@@ -61,7 +71,11 @@ def require_current(chart: Path) -> None:
 
 
 def _differs(archive: Path, source: Path) -> bool:
-    """Compare templates and values. Helm rewrites Chart.yaml, and .helmignore may omit files."""
+    """Return whether a packaged chart differs from its source directory.
+
+    Only templates and values are compared, because Helm rewrites Chart.yaml. If there is a
+    .helmignore, files may be missing from the archive.
+    """
     packed = {}
     try:
         with tarfile.open(archive) as tar:
@@ -70,7 +84,8 @@ def _differs(archive: Path, source: Path) -> bool:
                 is_compared = name == "values.yaml" or name.startswith("templates/")
                 if is_compared and (file := tar.extractfile(member)):
                     packed[source / name] = file.read()
-    except (tarfile.TarError, EOFError):  # Helm will say so
+    # Helm reports the broken archive later.
+    except (tarfile.TarError, EOFError):
         return False
     if not (source / ".helmignore").exists():
         written = {path for path in source.glob("templates/**/[!.]*") if path.is_file()}
@@ -83,14 +98,15 @@ def _differs(archive: Path, source: Path) -> bool:
 
 
 def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
-    """Fill the directory charts of the revision's copy of a chart. Yield what was assumed.
+    """Fill charts/ in the revision's copy of a chart. Yield a note for each assumption made.
 
     Args:
-        chart: its place in the user's checkout, where it need not exist any more.
+        chart: the chart's path in the user's working tree, where it may no longer exist.
     """
     old_chart = Path(revision.find(str(chart)))
     if not old_chart.is_dir() or depth > _MAX_DEPTH:
         return
+    # Subcharts that are committed as directories may have dependencies of their own.
     for vendored in sorted(old_chart.glob("charts/*/")):
         if (chart / "charts" / vendored.name / "charts").is_dir():
             yield from add_to(revision, chart / "charts" / vendored.name, depth + 1)
@@ -104,6 +120,7 @@ def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
         version = subchart.locked or subchart.version
         archive = chart / "charts" / f"{subchart.name}-{version}.tgz"
         current_archives = _list_archives(subchart, chart)
+        # The old version is only a range, and the dependency is unchanged: reuse today's archive.
         if (
             not _EXACT_VERSION.fullmatch(version)
             and current_archives
@@ -117,6 +134,7 @@ def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
 
 
 def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) -> Iterator[str]:
+    """Copy a file:// dependency into the old chart, from the revision if git has it."""
     source = Path(os.path.normpath(chart / subchart.repository.removeprefix(_LOCAL)))
     revision.check_out([str(source)])
     copy = revision.find(str(source))
@@ -162,9 +180,12 @@ def _read_entries(chart: Path, *files: str) -> list[tuple[str, str, str]]:
 
 def _list_archives(subchart: Subchart, chart: Path) -> list[Path]:
     archives = sorted(chart.glob(f"charts/{subchart.name}-*.tgz"))
-    return [
-        path for path in archives if _EXACT_VERSION.fullmatch(path.stem[len(subchart.name) + 1 :])
-    ]
+    return [path for path in archives if _EXACT_VERSION.fullmatch(_read_version(path, subchart))]
+
+
+def _read_version(archive: Path, subchart: Subchart) -> str:
+    """Return VERSION from the file name NAME-VERSION.tgz."""
+    return archive.stem[len(subchart.name) + 1 :]
 
 
 def _is_vendored(subchart: Subchart, chart: Path) -> bool:
@@ -181,6 +202,7 @@ def _pull(subchart: Subchart, revision: str) -> Path:
         return archives[-1]
     directory.mkdir(parents=True, exist_ok=True)
     arguments = [f"--version={version}"]
+    # A repository is an alias (@NAME or alias:NAME), an OCI registry, or a plain URL.
     alias_or_oci = re.fullmatch(r"(?:@|alias:)(.+)|(oci://.+?)/?", subchart.repository)
     if alias_or_oci:
         source = alias_or_oci[1] or alias_or_oci[2]

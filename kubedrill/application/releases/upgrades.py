@@ -1,4 +1,12 @@
-"""Read a chart as `helm upgrade` renders it, and find the values that are random each time."""
+"""Render a chart as `helm upgrade` would, and detect the values that are random each time.
+
+The commands `checkup` and `rehearse` compare the old version of an application with the new one.
+Charts often generate passwords or annotations at random, and these are not changes that the user
+made. To find them, the chart is rendered once more on top of its own output: a field that differs
+again is *random*.
+
+An `Installation` is the list of objects of one version.
+"""
 
 from __future__ import annotations
 
@@ -21,18 +29,19 @@ _Key = tuple[str, str, str]
 
 
 def read(chart: HelmChart, namespace: str, old: Installation, new: Installation) -> Installation:
-    """Return the objects after an upgrade from an old version.
+    """Return the objects as they are after an upgrade from `old` to the chart.
 
-    A field that one more upgrade would change again is random, and gets its old value here.
+    Random fields get their old values, so that they do not show as changes.
 
     Args:
-        new: the first installation of the same version, for the objects that no upgrade renders.
+        new: a fresh installation of the new version. It supplies the objects that `helm upgrade`
+            does not render: CRDs, and files outside the chart.
     """
     upgraded = _render(chart, namespace, old.objects, revision=1)
     old_objects = _index(old.objects, namespace)
     for item, field in _find_random_fields(chart, namespace, upgraded.objects, revision=2):
         old_item = old_objects.get(_identify(item, namespace))
-        # A random annotation of a pod template does restart its pods.
+        # Keep a random field of a pod template as a change, because it really restarts the pods.
         if old_item is not None and not _restarts_pods(item, field):
             _copy_field(old_item, item, field)
     others = [item for item in new.objects if item.is_never_upgraded or not item.is_of_chart]
@@ -46,17 +55,20 @@ def mark_random_secrets(chart: HelmChart, namespace: str, installation: Installa
     """Set `random_keys` of each Secret that an upgrade to the same version would change."""
     items = [item for item in installation.objects if item.is_of_chart]
     if any(item["kind"] == "Secret" for item in items):
-        # Some charts refuse an upgrade without the passwords, and so replace none.
+        # Some charts refuse an upgrade unless the passwords are given. They regenerate none.
         with contextlib.suppress(InvalidSpec):
+            # Run the generator only for its side effect of marking the objects.
             list(_find_random_fields(chart, namespace, items, revision=1))
 
 
 def _render(
     chart: HelmChart, namespace: str, stored: Sequence[Located], revision: int
 ) -> Installation:
+    """Render the upgrade that follows Helm's `revision`. The chart can look up `stored`."""
     placed: list[Object] = []
     for item in stored:
-        metadata = {**item["metadata"], "namespace": _identify(item, namespace)[1]}
+        _, item_namespace, _ = _identify(item, namespace)
+        metadata = {**item["metadata"], "namespace": item_namespace}
         placed.append({**item, "metadata": metadata})
     chart = replace(chart, api_versions=[*chart.api_versions, *charts.list_custom_versions(stored)])
     text = rendering.render_upgrade(chart, namespace, placed, revision)
@@ -66,7 +78,10 @@ def _render(
 def _find_random_fields(
     chart: HelmChart, namespace: str, items: Sequence[Located], revision: int
 ) -> Iterator[tuple[Located, FieldPath]]:
-    """Yield each field that the next upgrade changes, and note it in its object."""
+    """Yield each field that another upgrade would change, with its object.
+
+    This also sets the object's `random_keys` and `has_random_pods`.
+    """
     next_objects = _index(_render(chart, namespace, items, revision).objects, namespace)
     for item in items:
         next_item = next_objects.get(_identify(item, namespace))
@@ -74,6 +89,7 @@ def _find_random_fields(
         if next_item is None or (hooks and "upgrade" not in hooks):
             continue
         for field in list(objects.find_differences(item, next_item)):
+            # The path of a Secret's value is ('data', KEY) or ('stringData', KEY).
             if item["kind"] == "Secret" and field[0] in _DATA and len(field) == 2:
                 item.random_keys = (*item.random_keys, str(field[1]))
             item.has_random_pods |= _restarts_pods(item, field)
@@ -93,7 +109,8 @@ def _index(items: Sequence[Located], namespace: str) -> dict[_Key, Located]:
 
 
 def _copy_field(source: Any, target: Any, field: FieldPath) -> None:
-    with contextlib.suppress(LookupError, TypeError):  # the field is new, and that is a change
+    # If the old object lacks the field, the field is new, and should show as a change.
+    with contextlib.suppress(LookupError, TypeError):
         for step in field[:-1]:
             source = source[step]
             target = target[step]

@@ -1,4 +1,10 @@
-"""Read an application, and with `--from` the version of it that runs today."""
+"""Read the new version of the user's application and, with `--from`, the old version.
+
+The commands `checkup` and `rehearse` use both versions to examine a release. The new version comes
+from manifest files or a Helm chart. `--from` names the version in production, in one of three ways:
+a chart, files (which may be a `kubectl get` export), or a git revision. An `Installation` is the
+list of objects of one version.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +26,11 @@ from kubedrill.kube.objects import Object
 
 @dataclass(frozen=True)
 class Sources:
-    """Where an application's objects come from: the flags of that name.
+    """The command-line flags that say where an application's objects come from.
 
     Args:
         old: the paths of `--from`, or one git revision.
-        installed: objects that the cluster gets first. Charts see the kinds of their CRDs.
+        installed: objects that are installed before the application. Charts see their CRDs.
         settings: the values of `--set`.
         release: the value of `--release-name`.
     """
@@ -43,14 +49,14 @@ class Sources:
 
 @dataclass(frozen=True)
 class Versions:
-    """The two sides of a release.
+    """The old and the new version of an application.
 
     Args:
-        new: as its first installation creates it.
-        chart: that of the new version, if it has one. `old_chart` is the same for the old one.
-        upgraded: the new version as an upgrade from the old one renders it, if there is one.
-        namespace: that of objects without one.
-        notes: what was assumed.
+        new: the new version, as a fresh installation would create it.
+        chart: the chart of the new version, if it has one. `old_chart` is that of the old version.
+        upgraded: the new version as an upgrade from the old one renders it; None without `--from`.
+        namespace: the default for objects without a namespace.
+        notes: the assumptions that were made, for the user.
     """
 
     new: Installation
@@ -82,6 +88,7 @@ def _read_both(sources: Sources) -> Versions:
     if "" in missing or (missing and len(sources.old) > 1):
         todo = ["name files and at most one chart, or a single git revision"]
         raise InvalidSpec(f"--from: there is no file or directory '{missing[0]}'", todo=todo)
+    # A single argument that is not an existing path must be a git revision.
     if missing:
         return _read_with_revision(sources, missing[0])
     old_charts = [path for path in sources.old if rendering.is_chart(path)]
@@ -118,10 +125,11 @@ def _read_new(sources: Sources, release: str = "") -> Versions:
 def _read_old(
     sources: Sources, new_chart: HelmChart | None, user_paths: Mapping[str, str] | None = None
 ) -> Versions:
-    """Return the old version as `new`.
+    """Read the old version like a new one, so the result has it in the fields `new` and `chart`.
 
     Args:
-        user_paths: for errors, the path that the user wrote for each temporary copy.
+        new_chart: its release name is the default for the old chart.
+        user_paths: maps each temporary copy to the path that the user wrote, for error messages.
     """
     try:
         old = _read_new(sources, new_chart.release if new_chart else "")
@@ -144,16 +152,18 @@ def _read_old(
 def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
     """Read both versions, the old one from files.
 
-    Files from production name their release and namespace. The new version gets the same.
+    Files exported from production reveal the Helm release name and the namespace. The new version
+    then uses the same.
     """
-    printed = _read_old(Sources(files, namespace=sources.namespace), None).new
-    release = exports.find_release_name(printed.objects) if sources.chart else ""
-    old = exports.restore(printed)
+    as_written = _read_old(Sources(files, namespace=sources.namespace), None).new
+    release = exports.find_release_name(as_written.objects) if sources.chart else ""
+    # Remove the fields and objects that the production cluster added.
+    old = exports.restore(as_written)
     notes = []
     if release and not sources.release:
         notes.append(f"the chart's release is called {release}, as in the old version")
-    placed = [item for item in old.objects if item.names_namespace]
-    namespaces = {str(item["metadata"]["namespace"]) for item in placed}
+    with_namespace = [item for item in old.objects if item.names_namespace]
+    namespaces = {str(item["metadata"]["namespace"]) for item in with_namespace}
     is_from_production = release or any(map(exports.is_exported, old.objects))
     if is_from_production and not sources.namespace and len(namespaces) == 1:
         sources = replace(sources, namespace=namespaces.pop())
@@ -181,7 +191,8 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
             todo.append("for rendered files, use --chart")
         raise InvalidSpec(f"--from: {name} does not have {', '.join(paths)}", todo=todo)
 
-    # The revision's copy of each path; '' if it has none. An untracked path is its own copy.
+    # Map each path to its copy from the revision, or to '' if the revision lacks it. A path that
+    # git does not track is used for both versions.
     copies = {path: revision.find(path) for path in (*paths, *sources.values)}
     untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
     notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
@@ -191,6 +202,7 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     notes += [f"{name} lacks {path}, so its objects are new" for path in paths if not copies[path]]
 
     chart = copies.get(sources.chart, "")
+    # `user_paths` has the chart only if it was copied from git. That copy lacks its subcharts.
     if chart in user_paths:
         subcharts.require_current(Path(sources.chart).expanduser())
         notes += subcharts.add_to(revision, Path(sources.chart).expanduser().resolve())
@@ -200,18 +212,21 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     if chart:
         old_sources = replace(sources, filename=filename, chart=chart, values=values)
     old = _read_old(old_sources, versions.chart, user_paths)
+    # Messages should name the user's paths, not the temporary copies.
     for item in (*old.new.objects, *old.new.later_hooks):
         item.file = _restore_user_paths(item.file, user_paths)
         item.source = _restore_user_paths(item.source, user_paths)
         item.revision = name
+    # The chart holds on to the revision, whose temporary files are deleted when it is collected.
     old_chart = replace(old.chart, owner=revision) if old.chart else None
     return replace(versions, old=old.new._replace(omissions=[]), old_chart=old_chart, notes=notes)
 
 
 def _require_no_workload(untracked: Sequence[str], new: Installation) -> None:
-    """Raise if a file that git does not track holds a workload.
+    """Raise InvalidSpec if a file that git does not track contains a workload.
 
-    A Secret may stand for both versions. A workload would be compared with itself, and pass.
+    An untracked file is used for both versions. That is fine for a Secret, but a workload would be
+    compared with itself, and would always pass.
     """
     for item in new.objects:
         is_untracked = any(Path(item.file).is_relative_to(path) for path in untracked)

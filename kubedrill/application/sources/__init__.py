@@ -1,1 +1,4 @@
-"""Get manifests from files, from Helm and from kustomize, and parse them."""
+"""Read the user's manifests from files, Helm charts and kustomizations, and parse them.
+
+Start reading with `files.py`.
+"""

@@ -1,7 +1,9 @@
-"""A local API for Helm's dry runs: it lists its kinds, and serves the objects of the old version.
+"""A fake, read-only Kubernetes API server against which Helm renders the user's chart.
 
-Without an API, Helm claims versions that no cluster serves, finds nothing with `lookup`, and never
-gets beyond revision 1. This one only reads, and lives as long as one command of Helm.
+kubedrill examines charts without a cluster. But without any API server, Helm reports API versions
+that no cluster serves, `lookup` finds nothing, and only a first installation can be rendered. This
+server answers discovery requests, and serves the objects of the application's old version. It runs
+for the duration of one Helm command.
 """
 
 from __future__ import annotations
@@ -27,13 +29,13 @@ def name_resource(kind: str) -> str:
 
 
 class DryApi:
-    """The responses of the API.
+    """The fake API server.
 
     Args:
-        version: of Kubernetes: '1.37.2'.
+        version: the Kubernetes version to report: '1.37.2'.
         api_versions: each GROUP/VERSION, or GROUP/VERSION/KIND. The core group has no GROUP/.
-        stored: objects that name their namespace.
-        unlisted: further kinds that `lookup` may ask for, and that `.Capabilities` lacks.
+        stored: the objects to serve. Each must have a namespace.
+        unlisted: further kinds that `lookup` may request, but that discovery does not list.
     """
 
     def __init__(
@@ -78,10 +80,16 @@ class DryApi:
         ]
 
     def _read(self, api_version: str, steps: Sequence[str]) -> Object | None:
+        """Return the resource list of an API version, a list of objects, or one object.
+
+        Args:
+            steps: the URL's segments after the version: [namespaces, NAMESPACE,] RESOURCE [, NAME].
+        """
         if api_version not in self._kinds:
             return None
+        # Clients treat an API version without any kind as an error, so 'Status' is a placeholder.
         kinds = {name_resource(kind): kind for kind in self._kinds[api_version] or ["Status"]}
-        if not steps:  # a client takes a version without any kind for an error
+        if not steps:
             resources = [
                 {"name": name, "kind": kind, "namespaced": True, "verbs": ["get", "list"]}
                 for name, kind in kinds.items()
@@ -90,6 +98,7 @@ class DryApi:
         namespace = ""
         if steps[0] == "namespaces" and len(steps) > 2:
             _, namespace, *steps = steps
+        # `name` is a list: empty for a list request, and otherwise the one name.
         resource, *name = steps
         items = []
         for item in self._stored:
@@ -134,6 +143,7 @@ class DryApi:
 
 
 def _group_kinds(api_versions: Sequence[str]) -> dict[str, list[str]]:
+    """Group GROUP/VERSION[/KIND] strings into a list of kinds for each API version."""
     kinds: dict[str, list[str]] = {}
     for text in api_versions:
         api_version, _, kind = text.rpartition("/")
@@ -145,7 +155,7 @@ def _group_kinds(api_versions: Sequence[str]) -> dict[str, list[str]]:
 
 
 def _as_stored(item: Object) -> Object:
-    """The API moves the `stringData` of a Secret into its `data`."""
+    """Return an object as the API stores it: a Secret's `stringData` is moved into its `data`."""
     texts = item.get("stringData")
     if item["kind"] != "Secret" or not isinstance(texts, dict):
         return item

@@ -1,4 +1,9 @@
-"""Read the user's Kubernetes manifests from files, directories and standard input."""
+"""Read the user's Kubernetes manifests from files, directories and standard input.
+
+Helm charts and kustomizations are rendered first. The commands `checkup`, `rehearse` and `up
+--apply` all get their input through `read`, which also enforces limits on its size. Each skipped
+file is reported as an `Omission`.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +22,13 @@ from kubedrill.errors import InvalidSpec
 
 MAX_MIB = 16
 MAX_FILES = 5000
+# The name of standard input in messages.
 STDIN = "standard input"
-# The beginning of the name of a rendered chart.
+# A rendered chart has no file, so its `ManifestFile.name` is this prefix and the chart's path.
 OF_CHART = "helm template "
-# Files of kubedrill's that may stand among manifests: the name of a rehearsal's settings, and the
-# first line of a component with fixes.
+# The name of the settings file of `rehearse`. It may lie among the manifests, and is skipped.
 SETTINGS = "rehearse.yaml"
+# The first line of the kustomize component in which `checkup` writes its suggested fixes.
 FIXES = "# Written by kubedrill checkup."
 NO_OBJECT = "no Kubernetes object: it needs apiVersion and kind"
 CORRECT_IT = "correct the file, or leave it out"
@@ -64,12 +70,13 @@ def read(
     charts: Sequence[HelmChart] = (),
     namespace: str = "",
 ) -> list[ManifestFile]:
-    """Return the manifests of some charts, then those at some paths, in order.
+    """Return the manifests of the charts, followed by those at the paths.
 
-    Directories are searched at any depth, unless they are a kustomization. '-' is standard input.
+    Directories are searched recursively, unless they are a kustomization. '-' is standard input.
 
     Args:
-        namespace: that of the charts' releases.
+        leave_out: is called for each file or directory that is skipped.
+        namespace: the namespace of the charts' releases.
     """
     if list(paths).count(_STDIN_PATH) > 1:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
@@ -86,12 +93,14 @@ def split_chart(chart: HelmChart, text: str) -> list[ManifestFile]:
     """Return a manifest for each object that Helm has printed."""
     name = f"{OF_CHART}{chart.path}"
     pieces = re.split(r"^---\n(?=# Source: )", text, flags=re.MULTILINE)
-    return [_reuse(name, f"{piece.strip()}\n", tuple(chart.versions)) for piece in pieces]
+    return [
+        _get_cached_manifest(name, f"{piece.strip()}\n", tuple(chart.versions)) for piece in pieces
+    ]
 
 
 @lru_cache(maxsize=MAX_FILES)
-def _reuse(name: str, text: str, chart_versions: tuple[str, ...]) -> ManifestFile:
-    """A chart is rendered several times, and most of its objects need only one parse."""
+def _get_cached_manifest(name: str, text: str, chart_versions: tuple[str, ...]) -> ManifestFile:
+    """Return a shared ManifestFile, so that a chart that is rendered repeatedly is parsed once."""
     return ManifestFile(name, text, chart_versions=chart_versions)
 
 
@@ -101,7 +110,7 @@ class _Reader:
     def __init__(self, leave_out: Callable[[Omission], None]) -> None:
         self._leave_out = leave_out
         self.manifests: list[ManifestFile] = []
-        self._bytes_left = MAX_MIB << 20
+        self._bytes_left = MAX_MIB * 1024 * 1024
         self._values_left = parsing.MAX_VALUES
 
     def add_path(self, path: str) -> None:
@@ -113,6 +122,7 @@ class _Reader:
             self.add_data(f"kubectl kustomize {kustomization.parent}", data, str(kustomization))
         else:
             for file in self._find_files(path):
+                # Read one byte more than is allowed, to detect a file that exceeds the limit.
                 self.add_data(_name_path(file), _read_bytes(file, self._bytes_left + 1))
         if len(self.manifests) == count_before:
             suffixes = ", ".join(_SUFFIXES)
@@ -185,6 +195,7 @@ def _why_skipped(entry: Path) -> str:
 
 
 def _holds_fixes(directory: Path) -> bool:
+    """Return whether a directory is a kustomize component that `checkup` has written."""
     file = directory / "kustomization.yaml"
     return file.is_file() and _read_bytes(str(file), len(FIXES)) == FIXES.encode()
 
@@ -202,7 +213,7 @@ def _read_bytes(path: str, limit: int) -> bytes:
 
 
 def _is_helms_remark(value: object) -> bool:
-    """`helm template` prints these two lines before the objects of a chart from a registry."""
+    """Return whether a document is the header that Helm prints for a chart from an OCI registry."""
     return isinstance(value, dict) and value.keys() == {"Pulled", "Digest"}
 
 

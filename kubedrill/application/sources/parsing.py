@@ -1,7 +1,8 @@
-"""Parse YAML and JSON as kubectl does, and remember the line of each key. Pure.
+"""Parse YAML and JSON manifests as kubectl does, and remember the line of each key.
 
-PyYAML only yields events here. Its own loader refuses an anchor that is defined twice, reads dates
-and `y` unlike kubectl, has no limit on aliases, and crashes on deep nesting.
+The line numbers let messages point into the user's files. PyYAML is used only as an event parser,
+and `_Tree` builds the values. PyYAML's own loader refuses an anchor that is defined twice, reads
+dates and `y` differently from kubectl, has no limit on aliases, and crashes on deep nesting.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from typing import Any
 
 import yaml
 
-# Keys and values in all files, counting each use of an alias. Argo CD with its CRDs has a tenth.
+# The limit on keys and values in all files, counting each use of an alias. Argo CD with its CRDs
+# needs a tenth of it.
 MAX_VALUES = 1_000_000
 TOO_MANY = f"manifests may have {MAX_VALUES} values in all, with aliases expanded"
 # Deeper than any object of Kubernetes, and far from what overflows Python's stack.
@@ -23,7 +25,7 @@ MAX_DEPTH = 200
 UNRENDERED = "a template that was not rendered"
 
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-# The plain scalars that are no text for kubectl: resolve.go in go-yaml 2.
+# The unquoted words that kubectl reads as a boolean or as null (resolve.go in go-yaml 2).
 _WORDS = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"), True),
     **dict.fromkeys(("n", "N", "no", "No", "NO", "off", "Off", "OFF"), False),
@@ -36,11 +38,12 @@ _INTEGER = re.compile(r"[-+]?(0x[0-9a-f]{1,16}|0o[0-7]{1,21}|0b[01]{1,64}|[1-9][
 _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _TAG = "tag:yaml.org,2002:"
 _RESOLVED_TAGS = [f"{_TAG}{name}" for name in ("int", "float", "bool", "null")]
+# A JSON token: a string, a bracket, a line break (to count lines), or a number or literal.
 _JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|[][{}\n]|[^][{}\s,:"]+')
 _NOT_SPACE = re.compile(r"\S")
 # A line with a template's braces outside of quotes and comments.
 _TEMPLATE_LINE = re.compile(r"[\s-]*([^\s#'\"]+:\s+[^#'\"]*)?\{\{")
-# The parser may notice a template's braces up to so many lines later.
+# The parser may report an error up to this many lines after the template braces that caused it.
 _LINES_LATE = 3
 
 
@@ -64,7 +67,12 @@ class Fields(dict[str, Any]):
 
 @dataclass(slots=True)
 class ParsedValue:
-    """A value and its line. `size` counts its keys and values, with aliases expanded."""
+    """A parsed value and its first line.
+
+    Args:
+        size: the number of its keys and values, with aliases expanded.
+        depth: how many levels of lists and mappings it has.
+    """
 
     value: Any
     line: int
@@ -90,7 +98,7 @@ def parse(text: str) -> list[ParsedValue]:
 
 
 @dataclass
-class _Open:
+class _OpenCollection:
     """A list or mapping that has not ended, and the key whose value comes next."""
 
     node: ParsedValue
@@ -104,15 +112,16 @@ class _Tree:
     def __init__(self) -> None:
         self.documents: list[ParsedValue] = []
         self._anchors: dict[str | None, ParsedValue] = {}
-        self._open: list[_Open] = []
+        self._open: list[_OpenCollection] = []
         self._size = 0
 
     def begin(self, line: int, anchor: str | None = None, *, is_mapping: bool) -> None:
         node = ParsedValue(Fields(line) if is_mapping else [], line, depth=1)
         self._count(node, line)
-        # An alias inside the collection would mean the collection itself, not an earlier anchor.
+        # An alias inside this collection would refer to the collection itself. Forget any earlier
+        # anchor of the same name, so that such an alias is an error.
         self._anchors.pop(anchor, None)
-        self._open.append(_Open(node, anchor))
+        self._open.append(_OpenCollection(node, anchor))
 
     def end(self) -> None:
         ended = self._open.pop()
@@ -137,6 +146,7 @@ class _Tree:
             raise Unreadable(line, f"nested more than {MAX_DEPTH} levels deep")
 
     def _attach(self, node: ParsedValue, anchor: str | None) -> None:
+        """Add a finished value to its parent. In a mapping, keys and values arrive alternately."""
         if anchor:
             self._anchors[anchor] = node
         if not self._open:
@@ -166,7 +176,7 @@ def _set_field(fields: Fields, key: ParsedValue, value: Any) -> None:
 
 
 def _merge_fields(fields: Fields, sources: list[Any], line: int) -> None:
-    """Unlike the standard, kubectl lets merged keys replace those that stand before `<<`."""
+    """Apply the merge key `<<`. Unlike standard YAML, kubectl lets it override earlier keys."""
     for source in reversed(sources):
         if not isinstance(source, Fields):
             raise Unreadable(line, "only mappings can be merged with <<")
@@ -228,6 +238,7 @@ def _resolve_scalar(event: yaml.ScalarEvent, line: int) -> object:
 
 
 def _resolve_plain(text: str) -> object:
+    """Convert an unquoted scalar to a boolean, null or number, or else return it as a string."""
     if text in _WORDS:
         return _WORDS[text]
     if text[0] not in "0123456789+-.":
@@ -244,6 +255,7 @@ def _resolve_plain(text: str) -> object:
 
 
 def _explain(text: str, error: yaml.YAMLError) -> Unreadable:
+    """Convert PyYAML's error, and blame an unrendered template if there are braces nearby."""
     mark = getattr(error, "problem_mark", None)
     # An error about a character has only its offset.
     index = mark.line if mark else text.count("\n", 0, getattr(error, "position", 0))

@@ -1,4 +1,9 @@
-"""Render a chart with Helm, and a kustomization with kubectl."""
+"""Render the user's Helm chart or kustomization into manifests, without a cluster.
+
+The commands `checkup` and `rehearse` examine the rendered objects. Helm runs against `DryApi`, a
+local fake API server, so that `.Capabilities`, `lookup` and upgrades work as in a real cluster.
+Kustomizations are rendered by kubectl.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,8 @@ from kubedrill.kube.objects import Object
 from kubedrill.system import shell
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-# Each of these would lead Helm to another cluster, another user or another store of releases.
+# Environment variables that must be cleared, because they would point Helm to another cluster, user
+# or release storage.
 OVERRIDES = (
     "HELM_KUBEAPISERVER",
     "HELM_KUBEASGROUPS",
@@ -36,7 +42,7 @@ current-context: dry
 contexts: [{{name: dry, context: {{cluster: dry}}}}]
 clusters: [{{name: dry, cluster: {{server: "{url}"}}}}]
 """
-# What Helm says of flags that the user has not given, and cannot give.
+# Lines of Helm's output about flags that the user cannot control. They are left out of errors.
 _REMARKS_ON_FLAGS = ("Flag --validate has been deprecated", "Use --debug flag")
 # Seconds. A kustomization may clone its bases.
 _TIMEOUT = 120
@@ -45,16 +51,16 @@ _QUOTED_LINES = 10
 
 @dataclass(frozen=True)
 class HelmChart:
-    """A Helm chart on this machine.
+    """A local Helm chart, with the options to render it.
 
     Args:
-        values: files, of which later ones win.
+        values: values files; later ones override earlier ones.
         api_versions: what the chart may find in `.Capabilities`, such as 'policy/v1/Eviction'.
-        release: the name of its release; '' for that of the chart.
-        settings: each as `--set` takes it.
+        release: the release name; '' to use the chart's name.
+        settings: the values of `--set`.
         kubernetes: the version to render for without a cluster; '' for the newest.
-        versions: its own and that of its program, once `identify` has read them.
-        owner: the object that keeps the chart's files, if they are temporary.
+        versions: the chart's `version` and `appVersion`, once `identify` has read them.
+        owner: if the chart's files are temporary, the object whose lifetime keeps them on disk.
     """
 
     path: str
@@ -109,11 +115,19 @@ def _dry_run(
     revision: int = 0,
     unlisted: Sequence[str] = (),
 ) -> str:
-    """Run Helm against `DryApi`. With its releases in memory, it sends no object there."""
+    """Run a Helm command against the fake API server, and return its output.
+
+    Helm keeps its releases in memory here, so it never writes to the server.
+
+    Args:
+        stored: the objects that the chart can look up.
+        revision: the revision of the release that Helm should find installed; 0 for none.
+        unlisted: kinds that `lookup` may request, in addition to `chart.api_versions`.
+    """
     from kubedrill.application.sources.dry_api import DryApi  # plain files need no HTTP server
 
     chart = chart if chart.release else identify(chart)
-    # Without --namespace, Helm would take that of the user's environment.
+    # Without --namespace, Helm would use the namespace from the user's environment.
     namespace = namespace or "default"
     arguments = [*command, f"--namespace={namespace}", *list_arguments(chart)]
     release = {
@@ -144,7 +158,8 @@ def _dry_run(
         try:
             return run_helm(arguments, failure_message, environment)
         except InvalidSpec as error:
-            # Production may have the kind that the chart looks up. Here it has no objects.
+            # The chart may `lookup` a kind that production has and the fake server lacks. In that
+            # case, try again below with the kind added, but without any objects of it.
             unknown_kind = _UNKNOWN_KIND.search(" ".join(error.evidence))
             kind = f"{unknown_kind[1].lstrip('/')}/{unknown_kind[2]}" if unknown_kind else ""
             if not kind or kind in unlisted:
@@ -157,14 +172,14 @@ def list_arguments(chart: HelmChart) -> list[str]:
     _require_chart(chart)
     flags = []
     for name in chart.values:
-        # Helm reads the flag as a line of CSV.
+        # Helm parses this flag as CSV, so the path is quoted in case it contains a comma.
         flags += ["--values", '"{}"'.format(_absolute(name).replace('"', '""'))]
     flags += [f"--set={setting}" for setting in chart.settings]
     return [*flags, "--", chart.release, _absolute(chart.path)]
 
 
 def identify(chart: HelmChart) -> HelmChart:
-    """Return a chart with its versions, and with its name as that of its release if it has none."""
+    """Return the chart with `versions` filled in, and `release` defaulted to the chart's name."""
     _require_chart(chart)
     metadata = dict(_CHART_FIELD.findall(_show(chart, "chart")))
     release = chart.release or metadata.get("name", "release").lower()
@@ -193,7 +208,7 @@ def run_helm(
     *,
     timeout: float = _TIMEOUT,
 ) -> str:
-    """Return the output of Helm. Raise InvalidSpec with the words `what` if it fails."""
+    """Run Helm, and return its output. If it fails, raise InvalidSpec with the message `what`."""
     return _run([find_helm(), *arguments], what, environment, timeout)
 
 
@@ -227,7 +242,7 @@ def render_kustomization(file: Path) -> str:
 
 
 def _absolute(path: str) -> str:
-    """Neither tool takes an absolute path for a flag, a URL or a repository."""
+    """Return an absolute path, which no tool can mistake for a flag, URL or repository."""
     return str(Path(path).expanduser().absolute())
 
 
@@ -249,7 +264,7 @@ def _run(
 
 
 def find_helm() -> str:
-    """Return the user's Helm, or else fetch conda-forge's."""
+    """Return the path of the user's Helm. If there is none, download the one from conda-forge."""
     users_own = shutil.which("helm")
     if users_own:
         return users_own
@@ -258,6 +273,7 @@ def find_helm() -> str:
     from kubedrill.images.prebuilt import conda_forge, pinned
     from kubedrill.terminal.console import note
 
+    # The download is a Linux binary for the nodes' architecture, so the host must match them.
     if not processor.is_the_same():
         todo = ["install it: https://helm.sh/docs/intro/install/"]
         raise MissingPrerequisite("there is no command 'helm' on this machine", todo=todo)
