@@ -1,12 +1,15 @@
-"""The one judge of drills, `measure`, rehearsals and comparisons. All of it is pure.
+"""Turn the measurements of a run into a verdict. The package does no I/O.
 
-The way from a sample to a verdict:
+Drills (planned failures), `measure`, rehearsals and comparisons all use this package. A *sample* is
+one test request with its result. From samples to a verdict:
 
-1. `outages.py`, `recoveries.py` and `writes.py` turn samples into figures. Each figure is a
-   `Measurement`, whose bounds hold whatever the requests in doubt would have got.
-2. `load.py` tells which delays an overloaded host may have caused, and `causes.py` which outages
-   the cluster's observed history explains. The first only lowers lower bounds, so it leads to no
-   pass.
-3. `limits.py` holds a figure against its limit, and `requirements.py` makes a `Requirement` of it.
-4. `verdict.py` derives the verdict from the requirements, and `words/` puts it into sentences.
+- `outages.py`, `recoveries.py` and `writes.py` turn samples into figures. Each figure is a
+  `Measurement` with a lower and an upper bound, which hold whatever the outcome of skipped or
+  uncertain requests would have been.
+- `load.py` tells which delays an overloaded host may have caused. That only reduces lower bounds,
+  so it never makes a run pass. `causes.py` tells which outages the observed state of the cluster
+  explains.
+- `limits.py` compares a figure with its limit, and `requirements.py` stores the result as a
+  `Requirement`.
+- `verdict.py` derives the verdict from the requirements, and `words/` puts it into sentences.
 """

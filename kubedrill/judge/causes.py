@@ -1,6 +1,11 @@
-"""Find in a run's observed history why requests had to fail. No load excuses those failures.
+"""Find the periods of a run in which the state of the cluster made requests fail.
 
-A cause is named only for times in which the history shows it. An unknown time explains nothing.
+During a drill (a planned failure), kubedrill records which nodes, etcd members and pods were up. A
+*probe* is a test request that the drill repeats. If the record explains a probe's failures, the
+judge names that cause, and does not excuse the failures by an overloaded host.
+
+A cause is named only for periods that the record covers. A `Window` is a (start, end) pair in
+seconds since the start of the run.
 """
 
 from __future__ import annotations
@@ -13,8 +18,8 @@ from kubedrill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.results.run import ProbeInfo, Window
 
 EVERY_POD = "the fault hit every pod"
-# Seconds after an interruption of the pods' watch in which it delivers the changes that it missed.
-_CATCHING_UP = 5
+# After an interruption, the watch on pods delivers the missed changes within this time.
+_CATCH_UP_SECONDS = 5
 
 
 def explain(
@@ -26,6 +31,7 @@ def explain(
     without_pod = list_times_without_pod(probe.name, history)
     explanations = [Explanation(start, end, EVERY_POD) for start, end in without_pod]
     for node in history.nodes:
+        # The probe that calls the API server of 'control-plane-1' directly is named 'cp-1'.
         if probe.name == node.replace("control-plane", "cp"):
             downtimes = history.list_node_downtimes(node)
             explanations += [Explanation(*time, f"{node} was down") for time in downtimes]
@@ -37,32 +43,38 @@ def explain(
 def list_times_without_pod(probe: str, history: ClusterHistory) -> list[Window]:
     """Return the times in which a probe's Service had pods on dead nodes, and none that served."""
     pods = [pod for pod in history.pods if probe in pod.probes]
-    struck: list[Window] = []
+    on_dead_node: list[Window] = []
     may_serve: list[Window] = []
     for pod in pods:
         downtimes = history.list_node_downtimes(pod.node)
-        struck += [downtime for downtime in downtimes if _is_on_its_node(pod, downtime[0])]
+        on_dead_node += [(start, end) for start, end in downtimes if _is_on_its_node(pod, start)]
+        # A pod may serve while it is ready or terminating, unless its node is down.
         active = [*pod.ready, *([pod.stopping] if pod.stopping else [])]
         may_serve += windows.subtract(active, downtimes)
-    unknown = [time for time in history.pods_unknown if _may_hide_change(time, pods, history)]
-    return windows.subtract(struck, [*may_serve, *unknown])
+    unknown = [window for window in history.pods_unknown if _may_hide_change(window, pods, history)]
+    return windows.subtract(on_dead_node, [*may_serve, *unknown])
 
 
 def _is_on_its_node(pod: ObservedPod, moment: float) -> bool:
-    """Return whether a pod had begun to serve by some moment, and was not deleted yet."""
+    """Return whether a pod had been ready by `moment`, and was not yet being deleted."""
     has_served = any(start <= moment for start, _ in pod.ready)
     return has_served and (pod.stopping is None or moment < pod.stopping[0])
 
 
-def _may_hide_change(unknown: Window, pods: Sequence[ObservedPod], history: ClusterHistory) -> bool:
-    """Return false if the watch has caught up after an interruption, and no pod had changed."""
-    start, end = unknown
-    end += _CATCHING_UP
+def _may_hide_change(
+    interruption: Window, pods: Sequence[ObservedPod], history: ClusterHistory
+) -> bool:
+    """Return whether one of the pods may have changed unnoticed while the watch was interrupted.
+
+    The answer is False only if the watch caught up afterwards, and reported no change.
+    """
+    start, end = interruption
+    end += _CATCH_UP_SECONDS
     recorded_until = max((node[-1].end for node in history.nodes.values() if node), default=0)
     if end >= recorded_until:
         return True
     for pod in pods:
-        changes = [moment for time in pod.ready for moment in time]
+        changes = [moment for ready_period in pod.ready for moment in ready_period]
         if any(start <= moment <= end for moment in changes):
             return True
     return False

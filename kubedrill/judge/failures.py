@@ -1,7 +1,9 @@
-"""The ways in which a request fails, and their words. Pure.
+"""Classify failed requests by kind, and describe the kinds in words.
 
-Any other kind is an HTTP status, such as '404', or a status of gRPC, such as 'grpc-14'. The probe
-in a pod has the same kinds (cmd/probe/answer.go).
+A *probe* is a test request that kubedrill repeats during a drill (a planned failure), and a
+*sample* is one such request with its result. A kind of failure is one of the constants below, an
+HTTP status such as '404', or a gRPC status such as 'grpc-14'. The probe binary that runs in a pod
+uses the same kinds (cmd/probe/answer.go).
 """
 
 from __future__ import annotations
@@ -18,9 +20,9 @@ TIMEOUT = "timeout"
 CUT_OFF = "cut-off"
 NOT_SERVING = "not-serving"
 WRONG = "wrong"
-# An operation of the user's own client.
+# A test client that the user supplied has reported a failed operation.
 OPERATION = "operation"
-# These three are failures of a workload, and of no request.
+# These three kinds describe a workload's pods or containers, not a request.
 NO_POD = "no-pod"
 KILLED = "killed"
 CRASHED = "crashed"
@@ -37,8 +39,8 @@ _WORDS = {
     OPERATION: "× 'fail' from your client",
     NO_POD: "× no ready pod",
 }
-# Words of the probes' errors. The first that fits counts.
-_FAILURES = {
+# For each kind, a pattern that matches a sample's error text. The first match wins.
+_ERROR_PATTERNS = {
     TIMEOUT: "[Tt]imeout|timed out|deadline exceeded|no result within|no time was left|busy with",
     REFUSED: "connection refused|no such host",
     UNREACHABLE: "no route to host|unreachable",
@@ -50,9 +52,10 @@ _FAILURES = {
 
 
 def kind_of(sample: Sample) -> str:
-    """Return how a request failed.
+    """Return the kind of a failed request.
 
-    Only the probe in a pod says so itself, and only on newer nodes.
+    Only the in-pod probe of newer node images reports the kind. Otherwise it is derived from the
+    error text.
     """
     if sample.failure:
         return sample.failure
@@ -60,7 +63,7 @@ def kind_of(sample: Sample) -> str:
         return status[1]
     if status := re.fullmatch(r"gRPC status (\d+)", sample.detail):
         return f"grpc-{status[1]}"
-    for kind, words in _FAILURES.items():
+    for kind, words in _ERROR_PATTERNS.items():
         if re.search(words, sample.detail):
             return kind
     return CUT_OFF if sample.outcome == "unknown" else WRONG
@@ -74,8 +77,8 @@ def is_of_control_plane(probe: ProbeInfo) -> bool:
 def is_timeout(probe: ProbeInfo, sample: Sample) -> bool:
     """Return whether a failed request failed because something took too long.
 
-    The control plane has timeouts of its own: a load balancer closes the connections to a server
-    whose check is late, and a watch reports nothing while writes are slow.
+    For the control plane, this includes indirect timeouts: a load balancer closes the connections
+    to a server whose health check is late, and a watch is silent while writes are slow.
     """
     kind = kind_of(sample)
     if probe.kind == "watch":
@@ -99,5 +102,5 @@ def describe(counts: Mapping[str, int]) -> str:
 
 
 def is_server_error(kind: str) -> bool:
-    """Return whether a server has responded, and blames itself."""
+    """Return whether a kind of failure is an error response: HTTP 5xx or a gRPC error."""
     return kind.startswith(("5", "grpc-")) or kind == NOT_SERVING

@@ -1,4 +1,10 @@
-"""Word limits on requests, and turn the result of one into the requirement that a report stores."""
+"""Convert the result of a limit check into the `Requirement` that a report stores.
+
+`limits.py` compares the requests of a probe (a repeated test request) with a limit, such as "no
+outage longer than 5 s". Its `LimitResult` has a figure with a lower and an upper bound, and a
+`Doubt` if the bounds do not decide. This module puts the limit, the figure and the doubt into
+words.
+"""
 
 from __future__ import annotations
 
@@ -43,14 +49,17 @@ DOUBTS = {
 def as_requirement(
     result: LimitResult, probe: ProbeInfo, when: str, conditions: Mapping[str, Any]
 ) -> Requirement:
-    """Return the result of a limit as a report lists it.
+    """Return the result of a limit as a report stores it.
 
-    `when` names its window, and `conditions` extend its rule.
+    Args:
+        when: names the period of the run to which the limit applies; may be ''.
+        conditions: further keys for the requirement's `rule`, which is used to judge it again.
     """
     limit = result.limit
     if limit.window and not when:
         when = f"from {limit.window[0]:.0f} s to {limit.window[1]:.0f} s of the run"
     rule = {
+        # Reports store DOWNTIME as 'gap', RECOVERY as a limit of 0 failures, and a probe as 'lane'.
         "kind": {DOWNTIME: "gap", RECOVERY: FAILURES}.get(limit.kind, limit.kind),
         "lane": probe.name,
         "at_most": 0 if limit.kind == RECOVERY else limit.at_most,
@@ -86,6 +95,7 @@ def as_requirement(
 
 def milliseconds(seconds: float) -> str:
     """Format a latency: '3.2 ms', '412 ms'."""
+    # From 99.5 ms on, show whole milliseconds.
     return f"{seconds * 1000:.1f} ms" if seconds < 0.0995 else f"{seconds * 1000:,.0f} ms"
 
 
@@ -113,6 +123,7 @@ def _describe_figure(result: LimitResult) -> str:
     if kind == DOWNTIME:
         bound = _describe_bound(result) if result.limit.at_most else ""
         return f"longest outage {measured:.2f} s{bound}"
+    # For RECOVERY, the figure is a flag: 1 if requests did not recover, and 0 if they did.
     if kind == RECOVERY:
         return "requests went on failing" if measured else "requests succeeded again"
     failed = f"{result.failed} of {result.sent} requests failed"
@@ -131,10 +142,12 @@ def _describe_bound(result: LimitResult) -> str:
 
 
 def _explain_doubt(result: LimitResult) -> str:
+    """Return why a result is undecided; '' if it is decided."""
     if result.excuse:
         return result.excuse.reason
     if result.doubt is Doubt.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
         quantity = "outage" if result.limit.kind == DOWNTIME else "recovery"
+        # `unseen` is the number of seconds in which no request was sent.
         late = f", since requests were {result.unseen:.2f} s late" if result.unseen else ""
         return (
             f"the {quantity} may have lasted from {result.figure.at_least:.2f} to "

@@ -1,7 +1,14 @@
-"""Hold the requests of a probe against a limit, for drills and rehearsals alike.
+"""Check the requests of a probe against a limit, such as "no outage longer than 5 s".
 
-A figure is measured twice. Its upper bound comes from all failures, and its lower bound from the
-requests as they might have been on free cores. So no excuse can lead to a pass.
+A *probe* is a test request that kubedrill repeats while it breaks a cluster, and a *sample* is one
+such request with its result. A *gap* is an outage, or a pause in which an outage could have gone
+unseen. Start reading at `judge_limit`.
+
+Every figure has a lower and an upper bound. A limit is met if the upper bound is within it, missed
+if the lower bound exceeds it, and otherwise *undecided*. An overloaded host can make requests fail,
+which is called an *excuse*. The upper bound counts all failures. The lower bound counts only those
+that would also have happened on an idle host. So an excuse can turn a missed limit into an
+undecided one, but never into a pass.
 """
 
 from __future__ import annotations
@@ -27,18 +34,20 @@ LATENCY = "latency"  # the p99 of latency, in seconds
 RECOVERY_TIME = "recovery-time"  # the seconds from a fault until requests stop failing
 # The seconds in which a series of good requests must begin. Requests may fail again later.
 RECOVERY = "recovery"
-# A recovery that need not happen at all.
+# A value for `RequestLimit.at_most` that means: the requests need not recover at all.
 NEVER = 1e9
 
-# So many requests must fail in a row to prove an outage where single ones fail by chance.
+# If some pods of a Service are dead, single requests fail at random. Only this many failures in a
+# row then prove an outage.
 IN_A_ROW = 50
-# Requests that an outage needs, and requests that a share or a percentile needs.
+# The minimum number of requests to judge an outage, and to judge a percentage or a percentile.
 FEWEST = 5
 FEWEST_FOR_SHARE = 20
 # Seconds at the end of a crash in which requests must succeed, however late a recovery may be.
 _LAST_SECONDS = 1.0
-# After a stall of the API, kube-proxy may send requests to ended pods for so many seconds on free
-# cores, plus a multiple of the stall: clients back off, and a controller manager loses its lease.
+# After an API stall, kube-proxy may route to terminated pods for this many seconds on an idle host,
+# plus a multiple of the stall's length: clients back off, and the controller manager loses its
+# lease.
 _CATCHING_UP_SECONDS = 5.0
 _BACK_OFF_FACTOR = 2
 _API_READS = ProbeInfo("api-read", "", 0, "read", "new")
@@ -81,20 +90,24 @@ class RequestLimit:
 
 @dataclass(frozen=True)
 class Sampling:
-    """The conditions under which a probe sent its requests.
+    """The conditions under which a probe sent its requests. Times are seconds.
 
     Args:
-        first_fault: from then on requests were due, even if the first one came later.
-        unseen: a limit of 0 allows so many seconds without a request.
-        explained: the times in which the cluster's state made requests fail.
-        api_stalls: the times in which requests to the API timed out on an overloaded host.
-        linger: seconds for which the probe's pods are known to serve on after their eviction.
-        by_chance: the times in which requests went to dead and living pods by chance.
-        others: the same requests over other connections. Their successes show a living pod.
-        patience: seconds for which the probe sends nothing while it waits for a result.
+        until: when the probe stopped.
+        first_fault: requests were due from this time on, even if the first one was sent later.
+        unseen: the longest pause between requests that a limit of 0 tolerates.
+        explained: the periods in which the cluster's state made requests fail.
+        api_stalls: the periods in which requests to the API timed out on an overloaded host.
+        linger: how long the probe's pods are known to keep serving after their eviction.
+        by_chance: the periods in which requests went to dead and living pods at random.
+        in_a_row: the number of consecutive failures that prove an outage in those periods.
+        others: the same request, sent over other connections. A success there shows a living pod.
+        patience: how long the probe may send nothing while it waits for a result.
         is_slow: whether each request takes seconds, so that there are only a few.
-        is_seldom: whether requests were sent less often than wanted, to spare the host.
+        is_seldom: whether the request rate was reduced to spare the host.
         is_secondary: whether `others` are the main requests, and count toward a recovery.
+        is_settled: whether everything was seen to work at the end, so that one successful request
+            proves a recovery.
     """
 
     probe: ProbeInfo
@@ -170,11 +183,13 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
     result = judge_observed(limit, observed, sampling)
     if result.state == "not met" and (excuse := sampling.load.excuse_slow_nodes()):
         return excuse_result(result, 0, excuse)
+    # The limit may be missed. Judge it again as if the host had been idle.
     if result.figure.at_least > 0 or result.state == "undecided":
         observed_on_free_cores = _observe(limit, without_waits(samples, sampling), sampling)
         on_free_cores = judge_observed(limit, observed_on_free_cores, sampling)
         at_least = min(result.figure.at_least, on_free_cores.figure.at_least)
         if on_free_cores.state not in (result.state, "not met"):
+            # The host's load changed the result, so report it as undecided.
             excused_samples = [sample for sample in observed.sent if is_excused(sample, sampling)]
             windows = [(sample.start, sample.end) for sample in excused_samples or observed.sent]
             return excuse_result(result, at_least, sampling.load.blame(windows))
@@ -192,12 +207,15 @@ def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> Limit
 
 
 def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    """Return the result of a limit without any excuse. Only an undecided one keeps its doubt."""
+    """Judge a limit without regard to excuses. If it is undecided, also record why."""
     result = _MEASURES[limit.kind](limit, observed, sampling)
     if result.state != "undecided":
         return replace(result, doubt=None, unseen=0)
-    is_blurred = result.doubt in (Doubt.CHANCE, Doubt.CLOSE, Doubt.UNFINISHED)
-    is_busy = is_blurred and (sampling.is_seldom or result.unseen > 0 or bool(observed.skipped))
+    # These doubts are the fault of a busy host if requests were sparse, late or skipped.
+    lacks_precision = result.doubt in (Doubt.CHANCE, Doubt.CLOSE, Doubt.UNFINISHED)
+    is_busy = lacks_precision and (
+        sampling.is_seldom or result.unseen > 0 or bool(observed.skipped)
+    )
     if observed.pauses and result.doubt is not Doubt.EARLIER:
         longest = max(end - start for start, end in observed.pauses)
         result = replace(result, doubt=Doubt.LATE, unseen=longest)
@@ -207,22 +225,27 @@ def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) 
 
 def is_excused(sample: Sample, sampling: Sampling) -> bool:
     """Return whether an overloaded host may have made a request fail."""
+    # A failure that the cluster's state explains is never excused.
     if sample.outcome == "ok" or _list_reasons(sample, sampling):
         return False
     if failures.is_timeout(sampling.probe, sample):
         start = sample.start
-        if failures.is_of_control_plane(sampling.probe):  # the timeout may be another program's
+        # The timeout may have been that of another component, such as the load balancer, and may
+        # have begun before the request. Look back at least UNSEEN seconds.
+        if failures.is_of_control_plane(sampling.probe):
             start = min(start, sample.end - UNSEEN)
         if sampling.load.explains((start, sample.end)):
             return True
-    # A server that exits too early refuses requests as well, so this takes evidence of a stall.
+    # A server that exits too early also refuses requests. So blame outdated kube-proxy rules only
+    # if there is evidence that kube-proxy was stalled.
     return failures.is_misrouted(sampling.probe, sample) and _may_route_late(sample.start, sampling)
 
 
 def _may_route_late(time: float, sampling: Sampling) -> bool:
-    """Return whether kube-proxy may have had outdated rules at a moment.
+    """Return whether kube-proxy may have had outdated rules at this time.
 
-    That is so if it had no core while a pod lingered, or still lags after a stall of the API.
+    That is the case if it was starved of CPU while an evicted pod shut down, or if it is still
+    catching up after an API stall.
     """
     if sampling.load.explains((time - sampling.linger, time)):
         return True
@@ -248,7 +271,10 @@ def list_api_stalls(samples: Mapping[str, Sequence[Sample]], load: HostLoad) -> 
 
 
 def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]:
-    """Return the requests as they might have been on free cores."""
+    """Return the requests as they might have been on an idle host.
+
+    Excused failures become successes, and the time spent waiting for a CPU is subtracted.
+    """
     quicker = []
     for sample in samples:
         if sample.outcome == "ok" or is_excused(sample, sampling):
@@ -259,7 +285,11 @@ def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]
 
 
 def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
-    """Return the gaps of a probe. While requests fail by chance, any success ends an outage."""
+    """Return the gaps of a probe.
+
+    While requests fail at random, a failure is ignored if a request on another connection succeeded
+    at the same time.
+    """
     half_interval = sampling.probe.interval / 2
     success_times = [other.start for other in sampling.others if other.outcome == "ok"]
     successes = [
@@ -275,6 +305,7 @@ def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
 
 
 def _list_reasons(sample: Sample, sampling: Sampling) -> list[str]:
+    """Return the states of the cluster that explain why a request failed."""
     return [item.reason for item in sampling.explained if item.start <= sample.start < item.end]
 
 
@@ -287,6 +318,7 @@ def _explain(sent: Sequence[Sample], sampling: Sampling) -> str:
 
 
 def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Observed:
+    """Collect the requests, gaps and pauses that fall into a limit's window."""
     ordered = outages.in_order(samples)
     start, end = limit.window or (-math.inf, math.inf)
     first_due = min(sampling.first_fault, ordered[0].start) if ordered else sampling.first_fault
@@ -304,6 +336,7 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     allowed_pause = (sampling.patience or interval) + sampling.unseen
     pauses = outages.list_pauses(sent, window, allowed_pause)
     skipped = outages.list_skipped(sent, window, interval, sampling.until)
+    # For such probes, and for a limit of 0, a skipped request matters only within a long pause.
     if sampling.patience or not limit.at_most:
         skipped = [moment for moment in skipped if is_within(moment, pauses)]
     has_died = False
@@ -324,6 +357,7 @@ def _conclude(
 
 
 def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    """Measure the longest outage. For a limit of 0, the bounds count failed requests instead."""
     gaps = observed.gaps
     figure = outages.measure_longest(gaps)
     failed = sum(gap.bad for gap in gaps)
@@ -332,7 +366,7 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
         figure = replace(figure, at_least=max(proven, default=0))
         doubt, unseen = _doubt_outage(limit.at_most, gaps)
     else:
-        # An outage that began before the window is no failure of it, as long as it ends soon.
+        # An outage that began before the window does not count against it, provided it ends soon.
         unseen = max((gap.longest - gap.silent for gap in gaps), default=0.0)
         doubt = Doubt.EARLIER if unseen > sampling.unseen and not failed else Doubt.LATE
         may_hide_failures = bool(observed.pauses) or doubt is Doubt.EARLIER
@@ -345,6 +379,7 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
 
 
 def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
+    """Return whether a gap may be just a few requests that happened to go to dead pods."""
     is_inside = any(start <= gap.start and gap.end <= end for start, end in sampling.by_chance)
     return is_inside and gap.bad < sampling.in_a_row
 
@@ -354,6 +389,7 @@ def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
 
     The seconds are 0 if punctual requests would not have decided it either.
     """
+    # The caller ignored a gap that is certainly too long, so that gap may be chance.
     if any(gap.shortest > limit for gap in gaps):
         return Doubt.CHANCE, 0
     too_long = [gap for gap in gaps if gap.longest > limit]
@@ -366,6 +402,7 @@ def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
 
 
 def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    """Measure the percentage of failed requests. Skipped requests could have gone either way."""
     sent = observed.sent
     failed = count_failed(sent)
     skipped = len(observed.skipped)
@@ -379,7 +416,7 @@ def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) 
 
 
 def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    """Measure the p99. A failed request is beyond any limit, or an outage would look fast."""
+    """Measure the p99. A failed request counts as infinitely slow, or an outage would look fast."""
     sent = observed.sent
     if limit.ignores_refusals:
         sent = [sample for sample in sent if not _has_failed_at_once(sample)]
@@ -404,23 +441,25 @@ def _doubt_share(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
 
 
 def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    """Measure the seconds from a fault, or from the first failure, until failures stop."""
     sent = observed.sent
     start, end = observed.window
     if not sent:
         return _conclude(limit, sent, Measurement.exact(0), Doubt.FEW)
-    period = Period(start, end, start, "failure", is_settled=sampling.is_settled)
+    period = Period(start, end, in_place=start, after="failure", is_settled=sampling.is_settled)
     if limit.fault_in_place is not None:
         period = replace(period, in_place=limit.fault_in_place, after="fault")
     figure = recoveries.measure_longest(sampling.probe, sent, period, observed.skipped)
     longest = recoveries.find_longest(recoveries.list_recoveries(sampling.probe, sent, period))
-    if longest and longest.after == "failure":  # the other episodes are no part of this figure
+    # Without a fault, there may be several bursts of failures. Report only the longest.
+    if longest and longest.after == "failure":
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
     doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
     return _conclude(limit, sent, figure, doubt)
 
 
 def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    """Return a figure of 1 if a series of good requests is missing, and of 0 if there is one."""
+    """Check that a series of successful requests began in time: the figure is 0 if so, else 1."""
     sent = observed.sent
     start, end = observed.window
     deadline = min(start + limit.at_most * sampling.load.log.slowdown, end - _LAST_SECONDS)

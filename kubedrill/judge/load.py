@@ -1,6 +1,11 @@
-"""Tell whether an overloaded host may have caused a delay, and who took its cores.
+"""Decide whether an overloaded host may have caused a delay, and what used its CPUs.
 
-There is one excuse: the nodes waited for a core. It never turns a missed limit into a met one.
+All nodes of a cluster share one host, so a request can time out merely because a node waited for a
+CPU core. kubedrill records such waits during each drill (a planned failure). If they can explain a
+missed limit, the result is an `Excuse`, which makes the limit undecided. An excuse never turns a
+missed limit into a met one.
+
+A `Window` is a (start, end) pair in seconds since the start of the run.
 """
 
 from __future__ import annotations
@@ -14,10 +19,11 @@ from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
 from kubedrill.results.run import Cause, Overload, Window
 
-# A wait for a core explains a timeout if it took this share of the time. A response that takes
-# more than the rest on free cores is nearly too slow anyway.
+# Waiting for a core explains a timeout if the wait took this share of the time. A response that
+# needs more than the remainder on an idle host is nearly too slow anyway.
 _EXPLAINING_SHARE = 0.5
-# A limit or other programs get the blame if they took this share of a time.
+# A CPU limit or other programs are named as the cause if they took more than this share of the
+# time.
 _BLAMED_SHARE = 0.25
 _OVERLOAD_WORDS: dict[Overload, str] = {
     "limit": "a CPU limit held the nodes back",
@@ -30,7 +36,7 @@ ADVICE: dict[Overload, str] = {
     "nodes": "stop your other clusters, or use a machine with more cores",
     "": "run the same command again on an idle machine",
 }
-# Moments of a run, each with some seconds that were added up until then.
+# A cumulative counter: pairs of a time in the run, and the total seconds counted up to that time.
 Totals = Sequence[tuple[float, float]]
 
 
@@ -48,12 +54,13 @@ class Excuse:
 
 @dataclass(frozen=True)
 class LoadLog:
-    """What a run has recorded of its host.
+    """The host's load, as recorded during a run.
 
     Args:
-        cpu: the host's CPU time, each second.
-        waits: the seconds that the most starved node waited. Empty if the kernel does not tell.
-        throttled: the seconds for which a CPU limit stopped the nodes or kubedrill.
+        cpu: the host's CPU counters, read once a second.
+        waits: how long the most starved node waited for a core. Empty if the kernel does not report
+            it.
+        throttled: how long a CPU limit throttled the nodes or kubedrill.
         slowdown: how many times slower than real hardware the nodes were.
     """
 
@@ -69,8 +76,8 @@ class HostLoad:
     def __init__(self, log: LoadLog | None = None) -> None:
         self.log = log or LoadLog()
         origin = [(time, 0.0) for time, _ in self.log.cpu[:1]]
-        # Running totals of seconds: stolen by the hypervisor, taken by it or by other programs, and
-        # with all cores in use.
+        # Three cumulative counters: time stolen by the hypervisor, time taken by the hypervisor or
+        # by other programs, and time with all cores busy.
         self._stolen = list(origin)
         self._others = list(origin)
         saturated = list(origin)
@@ -79,16 +86,19 @@ class HostLoad:
             others = (after.others - before.others) / max(after.total - before.total, 1)
             seconds = end - start
             _extend(self._stolen, end, stolen * seconds)
-            # If nodes wait for cores that seem idle, niced programs have them.
+            # Idle time counts too: if nodes wait while cores seem idle, niced programs are using
+            # them.
             _extend(self._others, end, max(stolen + others, 1 - busy) * seconds)
             _extend(saturated, end, seconds if busy >= cpu.SATURATED else 0)
-        # If the kernel does not tell, nodes may have waited whenever all cores were in use.
+        # Without figures from the kernel, assume that nodes waited whenever all cores were busy.
         self._waits = self.log.waits or saturated
 
     def measure_wait(self, window: Window) -> float:
-        """Return the seconds of a time in which a node waited. The kernel misses stolen time."""
+        """Return for how many seconds of a window a node waited for a core."""
+        start, end = window
         waited = max(_add_up(self._waits, window), _add_up(self.log.throttled, window))
-        return min(waited + _add_up(self._stolen, window), window[1] - window[0])
+        # The kernel's figures do not include the time that the hypervisor stole.
+        return min(waited + _add_up(self._stolen, window), end - start)
 
     def explains(self, window: Window) -> bool:
         """Return whether the nodes waited for so long that something may have timed out."""
@@ -114,7 +124,7 @@ class HostLoad:
         return Excuse(f"{slower}, too slow for a verdict on this", "other")
 
     def blame(self, windows: Sequence[Window]) -> Excuse:
-        """Return the excuse that names who took the cores in some times."""
+        """Return an excuse that names what used the cores during these windows."""
         overload: Overload = "nodes"
         seconds = sum(end - start for start, end in windows)
         if sum(_add_up(self.log.throttled, window) for window in windows) > _BLAMED_SHARE * seconds:
@@ -138,9 +148,12 @@ def _add_up(totals: Totals, window: Window) -> float:
 
 
 def _interpolate(totals: Totals, time: float) -> float:
+    """Return a counter's value at any time, by linear interpolation between its readings."""
     after = bisect_right(totals, time, key=lambda total: total[0])
+    # Before the first reading or after the last, use the nearest reading.
     if after in (0, len(totals)):
-        return totals[max(after - 1, 0)][1]
+        _, nearest_total = totals[max(after - 1, 0)]
+        return nearest_total
     start, start_total = totals[after - 1]
     end, end_total = totals[after]
     return start_total + (end_total - start_total) * (time - start) / (end - start)

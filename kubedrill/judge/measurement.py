@@ -1,4 +1,9 @@
-"""A figure with the bounds between which its true value lies."""
+"""A figure with the bounds between which its true value lies.
+
+kubedrill measures downtime by sending requests at intervals, so it never knows an outage's exact
+length. Requests may also be skipped, or fail because the host is overloaded. These are the
+"requests in doubt". A limit is therefore met, not met, or undecided if it lies between the bounds.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +55,7 @@ def find_largest(measurements: Iterable[Measurement], fault: int = 0) -> Measure
 
 
 def to_stored(seconds: float) -> float | None:
-    """Return a value for JSON, which has no infinity."""
+    """Convert a value for JSON, which has no infinity: infinity becomes None."""
     return seconds if math.isfinite(seconds) else None
 
 

@@ -1,15 +1,21 @@
-"""Compute outages and latency from samples. Times are seconds of the run.
+"""Compute outages and latency from the samples of a probe.
 
-During an outage, no request gets a right response within its timeout. It lasts from the first
-failed request to the first good response to a later one, or else to the end of sampling. Outages
-that overlap or touch count as one. Each outage (`Gap`) has bounds:
+A *probe* is a test request that kubedrill repeats at a fixed interval while it breaks a cluster,
+and a *sample* is one such request with its result. A request is *skipped* if it was due but never
+sent, as happens on a busy host. Times are seconds since the start of the run, and a `Window` is a
+(start, end) pair.
 
-- At most, it began right after the last good request before it was sent.
-- At least, it lasted until the last request that had to wait for its end: the last but one before
-  the good response. A skipped request cuts it in two: the service may have been back meanwhile.
+An outage lasts from the first failed request to the first successful response to a later request,
+or else to the end of sampling. Outages that overlap or touch count as one. A `Gap` is an outage
+with bounds on its true length:
 
-An outage can also go unseen: between two good requests, before the first, or after the last. Such a
-time is a `Gap` as well, if a request was skipped in it, or if it lasted SHORTEST_LIMIT or more.
+- Upper bound: the outage began right after the last successful request was sent.
+- Lower bound: the outage lasted until the second-to-last request before the successful response. A
+  skipped request splits the outage, because the service may have been up at that moment.
+
+An outage can also go unseen: between two successful requests, before the first, or after the last.
+Such a period is a `Gap` too, if a request was skipped in it, or if it lasted SHORTEST_LIMIT or
+more.
 """
 
 from __future__ import annotations
@@ -27,11 +33,14 @@ from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Sample, Window
 REFUSED = "connection refused"
 # The same for a headless Service without a ready pod: DNS responds, but has no address (cmd/probe).
 _NO_ADDRESS = "no such host"
-# The shortest limit for an outage that drills set. A shorter one that nobody saw decides nothing.
+# The shortest outage limit that any drill sets, in seconds. An unseen outage that is shorter cannot
+# change a verdict.
 SHORTEST_LIMIT = 1.0
-# Requests may be so late if none may fail. Drills that allow an outage at all allow no less.
+# The longest pause between requests, in seconds, that is tolerated if no request may fail. Drills
+# that allow any outage allow at least this much.
 UNSEEN = 2.0
-# A request was skipped if two others are so many intervals apart. Less is only a late one.
+# If two requests are more than this many intervals apart, one between them was skipped. A shorter
+# pause only means that the second request was late.
 _SKIP_FACTOR = 1.9
 # The longest description of the first failed request.
 _MOST_CHARACTERS = 120
@@ -69,6 +78,7 @@ def is_within(time: float, windows: Iterable[Window]) -> bool:
 
 def percentile(values: Sequence[float], percent: float) -> float:
     """Return the smallest of some values that at least `percent` of them do not exceed."""
+    # The tiny subtraction keeps a floating-point error from raising the rank by one.
     rank = math.ceil(len(values) * percent / 100 - 1e-9)
     return sorted(values)[max(rank, 1) - 1]
 
@@ -84,7 +94,10 @@ def figures(
 ) -> ProbeFigures:
     """Compute the figures of a probe.
 
-    Sampling ended at `run_end`, unless the probe has its own end.
+    Args:
+        faults: the periods in which faults were active.
+        run_end: when sampling ended, unless the probe has its own end.
+        overhead: the share of one core that the probe used; it is only stored.
     """
     run_end = run_end if probe_info.ended is None else probe_info.ended
     ordered = in_order(samples)
@@ -139,10 +152,11 @@ def _measure_latency(
 
 
 def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
-    """Return when nothing listened: from a refused connection to the last one before a response.
+    """Return the periods in which nothing listened: from the first to the last refusal in a row.
 
-    The kernel refuses at once, so a request that only waited neither opens nor ends such a window.
+    The kernel refuses a connection immediately, so a timeout neither begins nor ends such a period.
     """
+    # Pairs of a time, and whether a connection was refused (True) or a request succeeded (False).
     moments = []
     for sample in samples:
         if sample.outcome == "ok":
@@ -158,7 +172,7 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
 
 
 def together(one: Sequence[Window], other: Sequence[Window]) -> float:
-    """Return the longest overlap of a window of one probe with one of the other; 0 without any."""
+    """Return the longest overlap in seconds between a window of `one` and a window of `other`."""
     longest = 0.0
     for (start, end), (other_start, other_end) in product(one, other):
         overlap = min(end, other_end) - max(start, other_start)
@@ -176,9 +190,11 @@ def downtime(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
         end = find_response(start)
         if end == math.inf:
             end = max(start, run_end)
-        if windows and start <= windows[-1][1]:  # join it with the previous outage
-            start, previous_end = windows.pop()
-            end = max(previous_end, end)
+        if windows:
+            previous_start, previous_end = windows[-1]
+            if start <= previous_end:  # merge the two outages
+                windows.pop()
+                start, end = previous_start, max(previous_end, end)
         windows.append((start, end))
     return tuple(windows)
 
@@ -200,9 +216,10 @@ def _index_responses(ordered: Sequence[Sample]) -> Callable[[float], float]:
 def gaps(
     samples: Iterable[Sample], interval: float, run_end: float, began: float = math.inf
 ) -> tuple[Gap, ...]:
-    """Return all gaps of a probe, in order.
+    """Return all gaps of a probe, in chronological order.
 
-    Requests were due from `began` on, or from the first.
+    Args:
+        began: when requests were first due, if that is earlier than the first request.
     """
     ordered = in_order(samples)
     if not ordered:
@@ -227,7 +244,8 @@ class _GapFinder:
         self._good_send_times = [sample.start for sample in ordered if sample.outcome == "ok"]
         self._began = min(began, self._send_times[0])
         pauses = [later - earlier for earlier, later in pairwise(self._send_times)]
-        # The watched seconds up to each request. No pause counts for more than the interval.
+        # For each request, the seconds that were covered by sampling up to it. Each request covers
+        # at most one interval.
         self._watched = [0.0, *accumulate(min(pause, interval) for pause in pauses)]
         # The indexes of the requests that follow a skipped one.
         self._after_skip = [
@@ -236,17 +254,19 @@ class _GapFinder:
 
     def bound_outage(self, start: float, end: float) -> Gap:
         """Return an outage with its bounds."""
-        lost = [sample for sample in self._failed if start <= sample.start <= end]
-        has_ended = self._find_response(lost[-1].start) != math.inf
+        failed_requests = [sample for sample in self._failed if start <= sample.start <= end]
+        has_ended = self._find_response(failed_requests[-1].start) != math.inf
         first = bisect_left(self._send_times, start)
-        # The request that got the first response, or a later one, did not wait for the outage's
-        # end.
+        # If the outage has ended, the last request before its end may be the one that succeeded, so
+        # only the request before that one proves the outage.
         last_waiting = bisect_left(self._send_times, end) - (2 if has_ended else 1)
-        last = max(last_waiting, bisect_left(self._send_times, lost[-1].start))
+        last = max(last_waiting, bisect_left(self._send_times, failed_requests[-1].start))
         shortest = self._measure_longest_unskipped(first, last)
         since = self._send_times[first - 1] if first else self._began
         silent = self._measure_silence(since, end)
-        return Gap(since, start, lost[0].end, end, shortest, silent, len(lost))
+        return Gap(
+            since, start, failed_requests[0].end, end, shortest, silent, len(failed_requests)
+        )
 
     def list_unseen(self, outages: Sequence[Gap]) -> list[Gap]:
         """Return the times outside these outages in which a further one may have gone unseen."""
@@ -280,16 +300,19 @@ class _GapFinder:
 
 
 def counted(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
-    """Return `in_part` of a probe's gaps. Reports of older versions have only windows."""
+    """Return the gaps of a probe that count for the period `between`; see `in_part`.
+
+    Reports of older versions have no gaps, so these are derived from the plain outage windows.
+    """
     windows = [Gap(start, start, start, end, end - start, bad=1) for start, end in figures.windows]
     return in_part(figures.gaps or windows, between)
 
 
 def in_part(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
-    """Return the gaps that count for a part of the run; None is all of it.
+    """Return the gaps that count for the period `between`; None means the whole run.
 
-    An outage counts as a whole if its first failed request was open in this part. Of any other gap,
-    only the time within the part counts, as one in which an outage could have gone unseen.
+    An outage counts in full if its first failed request was in flight during the period. Any other
+    gap is clipped to the period, and counts only as time in which an outage could have gone unseen.
     """
     if between is None:
         return tuple(all_gaps)
@@ -324,13 +347,15 @@ def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> lis
 def list_skipped(
     samples: Iterable[Sample], window: Window, interval: float, until: float
 ) -> list[float]:
-    """Return when a request was due, and none was sent.
+    """Return the times at which a request was due, but none was sent.
 
-    The last before `until` may have been open.
+    A short pause just before `until`, the end of sampling, is ignored: its request may still have
+    been in flight.
     """
     skipped: list[float] = []
     for earlier, later in list_pauses(samples, window, _SKIP_FACTOR * interval):
         if later < math.inf and (later < until or later - earlier > UNSEEN):
+            # One request per interval is missing, with the same tolerance for lateness as above.
             count = math.floor((later - earlier) / interval + 2 - _SKIP_FACTOR) - 1
             skipped += [earlier + number * interval for number in range(1, count + 1)]
     return skipped

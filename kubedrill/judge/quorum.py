@@ -1,4 +1,9 @@
-"""Find the times in which etcd had no quorum, from the observed history of its members."""
+"""Find the periods in which etcd had no quorum, from the observed state of its members.
+
+During a drill (a planned failure), kubedrill records when each node and each etcd process was up. A
+loss of quorum explains an API outage, and fails a drill that requires the quorum to be kept. A
+`Window` is a (start, end) pair in seconds since the start of the run.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from kubedrill.results.run import Requirement, Window
 
 @dataclass(frozen=True)
 class Explanation:
-    """A time in which requests had to fail, and the reason; '' if others give it."""
+    """A period in which requests had to fail. `reason` is '' if another explanation states it."""
 
     start: float
     end: float
@@ -22,11 +27,13 @@ class Explanation:
 
 @dataclass(frozen=True)
 class MemberStop:
-    """A time in which a member of etcd was seen to be down.
+    """A period in which an etcd member was seen to be down.
 
     Args:
-        down: until its node was back, or else its process.
-        not_back: the members whose nodes were back at its start, but whose etcd did not run yet.
+        down: ends when the member's node was up again or, if only the process was down, when the
+            process was.
+        not_back: the members that were still starting when this one went down: their nodes were up
+            again, but etcd was not running yet.
     """
 
     member: str
@@ -50,7 +57,9 @@ def require_kept(history: ClusterHistory, outages: Sequence[Window] = ()) -> Req
 
 
 def _list_stops(history: ClusterHistory) -> list[MemberStop]:
-    # For each time without a process: the member, that time, and when its node was back.
+    """Return every stop of a member, in chronological order."""
+    # Tuples of the member, the start and end of its process's downtime, and when its node was up
+    # again.
     absences = []
     for member, stretches in history.members.items():
         for start, end in observed.select(stretches, "down"):
@@ -70,8 +79,8 @@ def _may_be_lost_unseen(history: ClusterHistory) -> bool:
     if not up_times or not all(up_times):
         return True
     for stop in _list_stops(history):
-        steady = [times for times in up_times if not windows.subtract([stop.down], times)]
-        if 2 * len(steady) <= len(up_times):
+        up_throughout = [times for times in up_times if not windows.subtract([stop.down], times)]
+        if 2 * len(up_throughout) <= len(up_times):
             return True
     return False
 
@@ -79,31 +88,41 @@ def _may_be_lost_unseen(history: ClusterHistory) -> bool:
 def explain_api_outages(
     stops: Sequence[MemberStop], members: int, outages: Sequence[Window]
 ) -> list[Explanation]:
-    """Return the times in which etcd lacked its quorum.
+    """Return the periods in which etcd lacked its quorum.
 
-    If a drill stops members together, it intends the outage, and only the time until the undo is
-    explained. If it stops one before another is back, the whole outage is its own doing.
+    If a drill stops several members together, the outage is intended, and is explained only until
+    the first member's node is up again. If a drill stops one member before another has finished
+    starting, that mistake explains the whole outage.
+
+    Args:
+        members: the size of the etcd cluster.
+        outages: the outages that clients of the API saw.
     """
     explanations = []
     for stop in stops:
         start, end = stop.down
+        # The stops that were in progress when this one began, including this one.
         together = [other for other in stops if other.down[0] <= start < other.down[1]]
         stopped = sorted({other.member for other in together})
         overlapping = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
+        # Case 1: at least half of the members were stopped at the same time.
         if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_join_with_verb(stopped)} down"
             first_back = min(other.down[1] for other in together)
             explanations.append(Explanation(start, first_back, reason))
         elif 2 * len({*stopped, *stop.not_back}) < members:
-            continue
+            continue  # The quorum held, even without the members that were still starting.
         elif not overlapping:
+            # Case 2: the quorum was lost, but clients saw no outage.
             absent = sorted({*stopped, *stop.not_back})
             reason = f"etcd had no quorum while {_join_with_verb(absent)} down"
             explanations.append(Explanation(start, start, reason))
         else:
-            # etcd is back a little sooner than the API servers, which are all that probes see.
-            outage_start = max(start, overlapping[0][0])
-            outage_end = overlapping[-1][1]
+            # Case 3: clients saw an outage. They see only the API servers, which return a little
+            # later than etcd, so the length is an upper bound.
+            first_outage_start, _ = overlapping[0]
+            _, outage_end = overlapping[-1]
+            outage_start = max(start, first_outage_start)
             lasted = f"for up to {outage_end - outage_start:.0f} s"
             cause = f"{stop.member} was shut down before {_join_with_verb(stop.not_back)} back"
             reason = f"etcd had no quorum {lasted}: {cause}"

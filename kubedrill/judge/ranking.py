@@ -1,11 +1,15 @@
-"""Decide in which figures one variant of a series is better than another.
+"""Decide whether one variant of a comparison is really better than another.
 
-A lead needs a step between the upper bounds of one variant and the lower bounds of the other.
-Each further figure gives chance another try, but not every figure is a try. Sort the runs of two
-variants by a figure, and cut the list in two: the figure can only have a winner if the cut falls
-into a step, and if one variant has all runs below. So the chance of any false winner is that of
-one cut, times the number of different cuts. A figure without a step has no cut, and figures that
-move together have the same.
+A comparison runs the same drill (a planned failure) several times for each *variant* of a setup.
+Each run yields figures with lower and upper bounds, and lower is better. A variant *leads* in a
+figure if all its upper bounds are at least STEP below all lower bounds of the other variant.
+
+With few runs and many figures, a lead can be luck, so the module also computes that probability.
+Sort the runs of two variants by one figure, and *cut* the list after as many runs as the first
+variant has. A lead requires a distance of STEP at the cut, and that all runs below the cut belong
+to the first variant. If the variants are equal, the latter has a probability of 1 / C(runs, runs
+below). The probability of any false lead is at most the sum over all distinct cuts. A figure
+without such a distance adds nothing, and figures that split the runs in the same way count once.
 """
 
 from __future__ import annotations
@@ -19,7 +23,8 @@ from typing import NamedTuple
 
 from kubedrill.judge.measurement import Measurement
 
-# Bounds must be so far apart. Probes cannot tell fewer seconds, and counts differ by 1.
+# The minimum distance between bounds for a lead. Probes cannot resolve fewer seconds, and counts
+# differ by at least 1.
 STEP = 0.5
 # The share of comparisons that may name a winner although the variants do not differ.
 _FALSE_WINNERS = 0.05
@@ -34,9 +39,12 @@ class Quantity(NamedTuple):
 
 @dataclass(frozen=True)
 class Attempt:
-    """A run of a variant.
+    """One run of a variant.
 
-    `report` names its directory, if any, and `seconds` include creating a cluster.
+    Args:
+        report: the run's directory, if it has one.
+        seconds: the duration, including the creation of a cluster.
+        placement: by Service and node, the number of ready pods before the first fault.
     """
 
     variant: str
@@ -70,12 +78,12 @@ class Lead(NamedTuple):
 
 @dataclass(frozen=True)
 class Ranking:
-    """The result of a series.
+    """The result of a comparison.
 
     Args:
         figures: by quantity and variant. A variant is missing if none of its runs has the figure.
         chance: the probability of any lead if the variants did not differ.
-        runs_that_decide: for each variant, if the ranges stay apart.
+        runs_that_decide: how many runs of each variant would rule out chance, if the leads hold.
     """
 
     variants: tuple[str, ...]
@@ -113,6 +121,8 @@ def rank(variants: Sequence[str], attempts: Sequence[Attempt]) -> Ranking:
                 chance_by_cut[better, worse, below, above] = 1 / arrangements
                 if all(attempts[number].variant == better for number in below):
                     leads.append(Lead(quantity, better, worse))
+    # Find the number of runs at which the chance of a false lead is small enough. There are at
+    # least two cuts, because either variant could lead.
     runs_needed = 1
     while max(2, len(chance_by_cut)) / math.comb(2 * runs_needed, runs_needed) > _FALSE_WINNERS:
         runs_needed += 1
@@ -135,9 +145,10 @@ def _summarize(figures: Sequence[Measurement]) -> Spread:
 def _cut(
     attempts: Sequence[Attempt], quantity: Quantity, better: str, worse: str
 ) -> tuple[frozenset[int], frozenset[int]]:
-    """Return the runs that `better` would need for a lead, and the others; none if no lead can be.
+    """Split the runs of two variants at the cut, and return their indexes: (below, above).
 
-    A variant cannot lead if one of its runs lacks the figure: that run may have been the worst.
+    Both sets are empty if no lead is possible: the distance at the cut is less than STEP, or a run
+    of `better` lacks the figure. That run may have been the worst.
     """
     runs_of_better = [attempt for attempt in attempts if attempt.variant == better]
     if all(quantity in attempt.figures for attempt in runs_of_better):

@@ -1,18 +1,21 @@
 """Measure how long requests keep failing after a fault.
 
-When one of three servers dies, every third request fails, and the longest outage stays short.
-The recovery is the time from the fault to the first good response after the last failed request.
+When one of three servers dies, every third request fails, and the longest outage stays short. So
+kubedrill also measures the *recovery*: the time from the fault to the first successful response
+after the last failed request. A *probe* is a repeated test request, and a *sample* is one such
+request with its result.
 
-- An injection takes a while. The fault begins with the first failed request in that time, or else
-  at its end.
-- Only CALM good requests in a row show that failures have stopped. Without them, a recovery has
-  no upper bound.
-- A fault's requests are those sent before its undo begins. The undo has a recovery of its own.
-- One lone timeout stays outside: the last failure, if CALM good requests precede it, a good one
-  follows, and nothing else has failed in the second half of the time since the fault.
+- Injecting a fault takes a while. The fault counts from the first failed request during the
+  injection, or else from the injection's end.
+- Only CALM successful requests in a row show that failures have stopped. Without them, a recovery
+  has no upper bound.
+- A fault's requests are those sent before its undo begins. The undo has its own recovery.
+- One isolated timeout is ignored: the last failure, if CALM successes precede it, a success
+  follows, and nothing else failed in the second half of the time since the fault.
+- If there is no known fault, each burst of failures (an *episode*) has its own recovery.
 
-More failures never shorten a recovery. So its bounds are the recoveries of two histories: one in
-which all skipped requests succeeded, and one in which they all failed.
+A busy host may skip requests. More failures never shorten a recovery, so its bounds come from two
+hypothetical *histories*: one in which all skipped requests succeeded, and one in which all failed.
 """
 
 from __future__ import annotations
@@ -37,9 +40,10 @@ from kubedrill.results.run import (
     Window,
 )
 
-# Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
+# This many successes in a row show a recovery. If a third of the requests still failed, the chance
+# of such a series would be 1 in 3000.
 CALM = 20
-# Without a fault, failures that are more seconds apart have different causes.
+# Without a known fault, failures that are more than this many seconds apart are separate episodes.
 _EPISODES_APART = 10.0
 
 
@@ -48,9 +52,12 @@ class Period:
     """The time from a fault to its undo, or from an undo to whatever comes next.
 
     Args:
-        in_place: by then, the fault had certainly begun.
-        is_settled: whether everything was seen to work at its end, so that one good request is
-            enough.
+        in_place: the time by which the fault had certainly begun.
+        after: the event that begins the period; 'failure' is the first failed request of an
+            episode.
+        fault: the number of the fault, from 1; 0 if there is none.
+        is_settled: whether everything was seen to work at the end, so that one success proves a
+            recovery.
     """
 
     start: float
@@ -73,15 +80,20 @@ def list_periods(
     periods = []
     for healed, faults in faults_by_undo.items():
         number, first_fault = faults[0]
-        last_injection = faults[-1][1].injected
+        _, last_fault = faults[-1]
+        last_injection = last_fault.injected
+        # The event log gets a 'fault' step when an injection has finished.
         in_place = min(
             (time for time in injections if time >= last_injection), default=last_injection
         )
+        # The undo began with the last 'heal' phase. If it failed, `healed` is None, which becomes
+        # infinity.
         healed = from_stored(healed)
         undo = max(
             (time for time in undos if last_injection <= time <= healed < math.inf), default=healed
         )
         periods.append(Period(first_fault.injected, undo, in_place, "fault", number))
+    # Add a period after each undo. It lasts until the next fault or undo.
     changes = [time for period in periods for time in (period.start, period.end)]
     for fault in [period for period in periods if period.end < math.inf]:
         end = min((time for time in changes if time > fault.end), default=math.inf)
@@ -99,12 +111,12 @@ def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
 def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     """Return periods for a time without a known fault. Each begins with a failed request."""
     sent = outages.select(samples, window)
-    failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
-    firsts = failed[:1]
-    for earlier, later in pairwise(failed):
+    failed_indexes = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
+    episode_starts = failed_indexes[:1]
+    for earlier, later in pairwise(failed_indexes):
         if later - earlier > CALM and sent[later].start - sent[earlier].start > _EPISODES_APART:
-            firsts.append(later)
-    starts = [sent[index].start for index in firsts]
+            episode_starts.append(later)
+    starts = [sent[index].start for index in episode_starts]
     return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
 
 
@@ -165,7 +177,7 @@ def measure_longest(
 
 
 def ends_clearly(samples: Sequence[Sample]) -> bool:
-    """Return whether the newest requests show a recovery or an outage, and no mixture of both."""
+    """Return whether the state is clear: the newest requests all succeeded, or all failed."""
     newest = outages.in_order(samples)[-CALM - 1 :]
     return len({sample.outcome == "ok" for sample in newest}) < 2
 
@@ -247,7 +259,8 @@ def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period
     response = min((sample.end for sample in later if sample.outcome == "ok"), default=math.inf)
     needed = 1 if period.is_settled else CALM
     is_proven = len(later) >= needed
-    # Fewer good requests prove nothing, but the figure stands if they are unlike those before.
+    # With fewer successes, the recovery is not proven. It is still reported if the final series of
+    # successes is more than twice as long as any series between the failures.
     earlier_good = _count_good_in_a_row(sent[counted[0] : counted[-1]])
     is_plausible = is_proven or len(later) > 2 * earlier_good
     fails_as_before = not later or len(later) <= earlier_good < CALM
@@ -264,6 +277,7 @@ def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period
 def _ends_with_lone_timeout(
     probe: ProbeInfo, sent: Sequence[Sample], failed: Sequence[int], period: Period
 ) -> bool:
+    """Return whether the last failure is an isolated timeout. `failed` has indexes into `sent`."""
     if not failed or failed[-1] == len(sent) - 1:
         return False
     last = failed[-1]

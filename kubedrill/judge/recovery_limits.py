@@ -1,4 +1,9 @@
-"""Choose the parts of a run to which a limit on the recovery applies."""
+"""Split a limit on recovery time into one limit for each fault of a run.
+
+The *recovery time* is how long the requests of a probe (a repeated test request) keep failing after
+a fault. A drill states one limit, but may inject several faults, which are judged separately. A
+`Period` lasts from a fault to its undo, or from an undo to the next fault.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +24,23 @@ def list_recovery_limits(
     between: Window | None,
     until: float,
 ) -> list[tuple[RequestLimit, str]]:
-    """Return a limit for each fault in `between`, with the words for its part of the run.
+    """Return a limit for each fault, with a label such as 'after fault 2'.
 
-    If a Service has also failed outside the faults, and no period is named, a last limit covers
-    each episode of failures in the whole run. A runbook's drain, for example, is no fault that we
-    see.
+    If a Service also failed outside the faults, and `between` is None, a last limit covers every
+    burst of failures in the whole run. That catches disruptions that kubedrill did not inject, such
+    as a drain by the user's own playbook.
 
     Args:
+        at_most: the allowed recovery time, in seconds.
+        between: the (start, end) of the part of the run to judge; None for the whole run.
         until: when sampling ended.
     """
     start, end = between or (0, math.inf)
     sampled = recoveries.list_sampled(periods, min(end, until))
     faults = [period for period in sampled if period.after == "fault" and period.start >= start]
     if not faults:
+        # Without a fault, time the recovery from the start of `between`. None means: from the first
+        # failed request.
         fault_in_place = start if between else None
         return [(RequestLimit(RECOVERY_TIME, at_most, between, fault_in_place), "")]
     limits = []

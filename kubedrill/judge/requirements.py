@@ -1,4 +1,13 @@
-"""Make the requirements of a run from its samples, for a running drill or a saved one."""
+"""Build the requirements of a drill from its measurements, during the run or from a saved one.
+
+A drill is a planned failure of a cluster. A `Requirement` is one condition that it checks, together
+with the result: met, not met, or undecided. Most functions here build one kind of requirement, and
+are named after the condition. A requirement's `rule` stores what is needed to judge it again later.
+
+A *probe* (stored as 'lane') is a repeated test request, and a *gap* is an outage of a probe. An
+*excuse* is a reason outside the cluster, such as an overloaded host, that makes a missed
+requirement undecided. A *proven* failure cannot be excused.
+"""
 
 from __future__ import annotations
 
@@ -41,12 +50,12 @@ ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 # the run cannot pass.
 AWAKE = "awake"
 ANSWERED = "answered"
-# The kind of the requirement that a runbook leaves its cluster whole.
+# The kind of the requirement that the user's maintenance procedure leaves the cluster intact.
 WHOLE = "whole"
-# Seconds between two requests of a probe. The interval is longer only if the host cannot bear as
-# many requests.
+# The usual interval between two requests of a probe, in seconds. It is longer only if the host
+# cannot sustain that rate.
 USUAL = 0.1
-# Why a limit that was kept is undecided.
+# The excuse for a limit that was met only because the fault missed the Service.
 NOT_HIT = "the drill hit none of its pods"
 
 
@@ -57,6 +66,7 @@ def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any
     return Sampling(
         probe,
         until,
+        # At any time of the run, a request may reach a dead or a living pod at random.
         by_chance=[(-math.inf, math.inf)],
         is_seldom=figures.interval > USUAL,
         **conditions,
@@ -129,6 +139,7 @@ def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
             f"; {several(failed_in_part, 'request')} failed then, "
             f"{failed} of {figures.samples} in the whole run"
         )
+    # The margin of 0.005 s hides differences that two decimals would not show.
     if between and figures.longest > outages.measure_longest(gaps).value + 0.005:
         text += f"; another part of the run has an outage of {figures.longest:.2f} s"
     return text
@@ -166,9 +177,10 @@ def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
 
 
 def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requirement:
-    """Return the requirement that something took no longer than a limit.
+    """Return the requirement that something took no longer than a limit. Times are seconds.
 
-    It was read `every` so many seconds.
+    Args:
+        every: the polling interval. The true duration may be that much shorter than `took`.
     """
     state = Measurement(took, took - every, took).judge(at_most)
     requirement = Requirement(
@@ -186,14 +198,16 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
 
 @old_parameters(lanes="probes")
 def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
-    """Return the requirement that no two probes were refused a connection at once.
+    """Return the requirement that no two probes had their connections refused at the same time.
 
-    `what` names their targets.
+    Args:
+        what: names the probes' targets, for the text of the requirement.
     """
     seconds = 0.0
     pair = ("", "")
     for probe, other in combinations(probes, 2):
         if overlap := outages.together(probe.refused, other.refused):
+            # Keep the pair with the longest overlap.
             seconds, pair = max((seconds, pair), (overlap, (probe.lane, other.lane)))
     unsampled = [probe.lane for probe in probes if not probe.samples]
     measured = f"{pair[0]} and {pair[1]} for {seconds:.2f} s" if seconds else "never two"
@@ -257,9 +271,10 @@ def _make_rule(kind: str, restored: Restored | None) -> dict[str, Any]:
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
-    """Return an undecided requirement if this host slept, which ends leases.
+    """Return an undecided requirement if the host slept during the run, which expires leases.
 
-    Each sleep is (end, seconds).
+    Args:
+        sleeps: for each sleep, when it ended and how many seconds it lasted.
     """
     if not sleeps:
         return None
@@ -282,6 +297,7 @@ def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
 
     The keys are titles of probes.
     """
+    # `samples` and `bad` are counts: enough requests were sent, and every one failed.
     dead = [title for title, probe in probes.items() if FEWEST <= probe.samples == probe.bad]
     if not dead:
         return None

@@ -1,4 +1,12 @@
-"""Judge the requirements of a saved run again. A requirement stores what explained its failures."""
+"""Judge the requirements of a saved run again, with the current rules.
+
+A *requirement* is one condition that a drill (a planned failure) checked. Its `rule` dictionary
+stores the limit and the circumstances, so the result can be recomputed from the saved *samples*:
+the results of each *probe*, a repeated test request whose stored key is 'lane'.
+
+An *excuse* is a reason, such as an overloaded host, why a missed requirement counts as undecided.
+Samples cannot reproduce every excuse, so some are carried over from the saved requirement.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +33,8 @@ from kubedrill.results.run import (
     Sample,
 )
 
-# Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen
-# the bounds of gaps.
+# Matches the reason that versions up to 0.1 gave for probes with few or late samples. The current
+# rules widen the bounds of outages instead.
 _LATE = re.compile(
     r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)"
 )
@@ -34,7 +42,12 @@ _LATE = re.compile(
 
 @dataclass(frozen=True)
 class SavedEvidence:
-    """All that the judge had while a run went on. The mappings are by probe."""
+    """The saved measurements of a run. The mappings are keyed by probe name.
+
+    Args:
+        check_writes: looks for lost writes, given the restore of etcd if there was one.
+        check_order: runs the linearizability checker, given the same.
+    """
 
     probes: Mapping[str, ProbeInfo]
     samples: Mapping[str, Sequence[Sample]]
@@ -94,13 +107,16 @@ def judge_history_again(
 
 
 def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Requirement:
-    """Give a new requirement the old one's excuse, unless that excuse came from the samples."""
+    """Return the new requirement, with the old one's excuse if that excuse still applies."""
     doubt = old.found.get("doubt", "")
-    # Older versions let busy cores excuse a Service that refused connections.
+    # Older versions let a busy host excuse one of the user's Services (prefix OWN) that refused
+    # connections. Load does not cause refusals, so drop that excuse.
     has_old_excuse = not doubt and old.undecided == "busy"
     is_missed_by_service = new.state == "not met" and figures.lane.startswith(OWN)
     if has_old_excuse and is_missed_by_service and _was_refused_too_long(old, figures):
         return new
+    # If the old doubt was about the samples, and the new rules can decide, the doubt is obsolete.
+    # NOT_HIT (the fault missed the Service) always stays.
     came_from_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
     if old.excuse == rules.NOT_HIT or (old.excuse and not new.ok and not came_from_samples):
         if doubt:
@@ -120,14 +136,15 @@ def _was_refused_too_long(requirement: Requirement, figures: ProbeFigures) -> bo
 
 
 def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
-    """Return the requirements with their excuses, and whether the verdict is final.
+    """Return a saved run's requirements with their excuses, and whether its verdict is final.
 
-    New figures cannot repair a run that broke off, or one whose probes did, so its verdict is
-    final. Older versions gave no verdict if samples were late, and kept the excuses of requirements
-    only in the reason.
+    An inconclusive verdict is final if the run or its probes broke off, because judging again
+    cannot repair that. Older versions stored excuses only in the text of the run's reason, so they
+    are parsed from there.
     """
     if saved.verdict != "inconclusive":
         return saved.requirements, False
+    # The report has a stored cause, or the run broke off (`ended` says why): nothing to parse.
     if saved.cause or saved.reason == saved.ended:
         return saved.requirements, saved.cause != "busy" or saved.reason == saved.ended
     requirements = list(saved.requirements)

@@ -1,4 +1,9 @@
-"""Turn single checks of a node or a process into spans of time. An unchecked time is unknown."""
+"""Turn periodic checks of a node or a process into spans of 'up', 'down' and 'unknown'.
+
+During a drill (a planned failure), kubedrill polls nodes and etcd members. Each poll is a `Look`.
+The resulting spans cover the run without holes, and a period that no poll vouches for is 'unknown'.
+Times are seconds since the start of the run.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from kubedrill.results.run import Window
 
 @dataclass(frozen=True)
 class Look:
-    """One check: a state that held at some moment between a request and its response.
+    """One poll. Its result was true at some moment between the times `asked` and `answered`.
 
     Args:
         identity: of the process that was seen; '' if the check cannot tell processes apart.
@@ -25,10 +30,10 @@ class Look:
 
 
 def from_looks(looks: Sequence[Look], until: float, longest_pause: float) -> tuple[StateSpan, ...]:
-    """Return the stretches of a run up to some moment.
+    """Return the spans from the start of the run to `until`.
 
-    A state holds between two looks that agree, if they are at most `longest_pause` seconds apart.
-    Two looks at the same process agree however far apart they are.
+    A state holds between two polls that agree, if they are at most `longest_pause` seconds apart.
+    If both polls saw the same process, the state holds however far apart they are.
     """
     series: list[list[Look]] = []
     for look in sorted(looks, key=lambda look: look.asked):
@@ -50,19 +55,19 @@ def from_windows(
     down: Iterable[Window],
     until: float,
 ) -> tuple[StateSpan, ...]:
-    """Return the stretches of a run up to some moment. A time that is both up and down is down."""
-    run = [(0.0, until)]
-    down_times = windows.unite(windows.overlap(list(down), run))
-    up_times = windows.subtract(windows.overlap(list(up), run), down_times)
+    """Return the spans from the start of the run to `until`. Where both overlap, 'down' wins."""
+    whole_run = [(0.0, until)]
+    down_times = windows.unite(windows.overlap(list(down), whole_run))
+    up_times = windows.subtract(windows.overlap(list(up), whole_run), down_times)
     times: dict[Health, list[Window]] = {
         "down": down_times,
         "up": up_times,
-        "unknown": windows.subtract(run, [*down_times, *up_times]),
+        "unknown": windows.subtract(whole_run, [*down_times, *up_times]),
     }
-    stretches: list[StateSpan] = []
+    spans: list[StateSpan] = []
     for state, state_times in times.items():
-        stretches += [StateSpan(start, end, state) for start, end in state_times]
-    return tuple(sorted(stretches, key=lambda stretch: stretch.start))
+        spans += [StateSpan(start, end, state) for start, end in state_times]
+    return tuple(sorted(spans, key=lambda span: span.start))
 
 
 def _continues(earlier: Look, later: Look, longest_pause: float) -> bool:

@@ -1,4 +1,13 @@
-"""Derive the verdict of a run from how it ended, and from its requirements."""
+"""Derive the verdict of a run from how it ended, and from its requirements.
+
+A run is one execution of a drill (a planned failure), and a *requirement* is one condition that it
+checks. The verdict is 'passed', 'failed', or 'inconclusive' if the run says nothing reliable about
+the cluster.
+
+A *doubt* is a problem with the measurement itself, such as a broken *probe* (a repeated test
+request, stored as 'lane'). A doubt *voids* the missed requirements that depend on it, which makes
+them undecided. A *proven* failure, such as a lost write, is never voided.
+"""
 
 from __future__ import annotations
 
@@ -34,14 +43,15 @@ class InterruptedWithResults(KeyboardInterrupt):
 
 @dataclass(frozen=True)
 class Ending:
-    """How the drill's function ended.
+    """How the drill's Python function ended.
 
     Args:
-        untrustworthy: whether `error` says nothing about the cluster. `cause` is then as in `Run`.
+        error: why the function stopped early; '' if it ran to its end.
+        untrustworthy: whether `error` says nothing about the cluster.
         late: whether `error` is an undo that only exceeded its time limit.
-        spoils: which missed requirements rest on an untrustworthy `error`. A precondition that does
-            not hold spoils all. An accident spoils only the samples, and none once sampling has
-            ended.
+        cause: for an untrustworthy error, 'busy' if the host was overloaded, or else 'other'.
+        spoils: which missed requirements an untrustworthy error voids. A failed precondition voids
+            all. An unexpected error voids those based on probes, or none if sampling had ended.
     """
 
     error: str = ""
@@ -60,7 +70,7 @@ class Ending:
         )
 
     def voids(self, requirement: Requirement) -> bool:
-        """Return whether a requirement rests on what went wrong. A proven loss rests on nothing."""
+        """Return whether the error makes the result of a requirement unreliable."""
         if not self.untrustworthy or proven(requirement):
             return False
         return self.spoils == "all" or (self.spoils == "samples" and "lane" in requirement.rule)
@@ -71,22 +81,19 @@ class RunDoubt:
     """A reason why a run cannot pass, and the measurements that it concerns.
 
     Args:
-        probes: those whose samples cannot be trusted; None if nothing can.
+        probes: the names of the probes that cannot be trusted; None if no measurement can be.
     """
 
     reason: str
     probes: frozenset[str] | None = None
 
     def voids(self, requirement: Requirement) -> bool:
-        """Return whether a requirement rests on what is in doubt.
-
-        A proven loss rests on nothing.
-        """
+        """Return whether this doubt makes the result of a requirement unreliable."""
         if proven(requirement):
             return False
         if self.probes is None:
             return True
-        # A drill's own requirement does not say which samples it has used.
+        # A requirement that names no probe may have used any of them.
         probe = requirement.rule.get("lane")
         return bool(self.probes) and (probe is None or probe in self.probes)
 
@@ -110,10 +117,11 @@ def judge(
 ) -> Judged:
     """Return the verdict of a run.
 
-    A proven loss fails the run whatever else is unknown. Any other missed requirement does so
-    unless it rests on something in doubt. A doubt that is only a text concerns everything.
+    A proven failure always fails the run. Any other missed requirement fails it unless a doubt
+    voids that requirement. A doubt that is given as a plain string concerns all measurements.
     """
-    # What the run itself lacks comes first in each reason, except in that of a proven loss.
+    # Flaws of the run itself: the host slept (AWAKE), or a probe never got a response (ANSWERED).
+    # They come first in the reason, unless there is a proven failure.
     run_flaws = undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
     all_doubts = _list_doubts(doubts)
 
@@ -130,6 +138,7 @@ def judge(
     has_slept = any(item.kind == AWAKE for item in requirements)
     if certainly_missed := [item for item in missed if proven(item)]:
         return fail(certainly_missed)
+    # `missed` contains only requirements that no doubt voids, so they outweigh the doubts.
     if (all_doubts or ending.untrustworthy) and missed and not has_slept:
         return fail(missed)
     if ending.untrustworthy:
@@ -164,7 +173,7 @@ def set_aside(
     requirements: Sequence[Requirement],
     doubts: Sequence[RunDoubt | str],
 ) -> list[Requirement]:
-    """Return the requirements, with each missed one as undecided if it rests on a doubt."""
+    """Return the requirements, with each missed one marked undecided if a doubt voids it."""
     all_doubts = _list_doubts(doubts)
     standing = []
     for requirement in requirements:
@@ -181,7 +190,7 @@ def _list_doubts(doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
 
 
 def find_overload(requirements: Sequence[Requirement]) -> Overload:
-    """Return who took the cores, as the first undecided requirement that knows it says."""
+    """Return what overloaded the host, from the first undecided requirement that records it."""
     for requirement in requirements:
         overload: Overload = requirement.found.get("overload", "")
         if requirement.undecided and overload:

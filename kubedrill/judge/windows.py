@@ -1,4 +1,8 @@
-"""Arithmetic on lists of times, each (start, end)."""
+"""Intersection, union and difference of lists of time intervals.
+
+A `Window` is a (start, end) pair in seconds. The judge uses these functions to combine periods such
+as "the node was down" and "the pod was ready".
+"""
 
 from __future__ import annotations
 
@@ -11,27 +15,29 @@ from kubedrill.results.run import Window
 def overlap(first: Sequence[Window], second: Sequence[Window]) -> list[Window]:
     """Return the times that two lists have in common."""
     common = []
-    for left, right in product(first, second):
-        start = max(left[0], right[0])
-        end = min(left[1], right[1])
+    for (first_start, first_end), (second_start, second_end) in product(first, second):
+        start = max(first_start, second_start)
+        end = min(first_end, second_end)
         if start < end:
             common.append((start, end))
     return common
 
 
 def unite(windows: Iterable[Window]) -> list[Window]:
-    """Return the same times in order, with those that touch as one."""
+    """Return the windows in chronological order, merging those that overlap or touch."""
     united: list[Window] = []
     for start, end in sorted(windows):
-        if united and start <= united[-1][1]:
-            united[-1] = (united[-1][0], max(united[-1][1], end))
-        else:
-            united.append((start, end))
+        if united:
+            previous_start, previous_end = united[-1]
+            if start <= previous_end:
+                united[-1] = (previous_start, max(previous_end, end))
+                continue
+        united.append((start, end))
     return united
 
 
 def subtract(windows: Iterable[Window], removed: Iterable[Window]) -> list[Window]:
-    """Return the parts of some times that lie outside others."""
+    """Return the parts of `windows` that lie outside all windows in `removed`."""
     holes = unite(removed)
     rest = []
     for start, end in unite(windows):

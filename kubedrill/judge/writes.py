@@ -1,4 +1,9 @@
-"""Compare the writes of a run with what etcd holds at its end. A lost write fails at any load."""
+"""Check that etcd has kept every acknowledged write of a run, in the right order.
+
+During a drill (a planned failure), kubedrill keeps appending unique numbers to a few Kubernetes
+objects, and logs each attempt in a *ledger*. At the end, it reads the objects back from etcd ("the
+store") and compares. A lost write fails the drill, however busy the host was.
+"""
 
 from __future__ import annotations
 
@@ -24,17 +29,16 @@ class Write:
 
 @dataclass(frozen=True)
 class WritesCheck:
-    """The writes of a run against the content of the store. The tuples hold their numbers.
+    """The result of comparing the ledger with etcd. The tuples hold the numbers of writes.
 
     Args:
-        reordered: (earlier, later): pairs that the store holds, or acknowledged, in the opposite
-            order.
-        unknown_found: how many writes of unknown outcome are in the store. They may be there or
-            not.
-        undead: in the store, although they failed, or are newer than the restored snapshot.
-        unrecorded: in the store, but not in the ledger: the record of the run was cut off.
-        rolled_back: acknowledged, but missing because the store was restored from an older
-            snapshot.
+        lost: acknowledged, but missing from etcd.
+        reordered: (earlier, later) pairs that etcd stored or acknowledged in the opposite order.
+        unknown: how many writes got no response, so that they may or may not have been applied.
+        unknown_found: how many of those are in etcd.
+        undead: in etcd, although they failed, or a restore should have removed them.
+        unrecorded: in etcd but not in the ledger, because the ledger was cut off.
+        rolled_back: acknowledged, but missing because etcd was restored from an older snapshot.
     """
 
     acknowledged: int
@@ -66,6 +70,7 @@ def lost_writes(
         for write in ledger.values()
         if write.outcome == "ok" and write.revision
     }
+    # Writes after the snapshot and before the restore are expected to be gone.
     undone = set()
     for write, revision in revisions.items():
         if restored and revision > restored.revision and write.end <= restored.at:
@@ -84,10 +89,11 @@ def lost_writes(
 
 
 def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterator[tuple[int, int]]:
-    """Yield the numbers that an object holds twice, or behind a write that began after their end.
+    """Yield pairs of numbers that one object holds in an impossible order.
 
-    That goes for unknown outcomes, too: after a later write, an earlier one cannot meet its
-    condition.
+    Either a number occurs twice, or it is stored after a write that began only when it had ended.
+    This also holds for writes of unknown outcome: after a later write, their compare-and-set must
+    fail.
     """
     for position, number in enumerate(numbers):
         if number in numbers[:position]:
@@ -102,6 +108,8 @@ def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterat
 
 def _list_stale_revisions(revisions: Mapping[Write, int]) -> Iterator[tuple[int, int]]:
     """Yield pairs of writes whose second began after the first ended, but got no later revision."""
+    # Go through the writes by start time. `newest` is the write with the highest revision among
+    # those that had ended by then. `unfinished` has the next write to end at its tail.
     unfinished = sorted(revisions, key=lambda write: -write.end)
     newest: Write | None = None
     for write in sorted(revisions, key=lambda write: write.start):

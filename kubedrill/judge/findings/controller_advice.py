@@ -1,6 +1,11 @@
-"""What cures a deaf controller, by what the audit log shows of it. Pure.
+"""Suggest a fix for a controller that stopped watching the API after a fault.
 
-A library's setting stands here only if it has cured tests/data/operators/libraries in the drill.
+A drill (a planned failure) interrupts the API, and then reads the audit log to see whether each
+controller reopened its watches. The advice depends on the symptom, and on the client library that
+the user agent reveals.
+
+List a library's setting here only after it has fixed that library's test operator (in
+tests/data/operators/libraries) in the drill.
 """
 
 from __future__ import annotations
@@ -21,11 +26,11 @@ MAY_HANG = (
 class Symptom(StrEnum):
     """What a controller did in place of watching again."""
 
-    SILENT = "silent"
-    GAVE_UP = "gave-up"
-    LOOPS = "loops"
-    NO_POLL = "no-poll"
-    NO_SUCCESSOR = "no-successor"
+    SILENT = "silent"  # it sent nothing, and still waits on a dead connection
+    GAVE_UP = "gave-up"  # it stopped retrying
+    LOOPS = "loops"  # it keeps opening watches with an expired revision
+    NO_POLL = "no-poll"  # it polls instead of watching, and stopped polling
+    NO_SUCCESSOR = "no-successor"  # no other pod took over as the leader
 
 
 _REOPEN = "open a watch again after every end or error"
@@ -39,7 +44,7 @@ _FOR_ANY_CLIENT = {
     Symptom.NO_SUCCESSOR: "run two pods, and let the new leader open all watches",
 }
 _KOPF = "set settings.watching.client_timeout = 60 and settings.networking.request_timeout = 30"
-# By a pattern of the user agent.
+# By symptom, and then by a pattern for the user agent. The pattern '$' matches an empty agent.
 _FOR_LIBRARIES = {
     Symptom.SILENT: {
         r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": (
@@ -64,7 +69,7 @@ _FOR_LIBRARIES = {
 
 
 def find_remedy(symptom: Symptom, agent: str) -> str:
-    """Return the cure for a client library, or else for any client."""
+    """Return the fix for the library with this user agent, or else the general fix."""
     for pattern, remedy in _FOR_LIBRARIES.get(symptom, {}).items():
         if re.match(pattern, agent):
             return remedy

@@ -1,6 +1,12 @@
-"""What a drill found out about controllers, and its words. Pure.
+"""Record whether the user's controllers survived a fault, and describe the result.
 
-Each finding is stored as the `rule` of a requirement, so a report needs no key for it.
+A drill (a planned failure) interrupts the API, and then checks in the audit log that each
+controller reopens its watches. A pod that does not is called *deaf*. A *reaction* is a test that
+the user defines: a change to an object, and the effect that a controller must produce. A *baseline*
+is an earlier result that the user accepts, even if it exceeds a limit.
+
+Each finding is an `Observation`. It is stored as the `rule` dictionary of a `Requirement` (a
+condition that the drill checks), so report.json needs no separate key for it.
 """
 
 from __future__ import annotations
@@ -48,9 +54,11 @@ _REASONS = {
 
 @dataclass(frozen=True)
 class DeafPod:
-    """A pod or kubelet that no longer watches some kinds.
+    """A pod or kubelet that no longer watches some kinds of objects.
 
-    `is_stale` if a restore took back its revision.
+    Args:
+        agent: its user agent.
+        is_stale: whether its cache is from before a restore of etcd.
     """
 
     name: str
@@ -63,13 +71,15 @@ class DeafPod:
 
 @dataclass(frozen=True)
 class ControllerRow:
-    """The watches of all pods of one workload. Times are seconds.
+    """The result for the watches of all pods of one workload. Times are seconds.
 
     Args:
-        after: until the last watch was open again; None if one never was.
-        polls: whether it has no watch, and is judged by its lists.
-        slow_agent: the user agent of the last watch, if that had to notice a silence.
-        known: what a baseline accepts beyond the limit.
+        kinds: the kinds of objects that the workload watches.
+        after: the time until the last watch was reopened; None if a watch never was.
+        polls: whether the workload has no watch, and is judged by its list requests.
+        slow_agent: the user agent of the slowest watch, if that watch first had to detect a silent
+            connection.
+        known: the time that the baseline accepts, if it exceeds `limit`.
     """
 
     KIND: ClassVar = "controller"
@@ -89,7 +99,7 @@ class ControllerRow:
         return self.after is not None and self.after <= max(self.limit, self.known)
 
     def describe(self) -> str:
-        """Return what was so, with the remedy for a failure."""
+        """Return the result in a sentence, with a fix if the limit was missed."""
         if self.after is None:
             return self._describe_deafness()
         verb = "listed" if self.polls else "watched"
@@ -125,7 +135,7 @@ class ControllerRow:
 
 @dataclass(frozen=True)
 class Unmeasured:
-    """A workload without a verdict. If it `is_doubt`, the run cannot pass."""
+    """A workload that could not be measured. If `is_doubt` is set, the run cannot pass."""
 
     KIND: ClassVar = "unmeasured"
     name: str
@@ -138,7 +148,7 @@ class Unmeasured:
         return not self.is_doubt
 
     def describe(self) -> str:
-        """Return why it was not measured, and for a doubt what helps."""
+        """Return why the workload was not measured, with advice if that prevents a pass."""
         text = f"{self.name} was {_UNMEASURED}: {_REASONS[self.reason]}"
         if self.reason is NoEvidence.LOST:
             advice = "restart it, and test it with `invoke rehearse --event api-outage`"
@@ -167,7 +177,7 @@ class RestartCount:
         return self.count <= self.limit
 
     def describe(self) -> str:
-        """Return what was so, with the usual remedy for a failure."""
+        """Return the result in a sentence, with the usual fix if the limit was missed."""
         times = "once" if self.count == 1 else f"{self.count} times"
         text = f"{self.name} restarted {times} (allowed: {self.limit})"
         fix = "a lease duration of 137 s, a renew deadline of 107 s, and a retry period of 26 s"
@@ -179,9 +189,9 @@ class ReactionTime:
     """The seconds from a change to its effect.
 
     Args:
-        before: on the healthy cluster; None if that cannot be tried.
-        after: once the fault has struck; None if the effect did not come, for the reason in
-            `problem`.
+        before: measured on the healthy cluster; None if that was not possible.
+        after: measured after the fault; None if the effect never came. `problem` then says why.
+        known: the time that the baseline accepts, if it exceeds `limit`.
     """
 
     KIND: ClassVar = "reaction"
@@ -199,7 +209,7 @@ class ReactionTime:
         return self.after is not None and self.after <= max(self.limit, self.known)
 
     def describe(self) -> str:
-        """Return what was so."""
+        """Return the result in a sentence."""
         if not self.is_measured:
             return f'"{self.name}" was {_UNMEASURED}: {self.problem}'
         if self.after is None:
@@ -216,7 +226,7 @@ class ReactionTime:
 
 Observation = ControllerRow | Unmeasured | RestartCount | ReactionTime
 _TYPES: dict[str, type[Observation]] = {kind.KIND: kind for kind in get_args(Observation)}
-# What must be true, by the kind of observation.
+# Templates for the text of a requirement, by the kind of observation.
 _WANTED = {
     "controller": "{name} watches again within {limit:g} s",
     "unmeasured": "{name} is measured",
@@ -259,13 +269,17 @@ def list_verdicts(requirements: Iterable[Requirement]) -> list[tuple[Observation
             elif isinstance(item, Unmeasured):
                 state = "not measured"
             elif not isinstance(item, RestartCount) and (item.after or 0) > item.limit:
+                # The limit was exceeded, and the requirement is met only thanks to the baseline.
                 state = "known"
             verdicts.append((item, state))
     return verdicts
 
 
 def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
-    """Return the requirements on controllers of a run, and of the later drills of its rehearsal."""
+    """Return a run's requirements on controllers, keyed by the name of the drill.
+
+    A rehearsal (a test of the user's application) can run further drills after its main run.
+    """
     on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES)
     by_drill = {run.drill: on_controllers} if on_controllers else {}
     return {**by_drill, **run.later_controllers}
@@ -286,15 +300,16 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
                 title += f" in {drill}"
             cells = list(item.list_cells())
             # The cells of the time and of the restarts each get their verdict.
-            cells[2] += _MARKS.get(state, "")
+            time_column, restarts_column = 2, 3
+            cells[time_column] += _MARKS.get(state, "")
             if isinstance(item, ControllerRow):
-                cells[3] += _MARKS.get(restarts.get(item.name, "ok"), "")
+                cells[restarts_column] += _MARKS.get(restarts.get(item.name, "ok"), "")
             tables.setdefault((title, *other_columns), []).append(cells)
     return list(tables.items())
 
 
 def describe_pass(requirements: Iterable[Requirement]) -> str:
-    """Return the sentence of a run that has passed; '' if it has no row of a controller."""
+    """Summarize a passed run by its slowest controller; return '' if it measured none."""
     observations = read(requirements)
     rows = [item for item in observations if isinstance(item, ControllerRow)]
     if not rows:
@@ -312,9 +327,13 @@ def sum_up(requirements: Sequence[Requirement]) -> str:
     """Return the verdict on the controllers alone, in one line."""
     verdicts = list_verdicts(requirements)
     for worst in ("failed", "undecided"):
-        if bad := [item for item, state in verdicts if state == worst]:
-            others = f"; also: {_join_names([item.name for item in bad[1:]])}" if bad[1:] else ""
-            return f"controllers{_MARKS[worst]}: {bad[0].describe()}{others}"
+        if with_state := [item for item, state in verdicts if state == worst]:
+            others = (
+                f"; also: {_join_names([item.name for item in with_state[1:]])}"
+                if with_state[1:]
+                else ""
+            )
+            return f"controllers{_MARKS[worst]}: {with_state[0].describe()}{others}"
     return f"controllers: PASS: {describe_pass(requirements) or 'each reaction came in time'}"
 
 

@@ -1,4 +1,10 @@
-"""What a run shows of its API endpoint: the table of failovers, and who held the address. Pure."""
+"""Evaluate the failovers of an API endpoint, such as HAProxy with a virtual IP address.
+
+A drill (a planned failure) breaks parts of the endpoint one at a time, and undoes each fault. A
+`Failover` holds how long the clients needed to recover from one fault, or from its undo
+(`is_return`). The clients are *probes*: test requests that the drill repeats. This module builds
+the report's table of failovers, and detects two nodes holding the virtual IP at the same time.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +20,22 @@ from kubedrill.results.run import Failover, Holder, ProbeInfo, Requirement, Run,
 # The probes that use the endpoint, with the titles of their columns.
 PROBES = {"api-read": "new connections", "api-read-kept": "kept connections", "watch": "watches"}
 # Seconds for which two nodes may seem to hold the address while one hands it to the other.
-_HANDOVER = 1.5
+_HANDOVER_SECONDS = 1.5
 
 
 def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
-    """Return the columns and rows of the failovers; nothing if the drill has played none."""
+    """Return a list with one (columns, rows) table of the failovers, or an empty list."""
     rows: list[tuple[str, ...]] = []
     for failover, next_failover in zip_longest(run.failovers, run.failovers[1:]):
-        is_back = next_failover and next_failover.is_return and None not in next_failover.recoveries
-        open_end = "after undo" if is_back else "never"
+        # A probe without a recovery time may still have recovered once the fault was undone.
+        recovered_after_undo = (
+            next_failover and next_failover.is_return and None not in next_failover.recoveries
+        )
+        no_recovery_text = "after undo" if recovered_after_undo else "never"
         name = f"  {failover.title}" if failover.is_return else failover.title
         figures = [
-            open_end if seconds is None else f"{seconds:.1f} s" for seconds in failover.recoveries
+            no_recovery_text if seconds is None else f"{seconds:.1f} s"
+            for seconds in failover.recoveries
         ]
         states = [limit.state for limit in list_limits(run.requirements, failover.when)]
         rows.append((name, *figures, describe_states(states)))
@@ -33,7 +43,7 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
 
 
 def measure_return(probe: ProbeInfo, samples: Sequence[Sample], window: Window) -> Measurement:
-    """Return the longest recovery in the time after an undo. Each counts from a failed request."""
+    """Return the longest recovery in the `window` after an undo, timed from its first failure."""
     start, end = window
     skipped = outages.list_skipped(samples, window, probe.interval, end)
     period = recoveries.Period(start, end, in_place=start, after="failure")
@@ -59,7 +69,7 @@ def read_recoveries(failover: Failover) -> dict[str, Measurement]:
 
 
 def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirement]:
-    """Return the limits on the recoveries of one failover."""
+    """Return the requirements on recovery time for the failover whose period is named `when`."""
     limits = [requirement for requirement in requirements if requirement.kind == RECOVERY_TIME]
     return [requirement for requirement in limits if requirement.rule["when"] == when]
 
@@ -70,19 +80,20 @@ def find(run: Run, requirement: Requirement) -> Failover | None:
 
 
 def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list[str]:
-    """Return a sentence for each time that two nodes held the address, outside these windows."""
+    """Describe each period in which two nodes held the virtual IP, except in `excused` periods."""
     conflicts = []
     for first, second in combinations(holders, 2):
         start = max(first.start, second.start)
         end = min(first.end, second.end)
+        # `together` returns the seconds by which the two periods overlap.
         excused_seconds = sum(outages.together([(start, end)], [window]) for window in excused)
         seconds = end - start - excused_seconds
-        if seconds > _HANDOVER:
+        if seconds > _HANDOVER_SECONDS:
             conflicts.append(f"{first.node} and {second.node} both held it for {seconds:.0f} s")
     return conflicts
 
 
 def describe_states(states: Collection[str]) -> str:
-    """Return the verdict of a row, given the states of its limits."""
+    """Return the verdict for one line of the table: the worst state among its limits."""
     words = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
     return next((words[state] for state in words if state in states), "no limit")

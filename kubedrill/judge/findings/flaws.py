@@ -1,4 +1,8 @@
-"""Requirements that are missed by things which a drill can name, each with its cure."""
+"""Build a requirement that fails if a drill has found specific flaws, each with a fix.
+
+A drill is a planned failure of a cluster, and a `Requirement` is one condition that it checks. Most
+requirements compare a number with a limit. This kind lists problems instead.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +11,7 @@ from dataclasses import dataclass
 
 from kubedrill.results.run import Requirement, Run
 
+# The `kind` of these requirements.
 FLAWS = "flaws"
 
 
@@ -19,7 +24,12 @@ class Flaw:
 
 
 def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requirement:
-    """Return a requirement that any flaw disproves. `otherwise` is what was seen instead."""
+    """Return a requirement that is met only if `flaws` is empty.
+
+    Args:
+        text: what must be true.
+        otherwise: the result to report if there are no flaws.
+    """
     problems = [flaw.problem for flaw in flaws]
     cures = list(dict.fromkeys(flaw.cure for flaw in flaws))
     return Requirement(
@@ -27,6 +37,7 @@ def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requiremen
         "; ".join(problems) or otherwise,
         ok=not flaws,
         rule={"kind": FLAWS},
+        # A flaw was observed directly, so a busy host cannot excuse it.
         proven=bool(flaws),
         found={"problems": problems, "cures": cures},
     )

@@ -1,4 +1,10 @@
-"""Judge whether the agents of a network plugin have kept the API while a control plane was dead."""
+"""Check that a network plugin's agents still reach the API after a control-plane node dies.
+
+An *agent* is the plugin's pod on each node. If the plugin is configured with the address of a
+single API server, its agents lose the API together with that node. A drill (a planned failure)
+stores the result as a `Requirement`. The `facts` that the functions below take are that
+requirement's `found` dictionary.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +13,7 @@ from typing import Any
 
 from kubedrill.results.run import Requirement, Run
 
+# The `kind` of this requirement.
 AGENTS = "agents"
 CAUSE = "without the API, agents learn of no change to Services, and cannot connect new pods"
 
@@ -14,12 +21,12 @@ CAUSE = "without the API, agents learn of no change to Services, and cannot conn
 def require_none(
     plugin: str, node: str, lost: Sequence[str], watched: int, setting: str
 ) -> Requirement:
-    """Return the requirement that each agent has heard from an API server since a node died.
+    """Return the requirement that each agent has heard from an API server since `node` died.
 
     Args:
-        lost: the nodes whose agents have not.
-        watched: the number of agents that had a connection before, and whose nodes stayed up.
-        setting: the one that names the dead node; '' if the agents were connected otherwise.
+        lost: the nodes whose agents have not heard from one.
+        watched: the number of agents that were connected before, and whose nodes stayed up.
+        setting: the plugin's setting that contains the dead node's address; '' if there is none.
     """
     measured = f"not those on {', '.join(lost)}" if lost else f"all {watched} do"
     return Requirement(

@@ -1,4 +1,9 @@
-"""Judge whether an upgrade has kept the settings of all nodes."""
+"""Judge whether an upgrade has kept the settings of all nodes.
+
+`kubeadm upgrade` regenerates each node's configuration files, which drops settings that were edited
+only on the node. An upgrade drill compares the settings before and after, and stores the result as
+a `Requirement`: one condition that counts toward its verdict.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +11,7 @@ from collections.abc import Sequence
 
 from kubedrill.results.run import Requirement, Run
 
+# The `kind` of this requirement.
 SETTINGS = "settings"
 CAUSE = "kubeadm writes a node's files anew from the ConfigMaps, and these lack the lost settings"
 CURE = "add the lost settings to the ConfigMaps kubeadm-config and kubelet-config"

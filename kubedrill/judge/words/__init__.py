@@ -1,1 +1,4 @@
-"""Put stored results into sentences, for the screen and the page."""
+"""Put the stored results of drills (planned failures) into sentences.
+
+The terminal and the HTML report both show them. Start reading with `sentences.py`.
+"""

@@ -1,4 +1,11 @@
-"""Word the cells of a rehearsal's table, and its verdict, from their values. Pure."""
+"""Write the one-line verdict of a rehearsal, from the values in its result table.
+
+A *rehearsal* installs the user's application and plays *events* against it, such as a node drain or
+a new release. The table has a *row* for each Service, and for each pass/fail *check*. A `Cell` is
+the result of one row during one event: its `limits` are keyed by kind, and `missed` lists the kinds
+that were exceeded. The state 'known' means that a *baseline*, an earlier result that the user
+accepts, had the same problem.
+"""
 
 from __future__ import annotations
 
@@ -10,16 +17,14 @@ from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVE
 from kubedrill.judge.words.requirement_sentences import is_lasting, seconds
 from kubedrill.results.run import Cell, Run
 
-# Beside those on requests, `Cell.limits` and `Cell.missed` have these kinds of limits.
-# No container of a workload is killed or crashes.
-CONTAINERS = "containers"
-CHECK = "check"
-# The workload works again as a controller. The first note of its cell has the verdict.
-CONTROLLER = "controller"
-# The rows that are checks.
+# Kinds of limits in `Cell.limits` and `Cell.missed`, in addition to the limits on requests.
+CONTAINERS = "containers"  # no container of the workload is killed or crashes
+CHECK = "check"  # also the `Cell.kind` of a check
+CONTROLLER = "controller"  # the controller works again; the cell's first note has the result
+# The names of the rows that are checks.
 VERIFY = "--verify"
 COMPLETES = "the event ends"
-# What the kinds of rows saw that send no real request.
+# The kinds of rows that send no real request, each with what it tests instead.
 SHALLOW = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
 _LIMITS = LIMITS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
 _BRIEF = {
@@ -44,6 +49,7 @@ def verdict(run: Run) -> str:
 
 
 def _describe_pass(cells: Sequence[Cell]) -> str:
+    """Describe a passed rehearsal: that nothing failed, or the worst result within the limits."""
     in_baseline = [cell for cell in cells if cell.state == "known" and not _has_lost_requests(cell)]
     measured = [cell for cell in cells if cell.requests]
     harmed = [cell for cell in measured if _has_lost_requests(cell)]
@@ -64,9 +70,14 @@ def _describe_pass(cells: Sequence[Cell]) -> str:
 
 
 def _describe_lasting(named: Cell, cells: Sequence[Cell]) -> str:
-    """Return a clause on the cell whose failures outlasted its longest outage most, or ''."""
+    """Return a clause on the cell whose failures went on longest beyond its outage, or ''.
+
+    Args:
+        named: the cell that the sentence already describes.
+    """
     by_length = sorted(cells, key=lambda cell: -(cell.recovery or 0))
     cell = next(filter(_is_lasting, by_length), None)
+    # A sentence about a limit on recovery time already says how long requests failed.
     if cell is None or (cell is named and main_limit(cell) == RECOVERY_TIME):
         return ""
     where = "" if cell is named else f" to {cell.service} during {cell.event}"
@@ -84,7 +95,7 @@ def _has_lost_requests(cell: Cell) -> bool:
 
 def _describe_failure(cells: Sequence[Cell]) -> str:
     failed = [cell for cell in cells if cell.state == "failed"]
-    # A broken release causes the failures that follow it.
+    # Prefer the event 'release', because a broken release causes the failures that follow it.
     primary = [cell for cell in failed if cell.event == "release"] or failed
     of_services = [cell for cell in primary if cell.kind != CHECK]
     if not of_services:
@@ -120,19 +131,24 @@ def _describe_doubt(cells: Sequence[Cell]) -> str:
 
 
 def _find_worst(cells: Sequence[Cell]) -> Cell:
-    """Return the longest outage of the first row, which is nearest to the users."""
+    """Return the cell with the longest outage in the first row, the Service nearest to clients."""
     of_first_row = [cell for cell in cells if cell.service == cells[0].service]
     return max(of_first_row, key=lambda cell: cell.downtime)
 
 
 def outage(cell: Cell) -> float:
-    """Return the longest outage of a cell; 0 if the number of its failed requests says more."""
+    """Return a cell's longest outage in seconds; 0 if a count of failures describes it better.
+
+    That is the case for an outage under a second, for requests that randomly went to a crashed
+    node's pods, and if the missed limit is a percentage of requests.
+    """
     by_chance = cell.state == "ok" and cell.crash_share
     is_outage = cell.downtime >= 1 and not by_chance and FAILURES not in cell.missed
     return cell.downtime if is_outage else 0.0
 
 
 def _describe_harm(cell: Cell) -> str:
+    """Return a clause that says what went wrong in a cell."""
     during = f"during {cell.event}"
     if cell.missed == (CONTROLLER,):
         return f"{during}, {cell.notes[0]}"
@@ -148,7 +164,7 @@ def _describe_harm(cell: Cell) -> str:
     if cell.missed == (RECOVERY,):
         return f"{cell.service} went on losing requests {during}"
     unrecovered = "" if cell.has_recovered else ", and did not recover"
-    # A drill undoes its faults, and the figure ends there.
+    # Without a limit, the cell is from a drill, whose measurement ends when it undoes the fault.
     if unrecovered and cell.state == "no limit":
         unrecovered += " before the undo"
     if main_limit(cell) == RECOVERY_TIME:

@@ -1,7 +1,11 @@
-"""Put notes beside a verdict, such as the requests that failed although every limit was kept. Pure.
+"""Maintain the notes that accompany the verdict of a run.
 
-A run's reason ends with its notes. Change notes only with these functions, which keep
-`Run.bare_reason` in step.
+A *note* says what the verdict alone would hide, for example that requests failed although every
+limit was met. `Run.reason` is the explanation of the verdict with all notes appended, and
+`Run.bare_reason` is the same without them. Change notes only with these functions, which keep the
+two fields consistent.
+
+A *probe* is a repeated test request. The stored fields call it a 'lane'.
 """
 
 from __future__ import annotations
@@ -11,7 +15,7 @@ from dataclasses import replace
 
 from kubedrill.results.run import OWN, ProbeFigures, Run
 
-# The drill that only measures: all its probes are its result.
+# The name of the drill that only measures. All its probes matter, although they have no limits.
 MEASURE = "measure"
 
 
@@ -58,7 +62,10 @@ def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
 
 
 def _describe_failed_requests(run: Run) -> str:
-    """Name the user's Services and the limited probes that failed, if the reason omits them."""
+    """Return a note on the probes that had failed requests, unless the reason names them already.
+
+    Only probes of the user's Services (prefix OWN) and probes with a limit are listed.
+    """
     titles = {probe.name: probe.title for probe in run.lanes if probe.name.startswith(OWN)}
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []

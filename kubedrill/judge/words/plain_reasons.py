@@ -1,6 +1,8 @@
-"""Reword why a run broke off, so that a state that was only awaited does not read as a fact.
+"""Reword the stored reason why a drill (a planned failure) stopped early, for display.
 
-Pure.
+A timeout is stored as 'all nodes are Ready: not within 60 s', which reads as if the nodes were
+Ready. This module turns it into 'gave up after 60 s of waiting ...'. It also removes Python's error
+names from the reasons in older reports.
 """
 
 from __future__ import annotations
@@ -10,15 +12,17 @@ import re
 from kubedrill.results import stored_words
 from kubedrill.system import connection_errors, wait_words
 
-# How `until` reports a wait that ran out of time, and what callers put before that.
+# Matches the timeout message of `wait.until`, with the prefixes that its callers add.
 _TIMED_OUT = re.compile(
     r"(?P<before>(?:before any fault|.*? cannot be drained|the drill broke off): )?"
     r"(?P<awaited>.+?): not within (?P<limit>\S+) s \(waited \S+ s\)"
 )
-# Drills await a state. Waits inside kubedrill await these things.
-_THINGS = ("a response", "a settled", "the end of")
+# Most waits are described by a clause ('the pod is ready'). Those that begin like this are noun
+# phrases, and need different grammar.
+_NOUN_PHRASES = ("a response", "a settled", "the end of")
+# Matches the complaint that a probe (a repeated test request) used too much CPU.
 _HEAVY_PROBE = re.compile(r"the sampler of (.+), at most \d+% is allowed")
-# Older reports have these errors of Python.
+# These two match Python's exception names and raw connection errors in older reports.
 _ERROR_CLASS = re.compile(r"(?<=last seen: )[A-Z][a-z]+(?:[A-Z][a-z]+)+: ")
 _RAW_EVIDENCE = re.compile(r"(?<=the API does not respond\n    ).*(Error\(|Pool\(|\[SSL|\[Errno).*")
 
@@ -34,7 +38,7 @@ def reworded(reason: str) -> str:
     if timed_out is None:
         return reason
     awaited = stored_words.current(timed_out["awaited"])
-    is_thing = awaited.startswith(_THINGS)
-    wait = f"waiting for {awaited}" if is_thing else wait_words.for_state(awaited)
+    is_noun_phrase = awaited.startswith(_NOUN_PHRASES)
+    wait = f"waiting for {awaited}" if is_noun_phrase else wait_words.for_state(awaited)
     gave_up = f"gave up after {timed_out['limit']} s of {wait}"
     return f"{timed_out['before'] or ''}{gave_up}{reason[timed_out.end() :]}"

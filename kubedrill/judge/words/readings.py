@@ -1,4 +1,9 @@
-"""The table of figures that a drill has measured itself, beside those of its probes. Pure."""
+"""Build the report's table of readings.
+
+A *reading* is a figure that a drill (a planned failure) measures with its own code during a fault,
+in addition to the standard downtime measurements. The table has a row for each fault, and a column
+for each name of a reading.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +11,7 @@ from kubedrill.results.run import Run
 
 
 def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
-    """Return the columns and rows of the readings; nothing if the drill has none."""
+    """Return a list with one (columns, rows) table, or an empty list if there are no readings."""
     cells = {}
     for figure in run.readings:
         cells[figure.fault, figure.name] = describe(figure.value, figure.unit)

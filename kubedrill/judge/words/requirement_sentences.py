@@ -1,4 +1,14 @@
-"""Say what was so about one requirement. Its stored text says only what was wanted. Pure."""
+"""Describe the result of one requirement in a sentence, for the terminal and the report.
+
+A *requirement* is one condition that a drill (a planned failure) checks. Its stored text says what
+was wanted; the sentences here say what happened, such as 'default/web was down for 4.5 s (allowed:
+0 s)'. Start reading at `requirement`.
+
+The dictionary `Requirement.rule` has the parameters: 'lane' names the *probe* (a repeated test
+request), 'at_most' is the limit, 'between' is the (start, end) of the period that was judged, and
+'when' is that period's name. A *gap* is an outage of a probe. A *recovery* is the time from a
+fault, or from its *undo*, until requests stopped failing.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +28,7 @@ from kubedrill.results.old_requirements import read_doubt, read_found
 from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run
 from kubedrill.terminal.console import several
 
+# Probes whose display names take a plural verb: 'API reads were down'.
 _PLURAL_PROBES = (
     "api-read",
     "api-read-kept",
@@ -27,7 +38,7 @@ _PLURAL_PROBES = (
     "pod-watch",
     "pod-watch-plain",
 )
-# Parts of a run whose names can follow a verb as they are.
+# A period whose name begins like this can follow a verb directly, without 'during'.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
 _PAST = {"is": "was", "are": "were", "has": "had"}
 _ALLOWED = {
@@ -35,19 +46,21 @@ _ALLOWED = {
     "latency": "p99 of {:g} ms",
     RECOVERY_TIME: "recovery {:g} s",
 }
-# Failures went on for much longer than the longest outage beyond this factor, plus these seconds.
+# Failures count as *lasting* if they went on for longer than the longest outage times this factor,
+# plus this margin in seconds.
 _LASTING_FACTOR = 2
 _LASTING_MARGIN = 3
-# A few failed requests are no lasting failure, however far apart they are.
-_MANY = 5
-# The table marks a figure whose upper bound is so many seconds above it.
-_IMPRECISE = 2
+# Fewer failed requests than this never count as lasting, however far apart they are.
+_LASTING_MIN_FAILURES = 5
+# A recovery gets the suffix 'or more' if its upper bound exceeds it by more than this.
+_IMPRECISE_SECONDS = 2
 _AFTER_UNDO = "after undo"
 
 
 def subject(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
     titles = {info.name: info.title for info in run.lanes}
+    # The prefix OWN marks the probes of Services. All other probes are built in.
     if not probe.startswith(OWN):
         title = titles.get(probe, probe)
         return probe_names.NAMES.get(probe) or shorten_nodes(run, stored_words.current(title))
@@ -63,9 +76,9 @@ def subject(run: Run, probe: str) -> str:
 
 
 def shorten_nodes(run: Run, text: str) -> str:
-    """Return a text in which nodes lack the name of their cluster.
+    """Remove the cluster's name from the node names in a text.
 
-    A command at its end stays as it is.
+    A shell command at the end of the text is left unchanged, so that it still works.
     """
     cluster = run.cluster.get("name")
     if not isinstance(cluster, str):
@@ -76,7 +89,7 @@ def shorten_nodes(run: Run, text: str) -> str:
 
 
 def is_users(run: Run, probe: str) -> bool:
-    """Return whether a probe calls a service of the user's. Drills watch their own in `drill`."""
+    """Return whether a probe calls a user's Service, not a test Service in namespace `drill`."""
     return probe.startswith(OWN) and not subject(run, probe).startswith("drill/")
 
 
@@ -153,7 +166,7 @@ def allowed(item: Requirement) -> str:
 
 
 def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
-    """Return a sentence on the longest outage, and the failed requests that can follow it."""
+    """Return a sentence on the longest outage, and an optional suffix that counts the failures."""
     gaps = list_outages(run, item)
     between = item.rule.get("between")
     subject_was = _subject_with_verb(run, figures.lane)
@@ -178,11 +191,12 @@ def _describe_length(
 
 
 def _describe_recovery_limit(run: Run, item: Requirement) -> tuple[str, str]:
-    """Return a sentence on a recovery, and the failed requests that can follow it."""
+    """Return a sentence on a recovery, and an optional suffix that counts the failures."""
     target = subject(run, item.rule["lane"])
     values = item.found
     limit = f"(allowed: {item.rule['at_most']:g} s)"
     count = f"; {values['failed']} of {values['sent']} requests failed then"
+    # A 'measured' value of None means that the requests never recovered.
     if values["measured"] is None and not values["at_least"]:
         return f"{target} showed no recovery{when(item)} {limit}", count
     if values["measured"] is None:
@@ -228,11 +242,12 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
         return _describe_unrecovered(figures, worst)
     words = seconds(worst.seconds) if worst.seconds else "0 s"
     undo = recoveries.find_longest(item for item in figures.recoveries if item.after == "undo")
+    # If the faults themselves caused no failures but an undo did, report the undo.
     if not worst.seconds and not between and undo and undo.seconds != 0:
         length = _describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)
         words = f"undo: {length}"
     upper_bound = max(recoveries.as_measurement(item).at_most for item in from_faults)
-    if upper_bound > worst.seconds + _IMPRECISE:
+    if upper_bound > worst.seconds + _IMPRECISE_SECONDS:
         words += " or more"
     lone_timeouts = sum(item.stray for item in from_faults)
     return f"{words} + {several(lone_timeouts, 'lone timeout')}" if lone_timeouts else words
@@ -255,11 +270,16 @@ def _describe_missing(recovery: Recovery) -> str:
 
 
 def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:
-    """Return whether requests failed for much longer than their longest outage.
+    """Return whether requests kept failing for much longer than their longest outage.
 
-    Times are seconds.
+    Args:
+        failed: the number of failed requests.
+        failing: seconds from the first failure until the failures stopped.
     """
-    return failed >= _MANY and failing > _LASTING_FACTOR * longest_outage + _LASTING_MARGIN
+    return (
+        failed >= _LASTING_MIN_FAILURES
+        and failing > _LASTING_FACTOR * longest_outage + _LASTING_MARGIN
+    )
 
 
 def describe_lasting(candidates: Sequence[Recovery], longest_outage: float) -> str:
@@ -302,7 +322,8 @@ def _describe_failed(figures: ProbeFigures) -> str:
 
 
 def _describe_other_kind(run: Run, item: Requirement) -> str:
-    """Word a requirement that is not about downtime. One of an unknown kind gets two labels."""
+    """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
+    # The list has one element if the requirement is about a controller, and is otherwise empty.
     for observation in controllers.read([item]):
         return observation.describe()
     values = read_found(item)

@@ -1,6 +1,11 @@
-"""Say the verdict of a run in one plain sentence: who was affected, for how long, what was allowed.
+"""State the verdict of a run in one sentence: who was affected, how long, and what was allowed.
 
-Pure. The sentence is derived from what a report stores, so older reports get one too.
+A run is one execution of a *drill* (a planned failure), which checks *requirements*. A *rehearsal*
+is a drill on the user's application, whose results are the `cells` of a table. A *probe* is a
+repeated test request; a requirement on a probe has its name in `rule["lane"]`.
+
+The first line is the verdict's sentence, and further lines are details. All lines are derived from
+the stored report, so older reports get them too.
 """
 
 from __future__ import annotations
@@ -30,7 +35,10 @@ def verdict(run: Run) -> str:
 
 
 def _name_substitute(run: Run) -> str:
-    """Return a remark if the cluster had another version or plugin than the user's file or twin."""
+    """Return a remark if the cluster's version or network plugin differs from the imported one.
+
+    A cluster's configuration can be imported from the user's file or from an existing cluster.
+    """
     imported = run.cluster.get("imported") or {}
     substitutes = []
     wanted = imported.get("kubernetes")
@@ -53,13 +61,15 @@ def list_unmet(run: Run) -> list[Requirement]:
 
 
 def _list_lines(run: Run) -> list[str]:
-    """Return the verdict's lines.
+    """Return the verdict's sentence, followed by the lines of detail.
 
-    If no limit on requests decides a failure, begin with what clients saw.
+    If a run failed for a reason other than a limit on requests, the sentence begins with the worst
+    outage, so that the reader still learns the impact on clients.
     """
     first, *others = _list_reasons(run)
     if run.verdict != "failed" or run.cells or any(item.proven for item in list_unmet(run)):
         return [first, *others]
+    # If the network plugin's agents lost the API, that is the root cause, so it goes first.
     missed_by_agents = lost_agents.find_missed(run)
     if missed_by_agents and first != (cause := requirement(run, missed_by_agents)):
         further = [line for line in others if line != f"also: {cause}"]
@@ -71,10 +81,12 @@ def _list_lines(run: Run) -> list[str]:
 
 
 def _list_reasons(run: Run) -> list[str]:
+    """Return the reasons for the verdict, the most important first."""
     controller_requirements = chain.from_iterable(controllers.group_by_drill(run).values())
     controller_sentence = (
         controllers.describe_pass(controller_requirements) if run.verdict == "passed" else ""
     )
+    # If a rehearsal sent no requests and only watched pods, its cells add nothing.
     if controller_sentence and all(cell.kind == "pods" for cell in run.cells):
         return [controller_sentence]
     if controller_sentence or run.by_cells:
@@ -87,7 +99,7 @@ def _list_reasons(run: Run) -> list[str]:
     if missed and old_requirements.is_decided_by_requirements(run):
         return _describe_missed(run, missed)
     reason = notes.bare(run)
-    # The reason names what the run itself lacks.
+    # Skip AWAKE (the host slept) and ANSWERED (a probe never worked): `reason` includes them.
     others = [
         f"also: {requirement(run, item)}" for item in missed if item.kind not in (AWAKE, ANSWERED)
     ]
@@ -97,7 +109,7 @@ def _list_reasons(run: Run) -> list[str]:
 
 
 def _describe_later_controllers(run: Run) -> list[str]:
-    """Return the lines of a rehearsal whose verdict is that of a later drill of controllers."""
+    """Return the lines for a rehearsal whose verdict came from a follow-up drill on controllers."""
     state = "not met" if run.verdict == "failed" else "undecided"
     lines = []
     for drill, items in run.later_controllers.items():
@@ -106,9 +118,10 @@ def _describe_later_controllers(run: Run) -> list[str]:
 
 
 def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
-    """Return a line for each requirement.
+    """Return a line for each unmet requirement.
 
-    A failover gets one for all its probes, and its causes.
+    All requirements on the same failover of the API endpoint share one line, followed by its
+    causes.
     """
     lines: list[str] = []
     described_failovers = []
@@ -125,7 +138,7 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
 
 
 def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
-    """Order requirements: first those that decide the verdict, and of these the user's."""
+    """Return a sort key that prefers requirements that decide the verdict, then user Services."""
     is_others = not words.is_users(run, item.rule.get("lane", ""))
     if run.verdict == "failed":
         return item.state != "not met", not item.proven, is_others
@@ -133,9 +146,10 @@ def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
 
 
 def _describe_pass(run: Run) -> str:
-    """Name the user's Service, and give the drill's own answer.
+    """Return the sentence of a passed drill.
 
-    Else name the longest limited outage.
+    It gives the result for the user's Services and the drill's own summary. Without either, it
+    gives the longest outage that had a limit.
     """
     limits = [item for item in run.requirements if "lane" in item.rule]
     user_sentences = _describe_user_services(run, limits)
@@ -151,6 +165,7 @@ def _describe_pass(run: Run) -> str:
         return sentence
     sentence = requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
+        # Replace the count of failed requests, which follows the semicolon.
         return f"{sentence.partition('; ')[0]}, and no acknowledged write was lost"
     return sentence
 

@@ -1,6 +1,8 @@
-"""Say the worst that clients saw in a drill that ended before it could judge their requests.
+"""Describe the worst outage of a drill that stopped before it could check its limits.
 
-Pure.
+A drill is a planned failure of a cluster. If it gives up early, its verdict would not mention the
+impact on clients, so `sentences.py` adds the clause from this module. The figures are those of
+*probes*: repeated test requests, each named by `figures.lane`.
 """
 
 from __future__ import annotations
@@ -8,15 +10,16 @@ from __future__ import annotations
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import ProbeFigures, Run
 
-# The probes that stand for clients. Others call one server, or one node's port, even if it is dead.
+# The built-in probes that behave like real clients. The others call one fixed server or node, even
+# if it is dead.
 _CLIENT_PROBES = ("pod-service", "address", "pod-dns", "api-write", "api-read", "pod-api")
 
 
 def describe(run: Run) -> str:
     """Return a clause on the longest failures, or ''. The user's Services come first."""
-    harmed = [figures for figures in run.figures if figures.windows]
-    user_probes = [figures for figures in harmed if words.is_users(run, figures.lane)]
-    drill_probes = [figures for figures in harmed if figures.lane in _CLIENT_PROBES]
+    with_outage = [figures for figures in run.figures if figures.windows]
+    user_probes = [figures for figures in with_outage if words.is_users(run, figures.lane)]
+    drill_probes = [figures for figures in with_outage if figures.lane in _CLIENT_PROBES]
     worst = max(user_probes or drill_probes, key=_count_failing_seconds, default=None)
     return words.describe_longest(run, worst) if worst else ""
 
@@ -24,8 +27,10 @@ def describe(run: Run) -> str:
 def _count_failing_seconds(figures: ProbeFigures) -> float:
     """Return for how long requests kept failing, even if some succeeded in between."""
     seconds = [figures.longest]
-    for recovery in words.recoveries_in(figures, None):
+    for recovery in words.recoveries_in(figures, between=None):
+        # From the first failed request until the failures stopped.
         failing = recovery.lasted - recovery.first
-        if words.is_lasting(recovery.failed - recovery.stray, failing, figures.longest):
+        failed_count = recovery.failed - recovery.stray  # without an isolated late timeout
+        if words.is_lasting(failed_count, failing, figures.longest):
             seconds.append(failing)
     return max(seconds)
