@@ -1,7 +1,8 @@
-"""Reports of runs: an HTML page, an index, JUnit XML and trends. Start with `page.py`.
+"""Write the reports of drills: an HTML page and JUnit XML per run, an index, and trends.
 
-The package `results` keeps the data (report.json, samples). All reports can be written again from
-that data at any time.
+A drill is a planned failure with measurements. The package `results` stores the data of each run
+(report.json and samples), and all reports can be regenerated from that data at any time. Start
+reading with `page.py`.
 """
 
 from __future__ import annotations
@@ -24,11 +25,13 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
     """Write junit.xml and index.html of a finished run, and return the path of index.html.
 
     Args:
-        samples: the samples of each probe, by the probe's name; a probe may be missing.
+        samples: the results of each probe (a repeated test request), by the probe's name. A probe
+            may be missing.
         folder: the run's own directory; created if it is missing.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    if not any(figures.recoveries for figures in run.figures):  # older versions measured none
+    # Runs saved by older versions have no recovery times, so compute them from the samples.
+    if not any(figures.recoveries for figures in run.figures):
         run = recoveries.add_to_run(run, samples)
     (folder / "junit.xml").write_bytes(junit.xml(run))
     page = folder / "index.html"

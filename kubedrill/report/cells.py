@@ -1,4 +1,13 @@
-"""Show the table of a rehearsal, Services by events. Pure."""
+"""Format the result table of a rehearsal for the terminal, the HTML page and Markdown.
+
+A *rehearsal* installs the user's application and plays *events* against it, such as a node drain or
+a node crash. The table has a column for each event, and a *row* for each Service and each pass/fail
+*check*. A `Cell` is the result of one row during one event; `cell.missed` lists the kinds of limits
+that it exceeded. A row is *shallow* if it sends no real request, and only tests health, a TCP
+connection, or pod readiness.
+
+`Run.with_fixes` is a second table, measured after kubedrill's suggested fixes were applied.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +23,15 @@ from kubedrill.report.formatting import milliseconds
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as escape
 
-# Why a node's crash costs requests even with the best manifests.
+# Explains why requests fail after a node crash even with the best manifests.
 UNAVOIDABLE = (
     "requests go to dead pods until their node is NotReady, whatever the manifests say; "
     f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
     "connection waits until its own timeout"
 )
+# The word that a table shows for a cell's state. Other states are shown as they are.
 _WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
-# A row without real requests has no PASS.
+# A shallow row gets these words instead of PASS, by the kind of row.
 _SHALLOW_WORDS = {"health": "ok (health)", "connection": "ok (TCP)", "pods": "ok (pods)"}
 _MEANINGS = {
     "not hit": "no fault reached its pods",
@@ -85,12 +95,14 @@ def is_shallow_pass(cell: Cell) -> bool:
 
 
 def shows_share(cell: Cell) -> bool:
-    """Return whether the figure of a cell is the share of requests that a crash took."""
+    """Return whether a cell shows the percentage of requests that failed during a node crash."""
     is_timed = cell_sentences.main_limit(cell) == RECOVERY_TIME
     return cell.state == "ok" and bool(cell.failed and cell.crash_share) and not is_timed
 
 
 def _deciding_figure(cell: Cell) -> str:
+    # A row of the kind 'slow' sends only a few long requests, too few for a percentage.
+    """Return the one figure that best explains a cell's state, such as 'down 4.5 s'."""
     if FAILURES in cell.missed and cell.kind != "slow":
         return f"{100 * cell.failed / cell.requests:.1f}% lost"
     if cell.missed == (LATENCY,):
@@ -106,14 +118,15 @@ def _deciding_figure(cell: Cell) -> str:
     if shows_share(cell):
         return f"{cell.crash_share:.0f}% for {cell.crash_seconds:.0f} s"
     if cell.downtime >= 1 or cell.kind == "pods":
-        digits = 0 if cell.downtime >= 10 else 1  # five events must fit 100 columns
+        # Drop the decimal of long outages, so that five events fit into 100 columns.
+        digits = 0 if cell.downtime >= 10 else 1
         more_than = "" if cell.has_recovered else ">"
         return f"down {more_than}{cell.downtime:.{digits}f} s"
     return f"{cell.failed} lost"
 
 
 def legend(cells: Sequence[Cell]) -> list[str]:
-    """Return what each event allows, and the meaning of the states that the cells have."""
+    """Return lines that state the limits of each event, and explain the states in the table."""
     places_by_limit = _locate_texts(cells, _list_limits)
     limit_lines = [f"{place} must have: {limit}" for limit, place in places_by_limit.items()]
     return limit_lines + list_meanings(cells)
@@ -135,7 +148,7 @@ def _list_limits(cell: Cell) -> Sequence[str]:
 
 
 def causes(cells: Sequence[Cell]) -> dict[str, str]:
-    """Return each note once, with the cells that it explains. Those of failed cells come first."""
+    """Map each note to the cells that have it, in words. Notes of failed cells come first."""
     failed_first = sorted(cells, key=lambda cell: cell.state != "failed")
     return _locate_texts(failed_first, lambda cell: cell.notes, name_rows=True)
 
@@ -143,9 +156,13 @@ def causes(cells: Sequence[Cell]) -> dict[str, str]:
 def _locate_texts(
     cells: Sequence[Cell], texts_of: Callable[[Cell], Sequence[str]], *, name_rows: bool = False
 ) -> dict[str, str]:
-    """Return for each text the cells that have it: 'drain, crash', or 'shop/cart in drain'.
+    """Map each text to a description of the cells that have it, such as 'shop/cart in drain'.
 
-    The rows of an event are named if the event has several texts, or with `name_rows`.
+    The description lists only the events ('drain, crash') unless an event has several different
+    texts, or `name_rows` is set.
+
+    Args:
+        texts_of: returns the texts of one cell.
     """
     rows_by_text: dict[str, dict[str, list[str]]] = {}
     for cell in cells:
@@ -154,6 +171,7 @@ def _locate_texts(
             rows_by_event.setdefault(cell.event, []).append(cell.service)
     places = {}
     for text, rows_by_event in rows_by_text.items():
+        # Events that have the same rows are listed together, after one prefix that names the rows.
         events_by_prefix: dict[str, list[str]] = {}
         for event, rows in rows_by_event.items():
             text_count = sum(event in events for events in rows_by_text.values())
@@ -165,7 +183,7 @@ def _locate_texts(
 
 
 def lines(cell: Cell | None) -> list[str]:
-    """Return the state and all figures of a cell."""
+    """Return the long form of a cell: its state and all its figures, one per line."""
     if cell is None:
         return [""]
     word = _state_word(cell)
@@ -198,8 +216,9 @@ def _describe_recovery(cell: Cell) -> list[str]:
 
 
 def change(run: Run) -> str:
-    """Return how many cells the fixes have changed."""
+    """Return a sentence on how many failed cells pass once the fixes are applied."""
     states_with_fixes = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
+    # 'known' is a failure that the user's baseline accepts.
     failed_before = [
         (cell.service, cell.event) for cell in run.cells if cell.state in ("failed", "known")
     ]

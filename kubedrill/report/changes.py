@@ -1,16 +1,18 @@
-"""Decide which figures changed beyond their noise. Pure functions.
+"""Find the figures that have changed over many runs by more than their usual noise.
 
-A series holds the values of one figure on one kind of machine, one kind of cluster and one
-Kubernetes minor. A figure has changed if its two newest values are both above, or both below, all
-of up to 30 earlier values, and if the newest value differs from their median by more than a tenth
-and by more than half a second. At least 10 earlier values are needed.
+kubedrill keeps a history with one `Record` for each drill (a planned failure) and each cluster
+creation. The page of trends reports the changes that this module finds. A *series* holds the values
+of one figure on one kind of machine, one kind of cluster and one Kubernetes minor version.
 
-Inconclusive runs never count, and neither do runs during which the host took more than a twentieth
-of the cores. Of the earlier runs, only those that passed count.
+A figure has changed if its two newest values are both above, or both below, all of up to 30 earlier
+values, and if the newest value differs from their median by more than 10 % and by more than half a
+second. At least 10 earlier values are needed.
 
-A series that has ended has no newest value. A series has ended if the last run of its kind did not
-measure the figure, or if that run is more than a week older than the newest one on that kind of
-machine.
+Inconclusive runs never count. Neither do *disturbed* runs, during which the hypervisor stole more
+than 5 % of the CPU time. Of the earlier runs, only those that passed count.
+
+A series has *ended*, and is not judged, if the last run of its kind did not measure the figure, or
+if that run is more than a week older than the newest run on that kind of machine.
 """
 
 from __future__ import annotations
@@ -25,19 +27,19 @@ from kubedrill.host.cpu import DISTURBED
 from kubedrill.results import stored_words
 from kubedrill.results.history import Record
 
-# The most and the fewest earlier values that the newest ones are compared with.
+# The maximum and the minimum number of earlier values for a comparison.
 EARLIER = 30
 FEWEST = 10
 # A series has ended if it has no value within this time before its machine's newest run.
 LATELY = timedelta(days=7)
-# A change must exceed both this share of the median, and these seconds.
+# A change must exceed both this share of the median, and this number of seconds.
 SHARE = 0.10
 SECONDS = 0.5
 
 
 @dataclass(frozen=True)
 class Key:
-    """Identity of a series. Figures with the same key can be compared."""
+    """The identity of a series. `name` is the drill, and `minor` the Kubernetes version."""
 
     machine: str
     name: str
@@ -64,7 +66,7 @@ class Point:
 
     @property
     def disturbed(self) -> bool:
-        """Return whether the host took so much of the cores that the value says little."""
+        """Whether the hypervisor stole so much CPU time that the value is unreliable."""
         return self.stolen is not None and self.stolen > DISTURBED
 
 
@@ -88,23 +90,23 @@ class Series:
 
     @property
     def disturbed(self) -> bool:
-        """Return whether the host took so much of the cores that the newest value says little."""
+        """Whether the newest value is disturbed."""
         return self.points[-1].disturbed
 
     @property
     def short(self) -> bool:
-        """Return whether the newest value is undisturbed, but has too few earlier values."""
+        """Whether the newest value is undisturbed, but there are too few earlier values."""
         return not self.disturbed and len(self.earlier) < FEWEST
 
 
 @dataclass(frozen=True)
 class Counted:
-    """Number of series, and of those whose newest value is not judged.
+    """How many series there are, and how many of them cannot be judged.
 
     Args:
-        series: all series that have not ended.
-        disturbed: those of them whose newest value the host disturbed.
-        short: those of the others that have too few earlier runs.
+        series: the number of series that have not ended.
+        disturbed: how many of those have a disturbed newest value.
+        short: how many of the others have too few earlier values.
     """
 
     series: int
@@ -113,16 +115,17 @@ class Counted:
 
     @property
     def judged(self) -> int:
-        """Return the number of series that are judged.
-
-        Only these can be said to have changed or not.
-        """
+        """The number of series for which it is known whether they have changed."""
         return self.series - self.disturbed - self.short
 
 
 @dataclass(frozen=True)
 class Change:
-    """Figure whose newest values are beyond all earlier ones. Times are in seconds."""
+    """A figure whose newest values lie outside the range of all earlier ones. Times are seconds.
+
+    Args:
+        now: the newest value. The other fields describe the earlier values.
+    """
 
     key: Key
     now: float
@@ -148,6 +151,7 @@ def series(records: Iterable[Record]) -> list[Series]:
         if record.verdict == "inconclusive":
             continue
         for figure, value in record.trend_figures.items():
+            # Older records may name the same figure in older words.
             name = stored_words.current(figure)
             minor = minor_of(record.kubernetes)
             key = Key(record.machine, record.name, record.cluster, name, minor)
@@ -172,6 +176,7 @@ def change_of(one: Series) -> Change | None:
 
 def going_on(found: Sequence[Series]) -> list[Series]:
     """Return the series that have not ended: a recent run, the last of its kind, measured them."""
+    # Times are ISO 8601 strings, which sort chronologically.
     last_run_of_kind: dict[Key, str] = {}
     last_run_on_machine: dict[str, str] = {}
     for trend in found:
@@ -197,7 +202,7 @@ def _kind_of_run(trend: Series) -> Key:
 
 
 def _to_day(at: str) -> datetime:
-    return datetime.fromisoformat(at[:10])
+    return datetime.fromisoformat(at[: len("YYYY-MM-DD")])
 
 
 def changes(records: Iterable[Record]) -> list[Change]:

@@ -1,4 +1,9 @@
-"""Write the page that shows when each drill last ran on each cluster of the nightly matrix."""
+"""Write the HTML page that shows when each drill last ran on each cluster of the test matrix.
+
+A drill is a planned failure with measurements. The nightly *matrix* runs drills on many cluster
+configurations, which vary along *axes* such as the Kubernetes version. This page shows which
+combinations have been covered, and with which verdict.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +35,7 @@ class Combination:
 
 def write(combinations: Sequence[Combination], folder: Path) -> Path:
     """Write the page, with a table for each kind of cluster and a column for each version."""
+    # By kind of cluster (all axes but the version), then by drill, then by Kubernetes version.
     tables: dict[str, dict[str, dict[str, Combination]]] = {}
     for combination in combinations:
         settings = dict(combination.cluster)

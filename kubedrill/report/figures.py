@@ -1,4 +1,10 @@
-"""Show the key figures of a run as a table. Pure functions."""
+"""Build the table of per-probe figures on the HTML page of a run.
+
+A run is one execution of a drill (a planned failure). A *probe* is a test request that the drill
+repeats, and a *sample* is one such request with its result. The stored data calls a probe a 'lane'.
+A *recovery* is the time from a fault (F1, F2, ...), or from its undo, until requests stopped
+failing.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +35,12 @@ COLUMNS = (
 
 @dataclass(frozen=True)
 class Row:
-    """Figures of one probe as text.
-
-    A probe is one kind of request that is sent to the cluster again and again.
+    """The figures of one probe, formatted as text.
 
     Args:
         note: how often the request was sent, and over which kind of connection.
         cells: a text for each of COLUMNS.
-        windows: start, end and duration of each time without a success, and of each time in which
-            no request was sent.
+        windows: start, end and duration of each outage, and of each pause in the requests.
         suffered: whether the probe had any downtime.
         recoveries: a line for each fault and undo after which requests failed.
     """
@@ -75,7 +78,7 @@ def titles(run: Run) -> dict[str, str]:
 def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
     note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
     if figures is None:
-        return Row(name, title, note, (NOTHING,) * len(COLUMNS), (), False)
+        return Row(name, title, note, cells=(NOTHING,) * len(COLUMNS), windows=(), suffered=False)
     cells = (
         f"{figures.samples:,}",
         f"{figures.bad:,}",
@@ -96,6 +99,7 @@ def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFig
 
 def _describe_longest_outage(figures: ProbeFigures) -> str:
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    # The outage was still going on when sampling ended, so only a lower bound is known.
     if end > start and figures.is_unfinished(end):
         return f"over {seconds(figures.longest)}"
     return bounded(figures.longest, figures.at_most)
@@ -120,9 +124,11 @@ def _describe_one_recovery(recovery: Recovery) -> str:
 
 
 def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
+    """Yield the start, end and duration of each outage, or possible outage, as text."""
     if not figures.gaps:  # reports of older versions have no bounds
         for start, end in figures.windows:
             yield moment(start), moment(end), seconds(end - start)
+    # `gap.bad` counts failed requests. `gap.silent` is the seconds in which none was sent.
     for gap in figures.gaps:
         if gap.bad and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"

@@ -1,4 +1,4 @@
-"""Format numbers and times as text. Pure functions."""
+"""Format numbers and times for the HTML and JUnit reports of drills (planned failures)."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Any
 
 from kubedrill.judge import limit_words
 
+# Shown in place of a missing value.
 NOTHING = "–"
 VERDICTS = {
     "passed": "Passed: everything that the drill requires was measured and met.",
@@ -26,6 +27,7 @@ def seconds(value: float | None) -> str:
         return NOTHING
     if value == 0:
         return "0 s"
+    # The odd thresholds are where rounding would reach 10.00 s and 120.0 s.
     if abs(value) < 9.995:
         return f"{value:.2f} s"
     if abs(value) < 119.95:
@@ -61,7 +63,7 @@ def percent(share: float) -> str:
 
 
 def count(number: int, one: str, many: str = "") -> str:
-    """Format a number and its noun: '1 sample', '2 samples'."""
+    """Format a number and its noun: '1 sample', '2 samples'. `many` is an irregular plural."""
     plural = many or f"{one}s"
     return f"{number:,} {one if number == 1 else plural}"
 

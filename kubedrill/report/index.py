@@ -1,4 +1,8 @@
-"""Write the page that lists all runs."""
+"""Write index.html, the page that lists all saved runs of drills (planned failures).
+
+Each run has its own directory with a report.json. The command `report --list` writes this index
+above those directories.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +21,11 @@ from kubedrill.report.page import write_static
 from kubedrill.results import run as runs
 
 
+# The decorator keeps the constructor arguments of earlier releases working.
 @old_signature("kubedrill._compat.old_forms:init_with_figure")
 @dataclass(frozen=True)
 class IndexEntry:
-    """Run in the index. If its report is broken, only the directory and the problem are known.
+    """One run in the index. If its report is broken, only the first four fields are set.
 
     Args:
         when: the start of the run; if the report is broken, the time when it was written.
@@ -43,7 +48,7 @@ class IndexEntry:
     kubernetes: str = ""
     report_file: Path | None = field(default=None, kw_only=True, compare=False, repr=False)
 
-    # Name of earlier releases.
+    # An attribute of earlier releases, which is implemented in `_compat`.
     figure = MovedMember("kubedrill._compat.old_forms:figure")
 
 
@@ -60,6 +65,7 @@ def index(folder: Path) -> Path:
         )
     folder.mkdir(parents=True, exist_ok=True)
     entries = [entry(file, folder) for file in folder.rglob("report.json")]
+    # Sort the newest first, and runs with the same time by directory.
     entries.sort(key=lambda item: item.folder)
     entries.sort(key=lambda item: item.when, reverse=True)
     return write_static(

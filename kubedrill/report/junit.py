@@ -1,4 +1,10 @@
-"""Write a run as JUnit XML, and the drills that have no run. Pure functions."""
+"""Convert the results of drills (planned failures) to JUnit XML, for CI servers.
+
+A run becomes one test suite, with a test case for the drill as a whole. A rehearsal, which tests
+the user's application, adds a test case for each *cell*: one Service during one event, such as a
+node drain. Each tested controller also gets a case. The figures of each *probe* (a repeated test
+request, stored as 'lane') become properties of the suite.
+"""
 
 from __future__ import annotations
 
@@ -49,8 +55,7 @@ def xml(run: Run) -> bytes:
     )
     if start_time := parsed(run.started):
         suite.set("timestamp", start_time.isoformat(timespec="seconds"))
-    # The properties belong to the suite, because the schema of most servers has none for a test
-    # case.
+    # The properties go on the suite, because most CI servers do not support them on a test case.
     properties = ElementTree.SubElement(suite, "properties")
     for name, value in _list_properties(run):
         ElementTree.SubElement(properties, "property", name=_clean(name), value=_clean(value))
@@ -70,7 +75,7 @@ def xml(run: Run) -> bytes:
 
 
 def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
-    """Return the JUnit document of drills without a report.
+    """Return the JUnit document for drills that ended without a report.
 
     Each is an <error>, unless it was skipped.
     """
@@ -82,6 +87,7 @@ def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
         name = outcome.drill
         if outcome.run_number:
             name += f" (run {outcome.run_number})"
+        # `_add_case` maps 'not played' to <skipped>, and 'undecided' to <error>.
         state: CellState = "not played" if outcome.verdict == outcomes.SKIPPED else "undecided"
         message = f"{outcome.verdict}: {outcome.reason}" if outcome.reason else outcome.verdict
         _add_case(suite, class_name, name, state, message)
@@ -185,4 +191,5 @@ def _format_step(step: Step) -> str:
 
 
 def _clean(text: str) -> str:
+    """Make a text safe for XML. `hinted` replaces `invoke` in commands by the program's name."""
     return FORBIDDEN.sub("\ufffd", hinted(text))

@@ -1,6 +1,9 @@
-"""Draw the latency of a run's probes as a Plotly figure.
+"""Build the latency chart of a run's HTML report, as a Plotly figure.
 
-Pure functions; colours are named as in timeline.py.
+The chart has a line for each *probe*: a test request that a drill (a planned failure) repeats. A
+*sample* is one such request with its result. The chart shares its time axis and the shading of
+faults with the timeline above it. Colours such as '$grid' are names that assets/timeline.js looks
+up in the style sheet. A `Part` is a dictionary in Plotly's format.
 """
 
 from __future__ import annotations
@@ -12,25 +15,22 @@ from kubedrill.judge.words.requirement_sentences import subject
 from kubedrill.report.timeline import MARGIN, Part, Timeline
 from kubedrill.results.run import OWN, Run, Sample
 
-# Points of a line, at most. Each is the slowest response of its share of the run, so that no peak
-# is lost.
+# The maximum number of points in a line. Each point is the slowest response in its time slice, so
+# that no peak is lost.
 POINTS = 400
-# Probes that are drawn at first, besides the user's own. A click in the legend shows the others.
+# The probes that are visible by default, besides those of the user's Services (prefix OWN). A click
+# in the legend shows the others.
 _SHOWN_AT_FIRST = ("api-write", "service", "pod-service")
-# Okabe and Ito's colours, which people with any colour vision tell apart, on light and on dark
-# paper.
+# The Okabe-Ito palette, which is safe for colour blindness on light and dark backgrounds.
 _COLOURS = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00")
 _DASHES = ("solid", "dot", "dash")
 
 
 def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timeline) -> Part | None:
-    """Return the figure, with the time axis and the faults of the timeline.
-
-    None if no request succeeded.
-    """
+    """Return the Plotly figure, or None if no request succeeded."""
     timeline_layout = timeline.figure["layout"]
     _start, end = timeline_layout["xaxis"]["range"]
-    # A watch gets its events without a request.
+    # A watch sends no requests, so it has no latency.
     probes_with_requests = {probe.name for probe in run.lanes if probe.kind != "watch"}
     lines = {}
     for name, probe_samples in samples.items():
@@ -39,6 +39,7 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
             lines[name] = line
     if not lines:
         return None
+    # Default probes come first, and get the solid lines. If there are none, show all probes.
     names = sorted(lines, key=lambda name: not _is_shown_at_first(name))
     visible_names = [name for name in names if _is_shown_at_first(name)] or names
     traces = [

@@ -1,4 +1,13 @@
-"""Show one run as one HTML page that needs no other file."""
+"""Render one run of a drill (a planned failure) as a self-contained HTML page.
+
+`render` collects the summary, the tables and the Plotly timeline, and fills the Jinja template
+assets/page.html. The module also has the helpers that other pages use for templates and for the
+content security policy.
+
+A *probe* is a repeated test request (stored as 'lane'), and a *sample* is one such request with its
+result. A *rehearsal* is a drill on the user's application; its *cells* are the results of each
+Service during each event, such as a node drain.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +39,7 @@ from kubedrill.terminal.program_name import hinted
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
 
-# For each style of the page, the marks that get it.
+# For each CSS class, the result words that get it.
 _TONES = {
     "passed": ("met", "PASS"),
     "failed": ("not met", "FAIL"),
@@ -43,11 +52,12 @@ def render(
     samples: Mapping[str, Sequence[Sample]],
     surroundings: Surroundings | None = None,
 ) -> str:
-    """Return the page of a run.
+    """Return the page of a run. It has about 5 MB, nearly all of which is Plotly's script.
 
-    The page has about 5 MB. Nearly all of it is the library that draws the timeline.
+    Args:
+        surroundings: the observed cluster history and the previous run, if they are available.
     """
-    # A run lists its faults as they ended. The page numbers them as they began.
+    # A run stores its faults in the order in which they ended. The page numbers them by start.
     run = replace(run, faults=tuple(sorted(run.faults, key=lambda fault: fault.injected)))
     surroundings = replace(surroundings or Surroundings(), samples=samples)
     summary = compose.summarize(run, surroundings)
@@ -92,7 +102,7 @@ def render(
 
 
 def write_static(name: str, file: Path, **values: object) -> Path:
-    """Write a page without scripts from one of our templates, and return its path."""
+    """Write a page without scripts to `file`, from the template `name`, and return the path."""
     html = template(name).render(values, style=Markup(asset("style.css")), policy=policy([]))
     file.write_bytes(html.encode("utf-8", "replace"))
     return file
@@ -138,7 +148,8 @@ def _environment() -> Environment:
 
 
 def _adapt_commands(value: object) -> object:
-    # Only plain str: text of the type Markup holds scripts, whose digests are in the policy.
+    """Replace `invoke` in suggested commands by the name under which the program was started."""
+    # Skip Markup, a subclass of str: it holds scripts, which must match the policy's digests.
     return hinted(value) if type(value) is str else value
 
 
@@ -168,7 +179,10 @@ def _as_script(source: str) -> Markup:
 
 
 def _list_main_probes(run: Run, summary: RunSummary) -> list[str]:
-    """Return the probes of the summary's rows, then others that were judged, or else all."""
+    """Return the probes for the main timeline: those of the summary, the user, or a limit.
+
+    If there are none, return all probes.
+    """
     in_summary = [row.probe for row in summary.rows]
     judged = [requirement.rule.get("lane") for requirement in run.requirements]
     sampled = [name for name, _, _ in figures.paired(run)]
@@ -179,7 +193,7 @@ def _list_main_probes(run: Run, summary: RunSummary) -> list[str]:
 
 
 def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
-    """Return each requirement with what it wanted, in today's words. Missed ones come first."""
+    """Return each requirement with its text, using the probe's display name. Missed come first."""
     ordered = sorted(
         run.requirements, key=lambda requirement: figures.STATES.index(requirement.state)
     )
@@ -195,7 +209,7 @@ def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
 
 
 def _choose_tone(text: str) -> str:
-    """Return the style of a mark, or of a cell that begins or ends with one."""
+    """Return the CSS class for a result word, or for a table cell that contains one."""
     for tone, marks in _TONES.items():
         prefixes = tuple(f"{mark} " for mark in marks if mark.isupper())
         if text in marks or text.startswith(prefixes):
@@ -212,6 +226,7 @@ def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
 
 
 def _list_properties(run: Run) -> list[tuple[str, str]]:
+    # `parts` are the software components of the nodes. Trends identify them by a fingerprint.
     parts = stored_words.current(", ".join(part.words() for part in run.parts))
     parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
     properties = [
@@ -227,6 +242,7 @@ def _list_properties(run: Run) -> list[tuple[str, str]]:
 
 
 def _describe_lateness(step: Step) -> str:
+    """Return whether an awaited state came later than the drill predicted, in words."""
     if step.expected is None:
         return ""
     if step.measured is None:

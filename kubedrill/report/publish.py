@@ -1,4 +1,8 @@
-"""Make the pages of runs smaller for a web server: a shared script moves to one file."""
+"""Shrink the HTML reports in a directory for publishing on a web server.
+
+Each report of a run embeds Plotly's script, about 5 MB, so that it works as a single file. On a
+server, all reports can share one copy.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +14,10 @@ LIBRARY = "plotly.min.js"
 
 
 def share(runs: Path) -> int:
-    """Move the library that draws timelines from all pages below a directory into one file.
+    """Move Plotly's script out of all pages below the directory `runs`, into one file there.
 
-    The content security policy of these pages then also allows scripts from their own server. A
-    second call does no harm.
+    The content security policy of those pages is extended to allow scripts from their own server.
+    The function is idempotent.
 
     Returns:
         The number of pages that were changed.

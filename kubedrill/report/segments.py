@@ -1,7 +1,9 @@
-"""Merge thousands of samples into a few bars. Pure functions.
+"""Merge thousands of samples into the few bars that the report's timeline draws.
 
-A probe that is sampled ten times a second has 2400 samples in four minutes, but on a good day only
-three stretches with the same outcome. The page draws these stretches.
+A *probe* is a test request that a drill repeats, and a *sample* is one such request with its
+result. At ten requests a second, a probe has 2400 samples in four minutes, but often only three
+*segments*: consecutive samples with the same outcome. A `_Stretch` is a segment that is still being
+built.
 """
 
 from __future__ import annotations
@@ -13,26 +15,26 @@ from typing import NamedTuple
 
 from kubedrill.results.run import Outcome, Sample
 
-# Number of stretches that a probe may have before neighbours are merged. More could not be told
-# apart on a screen, and would slow it down.
+# The number of segments above which neighbours are merged. More could not be told apart on a
+# screen, and would slow the page down.
 LIMIT = 400
 # The outcomes, the worst first.
 WORST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
-# Number of a probe's intervals that may pass without a request before that shows as a gap.
+# A pause of more than this many request intervals is drawn as a gap between segments.
 PATIENCE = 1.5
 
 
 @dataclass(frozen=True)
 class Segment:
-    """Stretch of time in which a probe's answers had the same outcome.
+    """A period in which a probe's requests had the same outcome. Times are seconds.
 
     Args:
-        start: when the first request was sent (seconds).
-        end: when the next stretch began or, if nothing follows, when the last answer came
-            (seconds).
-        outcome: the outcome of the answers; the worst one if stretches were merged.
-        median: the median time to an answer (seconds).
-        slowest: the longest time to an answer (seconds).
+        start: when the first request was sent.
+        end: when the next segment began or, if none follows directly, when the last response came.
+        outcome: the worst one, if segments were merged.
+        counts: the number of requests for each outcome.
+        median: the median latency.
+        slowest: the highest latency.
         details: the most frequent messages, and how often each occurred.
     """
 
@@ -53,13 +55,13 @@ class _Stretch(NamedTuple):
 
 
 def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> tuple[Segment, ...]:
-    """Return the stretches of a probe, in order and without overlap.
+    """Return the segments of a probe, in order and without overlap.
 
     Args:
         samples: of one probe, in any order.
-        interval: seconds between two requests. If much more time passed, a gap is left.
-        limit: the approximate maximum of stretches. Beyond it, neighbours are merged, and the worst
-            outcome wins.
+        interval: seconds between two requests; 0 if unknown.
+        limit: the approximate maximum number of segments. Beyond it, neighbours are merged, and the
+            worst outcome wins.
     """
     sorted_samples = sorted(samples, key=lambda sample: sample.start)
     stretches = _split_into_stretches(sorted_samples, interval or 1.0)
@@ -89,7 +91,7 @@ def _split_into_stretches(sorted_samples: Sequence[Sample], interval: float) -> 
 
 
 def _merge_stretches(stretches: list[_Stretch], limit: int) -> list[_Stretch]:
-    """Divide the time into `limit` equal bins, and join the stretches that begin in the same."""
+    """Divide the time into `limit` equal bins, and join the stretches that begin in one bin."""
     first_start = stretches[0].samples[0].start
     bin_width = (stretches[-1].end - first_start) / limit or 1.0
     bins: dict[int, _Stretch] = {}

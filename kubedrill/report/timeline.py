@@ -1,7 +1,14 @@
-"""Draw the timeline of a run as a Plotly figure. Pure functions.
+"""Build the timeline of a run's HTML report, as a Plotly figure.
 
-Colours are names such as '$failed', which assets/timeline.js looks up in the style sheet. So light
-and dark colours are defined in one place.
+A run is one execution of a drill (a planned failure). The timeline is a stack of horizontal *rows*
+over a common time axis. First comes a row for each *probe* (a repeated test request), whose bars
+are *stretches* of requests with the same outcome. Below are rows for the affected pods and nodes,
+and for the faults F1, F2 and so on. A *rehearsal* (a drill on the user's application) adds a row
+for its events, and a *runbook* (the user's playbook) one for its tasks.
+
+A parameter `row` is usually the index of a row, from the top. Colours are names such as '$failed',
+which assets/timeline.js looks up in the style sheet, so that light and dark colours are defined in
+one place.
 """
 
 from __future__ import annotations
@@ -24,7 +31,8 @@ from kubedrill.results import stored_words
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import FaultSpan, Outcome, Phase, ProbeFigures, Run, Sample
 
-# Pixels. A wide screen has the labels of a row beside its bars, and a narrow one above them.
+# Row heights and margins, in pixels. A wide screen has a row's labels beside its bars, and a narrow
+# screen has them above.
 ROW = 30
 NARROW_ROW = 48
 MARGIN = {"l": 8, "r": 8, "t": 22, "b": 44}
@@ -34,16 +42,17 @@ _LABEL_LINE_LENGTH = 54
 # Positions of the label (on a narrow screen) and of the bar, from the top of a row of height 1.
 LABEL = 0.2
 BAR = 0.66
-# The height of a bar. Bars of trouble are higher than the others.
+# The height of a bar as a share of its row. Bars of failures are taller.
 HEIGHT: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
 # The height of a bar with a name in it.
 _NAMED_BAR_HEIGHT = 0.68
 PATTERN: dict[Outcome, str] = {"ok": "", "failed": "/", "unknown": "."}
-# Faults that are closer to each other than this share of the run have one mark. On a phone, two
-# marks would cover each other.
+# Faults that are closer together than this share of the run get one common label, because two
+# labels would overlap on a phone.
 CLOSE = 0.06
-# More faults share one row, or they would push all else out of sight.
+# If there are more faults than this, they share one row, to keep the timeline short.
 _MOST_FAULT_ROWS = 4
+# The colour for each condition of a node or a pod. The colours are named after verdicts.
 _TONES: dict[Condition, str] = {
     "up": "passed",
     "ready": "passed",
@@ -100,6 +109,7 @@ def timeline(
     merged = _add_probes(rows, run, samples, probes)
     for history_row in history_rows.list_rows(history or ClusterHistory(), probes):
         rows.append(_draw_history(history_row, len(rows)))
+    # If the API has a virtual IP address, show which node held it when.
     for node in sorted({holder.node for holder in run.holders}):
         rows.append(_draw_address_holder(run, node, len(rows)))
     _add_faults(rows, run, end)
@@ -137,6 +147,7 @@ def _add_probes(
         probe, figures = probes_by_name[name]
         stretches = segments(samples.get(name, ()), probe.interval if probe else 0.0)
         title = subject(run, name)
+        # Failures in these periods are caused on purpose, and are drawn in grey.
         free_times = on_purpose.list_free_times(run, name)
         failing = [stretch for stretch in stretches if stretch.outcome != "ok"]
         intended = [stretch for stretch in failing if is_within(stretch.start, free_times)]
@@ -144,6 +155,7 @@ def _add_probes(
         bars = [_draw_outcome(title, name, others, outcome, len(rows)) for outcome in WORST]
         bars.append(_draw_intended(title, name, intended, len(rows)))
         rows.append(_Row(title, _sum_up_probe(stretches, figures), bars))
+        # A stretch has several outcomes only if neighbouring stretches were merged.
         if any(len(stretch.counts) > 1 for stretch in stretches):
             merged_titles.append(title)
     return merged_titles
@@ -172,6 +184,7 @@ def _assemble(
     *,
     borders: Sequence[Phase],
 ) -> Timeline:
+    """Combine the rows into a figure. A dotted line marks the start of each of the `borders`."""
     rows = rows or [_Row("Nothing was sampled", "", [])]
     marks = [] if run.cells else _draw_fault_marks(run, end)
     side_labels = []
@@ -193,7 +206,7 @@ def _assemble(
 
 
 def rehearsed_events(run: Run) -> list[Phase]:
-    """Return when each event of a rehearsal was judged; none for a drill."""
+    """Return the period in which each event of a rehearsal was judged; none for other drills."""
     spans: dict[str, list[float]] = {}
     for requirement in run.requirements:
         event = requirement.rule.get("event")
@@ -302,12 +315,15 @@ def _draw_outcome(
 
 
 def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) -> str:
+    """Return the short result that is shown to the right of a probe's bars."""
     if not stretches:
         return "no samples"
     if figures is None:
         return "no figures"
-    if figures.downtime:  # the table above has the figures
+    # The report's table of limits already shows the downtime.
+    if figures.downtime:
         return ""
+    # If no request was sent for more than UNSEEN seconds, an outage may have been missed.
     return "partly unseen" if any(gap.silent > UNSEEN for gap in figures.gaps) else "never down"
 
 
@@ -381,7 +397,8 @@ def _labels_beside(row: _Row, number: int) -> list[Part]:
 
 
 def _label_above(row: _Row, number: int) -> Part:
-    text = shortened(row.title, 44 - len(row.result))
+    max_characters = 44  # what fits the width of a phone
+    text = shortened(row.title, max_characters - len(row.result))
     if row.result:
         text += f": {row.result}"
     return _label(_escape(text), number + LABEL) | {"bgcolor": "$paper", "opacity": 0.95}
@@ -413,10 +430,12 @@ def _draw_fault_marks(run: Run, end: float) -> list[Part]:
     """
     groups: list[tuple[float, list[str]]] = []
     for number, fault in sorted(enumerate(run.faults, 1), key=lambda pair: pair[1].injected):
-        if groups and fault.injected - groups[-1][0] < CLOSE * end:
-            groups[-1][1].append(f"F{number}")
-        else:
-            groups.append((fault.injected, [f"F{number}"]))
+        if groups:
+            group_time, group_names = groups[-1]
+            if fault.injected - group_time < CLOSE * end:
+                group_names.append(f"F{number}")
+                continue
+        groups.append((fault.injected, [f"F{number}"]))
     return [
         {
             "text": f"<b>{' '.join(names)}</b>",

@@ -1,4 +1,10 @@
-"""Write the page that shows figures over many runs."""
+"""Write trends.html, the page that charts each figure over many runs.
+
+kubedrill keeps a history with one `Record` for each drill (a planned failure) and each *bring-up*
+(the creation of a cluster). The page has a small SVG chart for each figure, with one line for each
+Kubernetes minor version. The module `changes`, imported as `noise`, groups the values into series,
+and decides which have changed by more than their usual noise.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +25,7 @@ from kubedrill.results.history import Record
 WIDTH = 320
 HEIGHT = 72
 EDGE = 6
-# Lines differ in colour and dash: the classes line-0 to line-3 of trends.html.
+# The number of line styles: the CSS classes line-0 to line-3 in trends.html.
 STYLES = 4
 
 
@@ -91,6 +97,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         height=HEIGHT,
         count=noise.counted(records),
         fewest=noise.FEWEST,
+        # A run counts as disturbed if the hypervisor stole more than this percentage of CPU time.
         most=round(100 * DISTURBED),
     )
     return changes

@@ -1,1 +1,4 @@
-"""The summary of a run, which its page and the terminal both show. Start with `compose.py`."""
+"""The summary of a run of a drill (a planned failure): verdict, limits, causes and next steps.
+
+The terminal and the HTML report both show it. Start reading with `compose.py`.
+"""

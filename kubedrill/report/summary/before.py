@@ -1,4 +1,9 @@
-"""Set the figures of the previous run beside those of this one. Pure."""
+"""Add the figures of the previous run to the summary of a run, for comparison.
+
+When the user repeats a command, for example after a fix, the summary shows what has changed. The
+table of limits (a list of `LimitGroup`) gets the earlier value in each row. Every other table is a
+`Grid` of plain text, whose rows begin with their name, and gets extra rows.
+"""
 
 from __future__ import annotations
 
@@ -33,27 +38,31 @@ def add_to_grids(grids: Sequence[Grid], earlier: Sequence[Grid]) -> list[Grid]:
         rows = []
         for number, row in enumerate(grid.rows):
             rows.append(row)
-            old_row = _find_namesake(grid.rows, number, old_rows)
+            old_row = _find_matching_row(grid.rows, number, old_rows)
             if old_row and old_row != row:
                 rows.append((ROW_NAME, *old_row[1:]))
         compared.append(replace(grid, rows=tuple(rows)))
     return compared
 
 
-def _find_namesake(
+def _find_matching_row(
     rows: Sequence[tuple[str, ...]],
     number: int,
     old_rows: Sequence[tuple[str, ...]],
 ) -> tuple[str, ...] | None:
-    """Return the old row for one of the rows. Rows of the same name are matched in their order."""
-    name = rows[number][0]
-    earlier_namesakes = sum(row[0] == name for row in rows[:number])
-    namesakes = [row for row in old_rows if row[0] == name]
-    return namesakes[earlier_namesakes] if earlier_namesakes < len(namesakes) else None
+    """Return the old row that corresponds to `rows[number]`. Equal names are matched in order."""
+    name, *_ = rows[number]
+    occurrence = sum(row_name == name for row_name, *_ in rows[:number])
+    same_name = [row for row in old_rows if row[0] == name]
+    return same_name[occurrence] if occurrence < len(same_name) else None
 
 
 def _compare(row: LimitRow, earlier: LimitRow | None) -> str:
-    """Return the earlier value, with 'better' or 'worse' if the bounds are at least STEP apart."""
+    """Return the earlier value, with 'better' or 'worse' if the change is certain.
+
+    Each figure has a lower and an upper bound. A change is certain if the two ranges are at least
+    STEP seconds apart.
+    """
     if earlier is None or not earlier.measured:
         return ""
     if row.figure and earlier.figure:

@@ -1,4 +1,11 @@
-"""Say why a drill missed a limit, if its history shows that, and what to do next. Pure."""
+"""Explain in a run's summary why a limit was missed, and suggest the next step.
+
+A *drill* (a planned failure) repeats test requests, called *probes*, and sets limits on their
+downtime. A limit is stored as a `Requirement`, whose `rule` has the probe ('lane') and the period
+that was judged ('between'). This module compares the times of the failed requests with the recorded
+*history* of nodes and pods. It can blame pods on a dead node, pods that were stopped too early, or
+a slow load balancer.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +22,10 @@ from kubedrill.report.summary.model import NextStep
 from kubedrill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.results.run import Requirement, Run, Sample, Window
 
-# Seconds by which a failed request may precede the change of a pod that the API reports.
-_LAG = 1.0
+# The API reports a change of a pod up to this many seconds after requests began to fail.
+_REPORT_LAG_SECONDS = 1.0
 # The probes that reach the API through its load balancer.
-_BALANCED = ("api-read", "api-read-kept", "api-write", "watch")
+_LOAD_BALANCED_PROBES = ("api-read", "api-read-kept", "api-write", "watch")
 _FIX_THE_BALANCER = NextStep(
     "finds the setting of the load balancer that is too slow",
     "invoke scenario endpoint-failover --endpoint",
@@ -27,7 +34,7 @@ _FIX_THE_BALANCER = NextStep(
 
 @dataclass(frozen=True)
 class Explained:
-    """The cause of a missed limit; '' if the run shows none. `step` is None if none is obvious."""
+    """The cause of a missed limit ('' if unknown), and the next step (None if none is obvious)."""
 
     cause: str = ""
     step: NextStep | None = None
@@ -49,19 +56,24 @@ def explain(
     if cause:
         counts = Counter(map(failures.kind_of, failed))
         return Explained(f"{cause} ({failures.describe(counts)})")
+    # The judge may have found a cause already, such as the loss of etcd's quorum.
     if explanation := missed.found.get("explanation"):
         return Explained(explanation)
-    if failed and probe in _BALANCED:
+    if failed and probe in _LOAD_BALANCED_PROBES:
         return _blame_balancer(run, missed, (failed[0].start, failed[-1].end), history)
     return Explained()
 
 
 def suggest_checkups(run: Run) -> list[NextStep]:
-    """Return a `checkup` for each namespace in which a user's Service lost too many requests."""
+    """Suggest the command `checkup` for each namespace in which a user's Service lost requests.
+
+    A Service that has limits, and met them all, needs no checkup.
+    """
     namespaces = []
     for figures in run.figures:
         limits = on_purpose.list_limits(run, figures.lane)
         is_accepted = bool(limits) and all(limit.ok for limit in limits)
+        # The display name of a Service's probe begins with NAMESPACE/NAME.
         service = re.match(r"([a-z0-9-]+)/[a-z0-9]", words.subject(run, figures.lane))
         if service and figures.bad and not is_accepted and words.is_users(run, figures.lane):
             namespaces.append(service[1])
@@ -90,9 +102,10 @@ def _blame_pods(
 ) -> str:
     """Return what happened to the pods that served before requests began to fail."""
     first_failure_at = failed[0].start
-    failing_times = [(first_failure_at - _LAG, failed[-1].end + _LAG)]
+    failing_times = [(first_failure_at - _REPORT_LAG_SECONDS, failed[-1].end + _REPORT_LAG_SECONDS)]
+    # Find the pods that were ready at the last fault or, without one, just before the failures.
     fault_starts = [fault.injected for fault in run.faults if fault.injected <= failed[0].end]
-    last_calm_moment = max(fault_starts, default=first_failure_at - _LAG)
+    last_calm_moment = max(fault_starts, default=first_failure_at - _REPORT_LAG_SECONDS)
     serving = [pod for pod in pods if outages.is_within(last_calm_moment, pod.ready)]
 
     dead = [pod for pod in serving if _was_down(pod.node, failing_times, history)]
@@ -102,17 +115,19 @@ def _blame_pods(
             return cause
         return f"{cause}, but Kubernetes went on sending requests there"
 
-    deleted_by = first_failure_at + _LAG
+    deleted_by = first_failure_at + _REPORT_LAG_SECONDS
     stopped = [pod for pod in serving if pod.stopping and pod.stopping[0] <= deleted_by]
     if not stopped:
         return ""
     verb = "left the drained" if _was_drained(run, stopped) else "stopped on"
     cause = f"{_count_pods(stopped, serving)} {verb} {_list_nodes(stopped)}"
+    # Other pods kept serving, so blame the stopped ones only if the times overlap.
     if stopped != serving:
         stopping_times = [pod.stopping for pod in stopped if pod.stopping]
         if windows.overlap(stopping_times, failing_times):
             return f"requests failed while {cause}"
         return ""
+    # All pods were stopped. Tell whether a replacement was already Ready amid the failures.
     halfway = (first_failure_at + failed[-1].start) / 2
     new_pods = [pod for pod in pods if pod not in serving]
     if any(outages.is_within(halfway, pod.ready) for pod in new_pods):
@@ -145,7 +160,7 @@ def _list_nodes(pods: Sequence[ObservedPod]) -> str:
 def _blame_balancer(
     run: Run, missed: Requirement, failing: Window, history: ClusterHistory
 ) -> Explained:
-    """Blame the load balancer if a node was down, and each other API server kept the limit."""
+    """Blame the load balancer if a node was down while the other API servers kept the limit."""
     dead_nodes = [node for node in history.nodes if _was_down(node, [failing], history)]
     if not dead_nodes:
         return Explained()
@@ -154,6 +169,7 @@ def _blame_balancer(
     direct_probes = [figures for figures in run.figures if figures.lane.startswith("cp-")]
     survivors = [figures for figures in direct_probes if figures.lane not in dead_probes]
     were_down = f"{' and '.join(dead_nodes)} {'was' if len(dead_nodes) == 1 else 'were'} down"
+    # No API server survived, or none was on a dead node: the balancer is not to blame.
     if not survivors or survivors == direct_probes:
         return Explained(were_down)
     for figures in survivors:
@@ -164,6 +180,7 @@ def _blame_balancer(
     cause = (
         f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
     )
+    # `run.endpoint` is set if the user supplied the load balancer's configuration.
     if not run.endpoint:
         return Explained(cause, NextStep("let the load balancer check its servers more often"))
     command = f"{_FIX_THE_BALANCER.command} {shlex.quote(run.endpoint)}"

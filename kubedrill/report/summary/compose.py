@@ -1,4 +1,12 @@
-"""Make the summary of a run from its stored values. Pure."""
+"""Build the summary of a run, which the terminal and the HTML report both show first.
+
+A run is one execution of a *drill* (a planned failure) or of a *rehearsal* (a drill on the user's
+application, recognizable by `run.cells`). The summary has the verdict, its causes, the next steps,
+a table of limits grouped by fault, and further tables called *grids*.
+
+A *probe* is a repeated test request. A requirement on a probe names it in `rule["lane"]`.
+`Surroundings` holds the data beside report.json: samples, cluster history and the previous run.
+"""
 
 from __future__ import annotations
 
@@ -57,12 +65,13 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
 def _explain_verdict(run: Run, surroundings: Surroundings) -> tuple[str, Explained]:
     """Return the sentence of the verdict, and its cause with the next step."""
     sentence = sentences.verdict(run)
+    # Look for a cause, the most specific first. "Agents" are the network plugin's pods.
     if agents_requirement := lost_agents.find_missed(run):
         cure = lost_agents.advise(agents_requirement.found)
         return sentence, Explained(lost_agents.CAUSE, NextStep(cure) if cure else None)
     if limit := _find_deciding_limit(run):
         explained = causes.explain(run, limit, surroundings.samples, surroundings.history)
-        # The cause gets a line of its own.
+        # Remove the cause from the sentence, because it gets its own line.
         return sentence.replace(f"; {limit.found.get('explanation')}", ""), explained
     if flaw_requirement := flaws.find_missed(run):
         cures = "; ".join(flaw_requirement.found["cures"])
@@ -111,7 +120,7 @@ def _list_failover_causes(run: Run) -> list[str]:
 
 
 def _list_details(run: Run) -> list[str]:
-    """Return the further lines of the verdict, unless the table or the causes repeat them."""
+    """Return the verdict's further lines, except those that the table or the causes repeat."""
     repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
     for requirement in run.requirements:
         has_row = "lane" in requirement.rule and not failovers.find(run, requirement)
@@ -121,6 +130,7 @@ def _list_details(run: Run) -> list[str]:
 
 
 def _list_next_steps(run: Run, explained: Explained, *, has_cause: bool) -> list[NextStep]:
+    # The host was overloaded. The advice depends on what used its CPUs.
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
     steps = [explained.step] if explained.step else []
@@ -134,12 +144,17 @@ def _list_next_steps(run: Run, explained: Explained, *, has_cause: bool) -> list
 
 
 def _list_notes(run: Run) -> list[str]:
+    # Omit the note on failed requests, which the table shows, and notes meant for --verbose.
     notes = [note for note in run.notes if note not in (run.failed_requests, *run.background)]
     return [*rehearsal_table.list_warnings(run), *_list_failures_after_undo(run), *notes]
 
 
 def _list_failures_after_undo(run: Run) -> list[str]:
-    """Name the failures of the user's Services after an undo, if no row covers that time."""
+    """Return notes on the user's Services that lost requests after a fault was undone.
+
+    This matters only if all limits of the Service apply to specific periods, because the table then
+    omits those failures.
+    """
     if run.cells:
         return []
     notes = []
@@ -157,6 +172,7 @@ def _describe_origin(run: Run) -> str:
     cluster = run.cluster.get("name") or run.cluster.get("context")
     place = f" on {cluster}" if cluster else ""
     imported = run.cluster.get("imported") or {}
+    # A twin is a cluster that was created to imitate another cluster.
     if source := imported.get("like"):
         place = f" on a twin of {source}"
     version = f", kubedrill {run.version}" if run.version else ""

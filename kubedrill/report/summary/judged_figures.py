@@ -1,4 +1,8 @@
-"""List the figures by which a run was judged, for its trends. Pure."""
+"""List the figures on which a run was judged, so that the page of trends can follow them.
+
+A drill (a planned failure) has a row in its table of limits for each such figure. A rehearsal of
+the user's application has a *cell* for each Service and event instead.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,8 @@ from kubedrill.results.run import Run
 
 
 def list_figures(run: Run) -> dict[str, float]:
-    """Return seconds by labels that are the same in each run. Of equal labels, the worst counts."""
+    """Return seconds, keyed by labels that are stable across runs. Duplicates keep the worst."""
+    # Take only results with a definite verdict. 'known' is a failure that a baseline accepts.
     figures = [
         (f"{cell.service}: longest outage, {cell.event}", cell.downtime)
         for cell in run.cells
@@ -22,4 +27,5 @@ def list_figures(run: Run) -> dict[str, float]:
     for label, seconds in figures:
         rounded = round(seconds, 2) if math.isfinite(seconds) else seconds
         worst[label] = max(rounded, worst.get(label, 0))
+    # An infinite figure, such as a recovery that never came, cannot be plotted.
     return {label: seconds for label, seconds in worst.items() if math.isfinite(seconds)}

@@ -1,4 +1,10 @@
-"""Make a row of the table of limits from a requirement, or an outage without a limit. Pure."""
+"""Build the rows of the table of limits, which is the core of a run's summary.
+
+Each `LimitRow` has a mark (PASS, FAIL, ...), a name, the measured value and the allowed value. A
+row comes from a *requirement* that a drill (a planned failure) checked, from a *probe* (a repeated
+test request, stored as 'lane') that had no limit, or from an outage that the drill caused on
+purpose. `limit_table.py` selects and orders the rows.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +30,7 @@ def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
     values = read_found(requirement)
     if figures := words.find_figures(run, requirement):
         return _of_requests(run, requirement, figures)
+    # The kind 'within' limits how long something took.
     if requirement.kind == "within" and values:
         seconds = values["measured"]
         limit = values["limit"]
@@ -35,10 +42,11 @@ def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
             figure=Measurement.exact(seconds),
             share_used=seconds / limit if limit else 0,
         )
-    # A restore loses newer writes on purpose, which one number cannot say.
+    # Skip this after a restore of etcd, which loses newer writes on purpose.
     if requirement.kind == "writes" and values and "restored" not in requirement.rule:
         lost = f"{values['lost']:.0f} of {values['acknowledged']:.0f}"
         if requirement.ok or values["lost"]:
+            # A full `share_used` keeps this row from being dropped when the table is shortened.
             return LimitRow(mark, "writes lost", lost, "0", share_used=1)
     return None if requirement.ok else LimitRow(mark, requirement.text)
 
@@ -49,11 +57,13 @@ def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     Its recovery gets a row, too, if it took longer than that outage.
     """
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    # An outage is unfinished if it was still going on when sampling ended.
     is_unfinished = end > start and figures.is_unfinished(end)
     shortest = max((gap.shortest for gap in figures.gaps), default=figures.longest)
     figure = None if is_unfinished else Measurement(end - start, shortest, figures.at_most)
     length = _describe_seconds(end - start, is_unfinished=is_unfinished)
     rows = [_make_row(run, figures.lane, "no limit", _OUTAGE, length, figure=figure)]
+    # The description is empty unless failures went on much longer than the longest outage.
     if words.describe_lasting(words.recoveries_in(figures, None), figures.longest):
         recovery = words.describe_recovery(figures)
         rows.append(_make_row(run, figures.lane, "no limit", _RECOVERY, recovery))
@@ -96,7 +106,7 @@ def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> L
         longest_gaps = [gap for gap in gaps if gap.bad and gap.measured == seconds]
         is_unfinished = any(figures.is_unfinished(gap.end) for gap in longest_gaps)
     measured = _describe_seconds(seconds, limit, is_unfinished=is_unfinished)
-    # The host may have caused an undecided figure, so it proves no change.
+    # An undecided figure may be the fault of a busy host, so do not compare it with other runs.
     comparable = None if requirement.state == "undecided" else figure
     share_used = seconds / limit if limit else 0
     return _make_row(run, probe, mark, quantity, measured, f"{limit:g} s", comparable, share_used)

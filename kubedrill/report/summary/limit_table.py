@@ -1,4 +1,12 @@
-"""Arrange the limits of a run in one table, by fault. Pure."""
+"""Arrange the limits of a run in the summary's table, grouped by fault.
+
+A *drill* (a planned failure) injects faults, numbered F1, F2 and so on, and checks *requirements*.
+Most are limits on a *probe*, a repeated test request. A requirement's `rule` has the probe
+('lane'), the period that was judged ('between'), and that period's name ('when').
+
+Each row belongs to a `_Period` of the run, usually that of one fault, whose title heads the group.
+To keep the table short, duplicates and comfortably met limits are dropped.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +25,9 @@ from kubedrill.report.summary.model import LimitGroup, LimitRow
 from kubedrill.results.run import FaultSpan, Requirement, Run
 
 WHOLE_RUN = "the whole run"
-# Titles and rows that a table should have at most, so that a summary fits 15 lines.
+# The maximum number of titles and rows in the table, so that a summary fits into 15 lines.
 _MOST_LINES = 10
-# A title names so many nodes, and counts more.
+# A title names up to this many nodes. Beyond that, it gives only their number.
 _MOST_TARGETS = 2
 # Rows with these marks come first.
 _RANKS = {"FAIL": 0, "undecided": 1}
@@ -29,8 +37,14 @@ _NUMBERED_NODE = re.compile(r"\b(control-plane|worker|etcd)-\d+\b")
 
 
 @dataclass(frozen=True)
-class _Part:
-    """A part of the run. `label` is the same in each run, and `start` orders the parts."""
+class _Period:
+    """A period of the run, which forms one group of the table.
+
+    Args:
+        title: the group's heading.
+        label: a name that is stable across runs, used to match rows with earlier runs.
+        start: seconds since the start of the run, for sorting.
+    """
 
     title: str
     label: str
@@ -39,9 +53,9 @@ class _Part:
 
 @dataclass(frozen=True)
 class _Entry:
-    """A row with its place. `requirement` is None if no limit applies."""
+    """A row, and the period that it belongs to. `requirement` is None without a limit."""
 
-    part: _Part
+    period: _Period
     row: LimitRow
     requirement: Requirement | None = None
 
@@ -65,16 +79,18 @@ def arrange(run: Run) -> tuple[list[LimitGroup], int]:
     entries = [entry for entry in entries if not _repeats_another(entry, entries)]
     entries = _shorten(entries)
 
-    best_rank: dict[_Part, tuple[int, bool]] = {}
+    best_rank: dict[_Period, tuple[int, bool]] = {}
     for entry in entries:
         rank = _rank(entry.row)
-        best_rank[entry.part] = min(rank, best_rank.get(entry.part, rank))
-    # Order the rows within each part, and then the parts.
+        best_rank[entry.period] = min(rank, best_rank.get(entry.period, rank))
+    # Sort the rows by rank, and then the groups by their highest-ranked row. Sorting is stable.
     entries.sort(key=lambda entry: _rank(entry.row))
-    entries.sort(key=lambda entry: (best_rank[entry.part], entry.part.start, entry.part.title))
+    entries.sort(
+        key=lambda entry: (best_rank[entry.period], entry.period.start, entry.period.title)
+    )
     groups = []
-    for part, part_entries in groupby(entries, key=lambda entry: entry.part):
-        groups.append(LimitGroup(part.title, tuple(entry.row for entry in part_entries)))
+    for period, period_entries in groupby(entries, key=lambda entry: entry.period):
+        groups.append(LimitGroup(period.title, tuple(entry.row for entry in period_entries)))
 
     shown = [entry.requirement for entry in entries]
     met = [item for item in run.requirements if item.ok and not _has_own_table(run, item)]
@@ -91,24 +107,26 @@ def _list_entries(run: Run) -> list[_Entry]:
     entries = [*_list_judged(run), *_list_unlimited(run), *_list_intended(run)]
     labelled = []
     for entry in entries:
+        # Remove node numbers, because a fault may hit a different node in each run.
         label = _NUMBERED_NODE.sub(r"\1", words.shorten_nodes(run, entry.row.name))
-        label += f", {entry.part.label}" if entry.part.label else ""
+        label += f", {entry.period.label}" if entry.period.label else ""
         labelled.append(replace(entry, row=replace(entry.row, label=label)))
     return labelled
 
 
 def _list_judged(run: Run) -> Iterator[_Entry]:
     for requirement in run.requirements:
-        if "event" in requirement.rule:  # a cell of a rehearsal
+        # This is a cell of a rehearsal (a test of the user's application), which has its own table.
+        if "event" in requirement.rule:
             continue
         if row := limit_rows.of_requirement(run, requirement):
-            yield _Entry(_find_part(run, requirement, row.probe), row, requirement)
+            yield _Entry(_find_period(run, requirement, row.probe), row, requirement)
 
 
 def _list_unlimited(run: Run) -> Iterator[_Entry]:
-    """Yield the user's Services without a limit.
+    """Yield entries for the user's Services that have no limit.
 
-    In a run of `measure`, also yield each probe that failed.
+    The drill `measure` sets no limits. For it, also yield API writes and each probe that failed.
     """
     if run.cells:
         return
@@ -116,9 +134,9 @@ def _list_unlimited(run: Run) -> Iterator[_Entry]:
         is_result = run.drill == notes.MEASURE and (figures.bad or figures.lane == "api-write")
         is_wanted = is_result or words.is_users(run, figures.lane)
         if is_wanted and figures.samples and not on_purpose.list_limits(run, figures.lane):
-            part = _describe_sampled_time(run, figures.lane)
+            period = _describe_sampled_time(run, figures.lane)
             for row in limit_rows.of_unlimited_probe(run, figures):
-                yield _Entry(part, row)
+                yield _Entry(period, row)
 
 
 def _list_intended(run: Run) -> Iterator[_Entry]:
@@ -131,9 +149,10 @@ def _list_intended(run: Run) -> Iterator[_Entry]:
             yield _Entry(_describe_faults(run, outage.faults), row)
 
 
-def _find_part(run: Run, requirement: Requirement, probe: str) -> _Part:
+def _find_period(run: Run, requirement: Requirement, probe: str) -> _Period:
+    """Return the period to which a requirement applies, named after its faults if it has any."""
     if not probe:
-        return _Part(WHOLE_RUN, "", math.inf)
+        return _Period(WHOLE_RUN, "", math.inf)
     between = requirement.rule.get("between")
     if not between:
         return _describe_sampled_time(run, probe)
@@ -144,39 +163,39 @@ def _find_part(run: Run, requirement: Requirement, probe: str) -> _Part:
         return _describe_faults(run, numbers)
     name = requirement.rule.get("when") or "a part of the run"
     label = re.sub(r"from \d+ s to \d+ s of", "in a part of", name)
-    return _Part(name, label, start)
+    return _Period(name, label, start)
 
 
-def _describe_sampled_time(run: Run, probe: str) -> _Part:
-    """Return the part for all requests of a probe. A drill may go on after sampling has ended."""
+def _describe_sampled_time(run: Run, probe: str) -> _Period:
+    """Return the period in which a probe ran, without the faults injected after it stopped."""
     until = next(figures.until for figures in run.figures if figures.lane == probe) or math.inf
     faults = on_purpose.number_faults(run)
     numbers = [number for number, fault in faults.items() if fault.injected < until]
     if not numbers:
-        return _Part(WHOLE_RUN, "", math.inf)
-    part = _describe_faults(run, numbers)
-    return replace(part, title=f"through all of {part.title}") if len(numbers) > 1 else part
+        return _Period(WHOLE_RUN, "", math.inf)
+    period = _describe_faults(run, numbers)
+    return replace(period, title=f"through all of {period.title}") if len(numbers) > 1 else period
 
 
-def _describe_faults(run: Run, numbers: Sequence[int]) -> _Part:
-    """Return a part such as 'F1: kill node control-plane-1 (etcd leader)'."""
+def _describe_faults(run: Run, numbers: Sequence[int]) -> _Period:
+    """Return the period of some faults, with a title like 'F1: kill node worker-1'."""
     faults = [on_purpose.number_faults(run)[number] for number in numbers]
     first = numbers[0]
     last = numbers[-1]
     is_range = len(numbers) > 2 and last - first + 1 == len(numbers)
     marks = f"F{first} to F{last}" if is_range else ", ".join(f"F{number}" for number in numbers)
     names = list(dict.fromkeys(fault.name for fault in faults))
-    acts = []
+    descriptions = []
     for name in names:
-        like_faults = [fault for fault in faults if fault.name == name]
-        acts.append(_describe_like_faults(like_faults))
+        same_name = [fault for fault in faults if fault.name == name]
+        descriptions.append(_describe_same_faults(same_name))
     roles = list(dict.fromkeys(fault.role for fault in faults))
     reason = f" ({roles[0]})" if len(roles) == 1 and roles[0] else ""
-    title = words.shorten_nodes(run, f"{marks}: {'; '.join(acts)}{reason}")
-    return _Part(title, f"fault {first} ({names[0]})", faults[0].injected)
+    title = words.shorten_nodes(run, f"{marks}: {'; '.join(descriptions)}{reason}")
+    return _Period(title, f"fault {first} ({names[0]})", faults[0].injected)
 
 
-def _describe_like_faults(faults: Sequence[FaultSpan]) -> str:
+def _describe_same_faults(faults: Sequence[FaultSpan]) -> str:
     """Describe faults of the same name: 'kill node worker-1 and worker-2', or 'kill 3 nodes'."""
     name = faults[0].name
     all_targets = []
@@ -200,15 +219,15 @@ def _is_shown_elsewhere(run: Run, entry: _Entry) -> bool:
 
 
 def _repeats_another(entry: _Entry, entries: Sequence[_Entry]) -> bool:
-    """Return whether another row tells of the same outage.
+    """Return whether another row describes the same outage, and should be shown instead.
 
-    Of a probe's outage and its recovery, the worse result stays, or else the recovery. All limits
-    that the user has set stay.
+    If a probe has rows for both its outage and its recovery, the worse result is kept, or else the
+    recovery. Rows of the user's Services are always kept.
     """
     if entry.row.is_users or entry.kind not in _OUTAGE_KINDS:
         return False
     for other in entries:
-        is_same_probe = (other.part, other.row.probe) == (entry.part, entry.row.probe)
+        is_same_probe = (other.period, other.row.probe) == (entry.period, entry.row.probe)
         if (
             is_same_probe
             and other.kind in _OUTAGE_KINDS
@@ -223,12 +242,15 @@ def _rank_outage(entry: _Entry) -> tuple[tuple[int, bool], int]:
 
 
 def _shorten(entries: Sequence[_Entry]) -> list[_Entry]:
-    """Drop the drill's own met limits, those furthest from failing first, until the table fits."""
+    """Drop passed rows until the table fits, those furthest from their limit first.
+
+    Rows of the user's Services are never dropped, and do not count toward the size.
+    """
     kept = list(entries)
     dispensable = [entry for entry in kept if entry.row.mark == "PASS" and not entry.row.is_users]
     for entry in sorted(dispensable, key=lambda entry: entry.row.share_used):
         drill_rows = [other for other in kept if not other.row.is_users]
-        titles = {other.part for other in drill_rows}
+        titles = {other.period for other in drill_rows}
         if len(drill_rows) + len(titles) <= _MOST_LINES:
             break
         kept.remove(entry)

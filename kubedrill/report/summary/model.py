@@ -1,4 +1,8 @@
-"""What the summary of a run consists of. All of it is text that is ready to be shown."""
+"""The data classes of a run's summary, which the terminal and the HTML report both show.
+
+A run is one execution of a drill (a planned failure with measurements). `compose.py` builds a
+`RunSummary`, in which nearly everything is already formatted as text.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +12,18 @@ from typing import Literal
 from kubedrill.judge.measurement import Measurement
 from kubedrill.results.run import Verdict
 
+# The result in a row. 'on purpose' marks an outage that the drill intends to cause.
 Mark = Literal["FAIL", "undecided", "PASS", "no limit", "on purpose"]
 
 
 @dataclass(frozen=True)
 class LimitRow:
-    """One measured value, with the value that was allowed.
+    """One row of the table of limits: a measured value, and the value that was allowed.
 
     Args:
-        label: names the same figure in each run of a drill, without nodes and times.
+        probe: the name of the repeated test request that was measured; '' if there is none.
+        is_users: whether that request goes to one of the user's Services.
+        label: a name for the figure that is stable across runs, without node numbers and times.
         figure: the measured seconds with their bounds; None for a count, or if they are unknown.
         share_used: the measured value as a share of the allowed one.
         before: the value of the previous run, with 'better' or 'worse' if the bounds prove that.
@@ -44,7 +51,7 @@ class LimitGroup:
 
 @dataclass(frozen=True)
 class Grid:
-    """A table of its own shape, such as a rehearsal's Services by events.
+    """Any table other than the table of limits, such as a rehearsal's Services by events.
 
     Args:
         title: '' for the first table of a rehearsal, and for those whose columns say enough.
@@ -76,13 +83,15 @@ class EarlierRun:
 
 @dataclass(frozen=True)
 class RunSummary:
-    """All that a reader needs of a run.
+    """The summary of a run.
 
     Args:
+        sentence: the reason for the verdict.
         details: further lines of the verdict, such as evidence, and other missed requirements.
+        groups: the table of limits.
         others_met: the number of requirements that were met, and have no row.
         origin: the drill, its cluster, the date, and kubedrill's version.
-        command: repeats the run; '' if it is unknown.
+        command: the command that repeats the run; '' if it is unknown.
     """
 
     verdict: Verdict

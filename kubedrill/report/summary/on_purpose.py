@@ -1,4 +1,12 @@
-"""Find the outages that a drill causes on purpose. Pure."""
+"""Find the outages that a drill causes on purpose, so that reports do not flag them.
+
+A drill is a planned failure of a cluster. Some of its faults must cause downtime, such as killing
+two of three etcd members. The drill does not declare this, so it is inferred: the drill limits the
+downtime of a *probe* (a repeated test request) in other periods, but not during that fault.
+
+A requirement's `rule` has the probe ('lane'), the limit ('at_most') and the period ('between'). A
+*gap* is an outage. The names of probes that call the user's Services begin with OWN.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +20,7 @@ from kubedrill.results.run import OWN, FaultSpan, Gap, Requirement, Run, Window
 
 @dataclass(frozen=True)
 class IntendedOutage:
-    """An outage on purpose. `faults` has the numbers of those that were in place when it began."""
+    """An outage that the drill intends. `faults` has the numbers of the faults that caused it."""
 
     probe: str
     start: float
@@ -32,13 +40,13 @@ def list_limits(run: Run, probe: str) -> list[Requirement]:
 
 
 def list_intended(run: Run) -> list[IntendedOutage]:
-    """Return the outages on purpose, the longest first.
+    """Return the intended outages, the longest first.
 
-    A drill that limits the downtime of a probe in some parts of the run has chosen to leave the
-    other parts free. An outage counts if it would miss each limit, and if it was begun by a fault
-    that no limit is about.
+    An outage is intended if it exceeds all of its probe's limits, lies outside their periods, and
+    began during a fault to which no limit applies.
 
-    An outage of the user's own Service is never called intended, nor one of a run that broke off.
+    No outage is intended if it hit the user's Service, or in a rehearsal (`run.cells`), or in a run
+    that stopped early (`run.ended`).
     """
     if run.cells or run.ended:
         return []
@@ -58,7 +66,10 @@ def list_intended(run: Run) -> list[IntendedOutage]:
 
 
 def list_free_times(run: Run, probe: str) -> list[Window]:
-    """Return the times in which failures of a probe follow from a fault that is meant to hurt."""
+    """Return the periods in which a probe's failures are expected, and no limit applies.
+
+    Each lasts from the fault of an intended outage until the next fault after that outage.
+    """
     if probe.startswith(OWN):
         return []
     faults = number_faults(run)
@@ -77,6 +88,7 @@ def _covers(limit: Requirement, gap: Gap) -> bool:
     if not between:
         return True
     start, end = between
+    # The outage began at some moment between `gap.start` and `gap.begun`.
     return bool(gap.start < end and gap.begun >= start)
 
 

@@ -1,4 +1,10 @@
-"""The parts of a rehearsal's summary: its Services by events, and the main causes. Pure."""
+"""Build the parts of a summary that are specific to a rehearsal: its table, causes and warnings.
+
+A *rehearsal* installs the user's application and plays *events* against it, such as a node drain.
+Its table has a column for each event, and a *row* for each Service and each pass/fail check. A
+`Cell` is the result of one row during one event. `run.with_fixes` is a second table, measured after
+kubedrill's suggested fixes were applied. An ordinary drill has no cells.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +19,8 @@ from kubedrill.report import cells
 from kubedrill.report.summary.model import Grid
 from kubedrill.results.run import Cell, Run
 
-# The causes get so many lines of so many columns. With them, six Services fit 30 lines.
+# The causes may fill this many terminal lines of this width. A summary of six Services then fits
+# into 30 lines.
 _CAUSE_LINES = 8
 _COLUMNS = 100
 _ROW_NAMES = {cell_sentences.COMPLETES: "(event completed)"}
@@ -31,12 +38,13 @@ def list_grids(run: Run) -> list[Grid]:
 
 
 def list_causes(run: Run) -> list[str]:
-    """Return how the bad cells failed and why, as far as that fits the screen."""
+    """Return lines that explain the failed and undecided cells, as many as fit the terminal."""
     all_lines = list(_explain_rows(_list_cells_of_services(run)))
     lines: list[str] = []
     screen_lines = 0
     for line in all_lines:
         screen_lines += math.ceil(len(line) / _COLUMNS)
+        # Always keep the first two lines: a row's name and its first cause.
         if len(lines) > 1 and screen_lines > _CAUSE_LINES:
             break
         lines.append(line)
@@ -52,16 +60,16 @@ def list_warnings(run: Run) -> list[str]:
         for text in cell.warnings:
             first_events.setdefault(text, cell.event)
     notes = [f"during {event}, {text}" for text, event in first_events.items()]
-    # A pass must not hide that real clients wait longer.
+    # If a node crash passed although a share of the requests failed, say why that is unavoidable.
     if not list_causes(run) and any(map(cells.shows_share, _list_cells_of_services(run))):
         notes.append(cells.UNAVOIDABLE)
     return notes
 
 
 def _list_relevant_cells(run: Run) -> list[Cell]:
-    """Return all cells but those of controllers whose pods stayed ready.
+    """Return all cells, except those of controllers whose pods stayed ready.
 
-    The table of controllers says all that is known of those.
+    The separate table of controllers already shows everything that is known about these.
     """
     drills = controllers.group_by_drill(run)
     quiet = [cell for cell in run.cells if cell.event in drills and cell.kind == "pods"]
@@ -77,6 +85,7 @@ def _build_grid(all_cells: Sequence[Cell], title: str) -> Grid:
     table = cells.CellTable.of(all_cells)
     failing = {cell.service for cell in all_cells if cell.state == "failed"}
     rows = []
+    # Rows with a failed cell come first.
     for name, row in sorted(table.rows, key=lambda named_row: named_row[0] not in failing):
         rows.append((_ROW_NAMES.get(name, name), *map(cells.line, row)))
     allowed = []
@@ -98,6 +107,8 @@ def _describe_allowed(event_cells: Sequence[Cell]) -> str:
     """Return the limit of an event, if all its rows have the same."""
     limits = set()
     for cell in event_cells:
+        # `main_limit` prefers a missed limit. Clear `missed`, so the result is the same for all
+        # rows.
         kind = cell_sentences.main_limit(replace(cell, missed=()))
         if kind:
             limits.add(cell_sentences.describe_briefly(kind, cell.limits[kind]))
@@ -107,13 +118,13 @@ def _describe_allowed(event_cells: Sequence[Cell]) -> str:
 
 
 def _explain_rows(all_cells: Sequence[Cell]) -> Iterator[str]:
-    """Yield for each bad row how its requests failed, and below that each cause once."""
+    """Yield, for each row with a failed or undecided cell, its failures and then its causes."""
     by_row: dict[str, list[Cell]] = {}
     for state in ("failed", "undecided"):
         for cell in all_cells:
             if cell.state == state:
                 by_row.setdefault(cell.service, []).append(cell)
-    # If an event did not complete, the failed requests mostly follow from that.
+    # Put the check "the event ends" first, because its failure usually causes the others.
     for name in sorted(by_row, key=lambda name: name != cell_sentences.COMPLETES):
         yield from _explain_row(name, by_row[name])
 

@@ -1,4 +1,10 @@
-"""Read what a summary needs beside report.json: the history, samples, and the previous run."""
+"""Load the files that a run's summary needs in addition to report.json.
+
+Each run of a drill (a planned failure) has its own directory, whose name begins with a timestamp
+and ends with the drill's name. The directory also holds the observed history of the cluster, and
+the samples of each *probe* (a repeated test request). The previous run of the same command is in a
+sibling directory.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +18,9 @@ from kubedrill.results import run as runs
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import Run, Sample
 
-# So many of the newest runs of a drill are searched for the same command.
-_SEARCHED = 30
-# What reading a report raises if it is cut off, or of another version.
+# Only the newest runs of a drill are searched for the same command.
+_MAX_RUNS_TO_SEARCH = 30
+# The errors from reading a file that is truncated, or that another version wrote.
 _UNREADABLE = (OSError, ValueError, TypeError, KeyError)
 
 
@@ -31,6 +37,7 @@ def read(run: Run, directory: Path) -> Surroundings:
     """Return what the directory of a run holds. A part that is missing or broken is left out."""
     samples = {}
     missed = [requirement for requirement in run.requirements if not requirement.ok]
+    # 'lane' is the stored name of a requirement's probe.
     probes = {requirement.rule.get("lane") for requirement in missed} - {None}
     for probe in probes:
         with contextlib.suppress(*_UNREADABLE):
@@ -45,7 +52,7 @@ def find_previous(run: Run, directory: Path) -> str:
         return ""
     others = [other for other in directory.parent.iterdir() if other.name.endswith(f"-{run.drill}")]
     earlier = sorted((other for other in others if other.name < directory.name), reverse=True)
-    for other in earlier[:_SEARCHED]:
+    for other in earlier[:_MAX_RUNS_TO_SEARCH]:
         candidate = _load(other)
         if candidate and candidate.command == run.command and _has_same_services(candidate, run):
             return other.name
@@ -53,9 +60,10 @@ def find_previous(run: Run, directory: Path) -> str:
 
 
 def _has_same_services(first: Run, second: Run) -> bool:
-    """Return whether two rehearsals share a Service. Two drills always count as the same.
+    """Return whether two runs are comparable: both are drills, or rehearsals that share a Service.
 
-    The same `rehearse` in another directory tests another application.
+    A rehearsal, which has `cells`, tests the user's application. The same `rehearse` command tests
+    a different application when it is run in another directory.
     """
     if not (first.cells and second.cells):
         return not first.cells and not second.cells
