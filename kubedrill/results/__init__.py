@@ -1,5 +1,5 @@
-"""What a run leaves on disk, and what follows from it.
+"""The data that a run of a drill saves to disk, and the figures derived from that data.
 
-Plain data and pure functions. Imports `host` and `images` (a checker is built). Start with
-`run.py`.
+The package is plain data and pure functions. It imports `host` and `images` because `porcupine.py`
+may have to build its checker. Start reading with `run.py`.
 """

@@ -1,4 +1,12 @@
-"""Read and write history.jsonl, which has one line for each bring-up and each drill."""
+"""Read and write history.jsonl, which has one line for each bring-up and each drill.
+
+Each line is a `Record`: the main figures of one run of a drill (a planned failure with
+measurements), or of one bring-up (the creation of a cluster). The page of trends compares the
+records over time. Figures are comparable only within one *kind* of cluster and of machine: a short
+text such as '3+2 docker iptables'.
+
+A *probe* is a request that a drill repeats to measure downtime. A *gap* is an outage of a probe.
+"""
 
 from __future__ import annotations
 
@@ -21,17 +29,18 @@ from kubedrill.results.run import ProbeFigures, Run, Step
 from kubedrill.system import paths
 
 SCHEMA = 1
-# If a probe was not sampled for more seconds, its longest gap is not known. Busy hosts delay
-# requests by less.
-_UNMEASURED = 5.0
-# Names of the records that are no drills.
+# A probe that sent no request for longer than this may have missed an outage, so its figures are
+# not recorded. A busy host delays requests by less.
+_MAX_UNSAMPLED_SECONDS = 5.0
+# Values of `Record.name` for records that are not drills. Hollow nodes are simulated nodes.
 BRING_UP = "bring-up"
 HOLLOW = "hollow nodes"
-# Properties of nodes that no spec tells: VMs without KVM, and nodes from official packages instead
-# of Go modules.
+# Properties of nodes that a ClusterSpec does not show: VMs that run without KVM, and nodes
+# installed from official packages instead of built from Go modules.
 EMULATED = "emulated"
 PACKAGES = "packages"
-# Settings that the first words of a cluster's kind tell already, or that change no figure.
+# Settings that `_list_unusual_settings` ignores: either `kind_of_cluster` lists them separately, or
+# they do not affect any figure.
 _SUBNETS = ("pod_subnet", "service_subnet", "pod_subnet_v6", "service_subnet_v6")
 _IGNORED_SETTINGS = {
     "name",
@@ -45,25 +54,28 @@ _IGNORED_SETTINGS = {
 }
 # The random part of a pod's name, and the number of a node. Which node leads or is chosen differs
 # from run to run.
-_POD = re.compile(r"-[0-9a-f]{8,10}-[a-z0-9]{5}\b")
-_NODE = re.compile(r"\b(control-plane|worker)-\d+\b")
+_POD_NAME_SUFFIX = re.compile(r"-[0-9a-f]{8,10}-[a-z0-9]{5}\b")
+_NUMBERED_NODE = re.compile(r"\b(control-plane|worker)-\d+\b")
 # JSON may have true, NaN and Infinity, which have no median.
+# A finite number. Python's JSON parser also accepts true, NaN and Infinity, which would break the
+# medians.
 _Number = Annotated[float, Field(strict=True, allow_inf_nan=False)]
 
 
 @dataclass(frozen=True)
 class Record:
-    """Measurements of one run. Only bring-ups that passed are recorded.
+    """Measurements of one run. A bring-up is recorded only if it succeeded.
 
     Args:
-        at: when the run began. Other forms of ISO 8601 than 2026-11-30T02:17:00 would not sort as
-            text.
+        at: when the run began, as in 2026-11-30T02:17:00. Other forms of ISO 8601 would not sort
+            correctly as text.
         name: BRING_UP, HOLLOW, or the name of a drill.
-        cluster: from `kind_of_cluster`, as `machine` is from `kind_of_machine`.
-        figures: seconds, by what was measured.
-        judged: seconds of the figures that the drill limits; None in records of older versions.
-        busy: the share (0 to 1) of the cores' time in which they were not idle. The hypervisor took
-            `stolen`.
+        cluster: the result of `kind_of_cluster`.
+        machine: the result of `kind_of_machine`.
+        figures: seconds, keyed by what was measured. The key 'took' is the run's duration.
+        busy: the share (0 to 1) of CPU time in which the host was not idle.
+        stolen: the share of CPU time that the hypervisor took.
+        judged: the figures on which the drill sets limits; None in records of older versions.
     """
 
     at: Annotated[str, Field(pattern=r"^[0-9]{4}-[0-9]{2}-[0-9]{2}")]
@@ -89,7 +101,7 @@ class Record:
 
 
 class Kept(NamedTuple):
-    """The content of the history.
+    """The parsed content of the history file.
 
     Args:
         records: oldest first, and without duplicates.
@@ -186,10 +198,11 @@ def _measure_probes(run: Run, cluster: str) -> dict[str, float]:
     titles = {probe.name: probe.title for probe in run.lanes}
     longest: dict[str, float] = {}
     for figures in run.figures:
-        has_unmeasured_time = any(gap.silent > _UNMEASURED for gap in figures.gaps)
+        has_unmeasured_time = any(gap.silent > _MAX_UNSAMPLED_SECONDS for gap in figures.gaps)
         if not figures.samples or has_unmeasured_time:
             continue
-        # Each control plane has a probe of its own. These get one title, and the worst counts.
+        # Each control-plane node has its own probe. Without the node's number they all share one
+        # title, under which the worst figure is kept.
         title = _without_random_parts(titles.get(figures.lane, figures.lane), cluster)
         for prefix, seconds in _list_probe_figures(figures):
             name = prefix + title
@@ -203,6 +216,7 @@ def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
     An outage or a recovery that had not ended is infinite.
     """
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    # `is_unfinished` tells whether the longest outage was still going on when sampling ended.
     is_unfinished = figures.windows and figures.is_unfinished(end)
     yield "longest gap: ", math.inf if is_unfinished else figures.longest
     for recovery in figures.recoveries:
@@ -218,7 +232,13 @@ def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
 def of_bring_up(
     spec: ClusterSpec, taken: Taken, machine: str, *, made: Sequence[str] = (), name: str = BRING_UP
 ) -> Record:
-    """Return the record of a bring-up: how long it took, from built images to all nodes Ready."""
+    """Return the record of a bring-up: how long it took, from built images to all nodes Ready.
+
+    Args:
+        taken: the duration and the host's CPU usage.
+        machine: a description of the host; see `kind_of_machine`.
+        made: as in `kind_of_cluster`.
+    """
     return Record(
         at=datetime.now(UTC).isoformat(timespec="seconds"),
         name=name,
@@ -249,10 +269,12 @@ def _list_unusual_settings(spec: ClusterSpec) -> Iterator[str]:
     """Yield the settings that differ from the defaults, such as 'hollow=1000'."""
     settings = spec.model_dump(by_alias=True, exclude=_IGNORED_SETTINGS)
     defaults = dict(_flatten("", ClusterSpec().model_dump(by_alias=True)))
-    # 'auto' stands for KVM or emulation, too. `made` tells which of the two was used.
+    # The driver 'auto' means KVM or emulation, so treat all three as the default. The property
+    # EMULATED tells them apart.
     if settings["vm"]["driver"] != "virtualbox":
         settings["vm"]["driver"] = "auto"
-    settings["hostCluster"].pop("image")  # another one with each version
+    # The image changes with every version, so it must not distinguish kinds of clusters.
+    settings["hostCluster"].pop("image")
     if isinstance(spec.network, NetworkPlugin):
         plugin = spec.network.without_places()
         settings["network"] = "-".join(filter(None, [plugin.chart, plugin.version, plugin.digest]))
@@ -282,9 +304,9 @@ def _cpu_shares(taken: Taken | None) -> dict[str, Any]:
 
 
 def kind_of_machine(text: str) -> str:
-    """Return '2 cores, 24 GiB, cgroup v1' for '2 cores, 24105 MiB, ...'.
+    """Shorten a host's description, so that comparable hosts get the same text.
 
-    Figures of one kind can be compared.
+    For '2 cores, 24105 MiB, ...' the result is like '2 cores, 24 GiB, cgroup v1'.
     """
     parts = []
     if cores := re.search(r"\d+ cores", text):
@@ -299,14 +321,14 @@ def kind_of_machine(text: str) -> str:
 def _without_random_parts(text: str, cluster: str) -> str:
     """Return a text without the parts that differ in each run."""
     text = text.replace(f"{cluster}-", "")
-    text = _POD.sub("", text)
-    return _NODE.sub(r"\1", text)
+    text = _POD_NAME_SUFFIX.sub("", text)
+    return _NUMBERED_NODE.sub(r"\1", text)
 
 
 def _measure_waits(steps: Iterable[Step], cluster: str) -> dict[str, float]:
-    """Return the seconds of each wait since the first fault, by what was awaited.
+    """Return how long each wait of a drill took after the first fault, keyed by the awaited state.
 
-    Repeated waits are numbered.
+    If the drill waited for the same state again, the key gets a number: 'state (2)'.
     """
     seconds_by_wait: dict[str, float] = {}
     for step in steps:

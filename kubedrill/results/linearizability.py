@@ -1,14 +1,16 @@
-"""Reads and writes of single objects, in the form that a linearizability checker takes. Pure.
+"""Convert a drill's reads and writes for a linearizability checker, and read its verdict.
 
-An object is a register: a read sees its value, and a write sets a new value if the old one is as
-expected (compare and set). A history is linearizable if one order explains all answers. In this
-order each read sees the value of the write before it, and no operation comes before another that
-had already ended when it began (Herlihy and Wing, 'Linearizability: A Correctness Condition for
-Concurrent Objects', 1990). Each object is checked by itself, which is enough (theorem 1 of that
-paper).
+A drill reads and writes a few Kubernetes objects while it breaks the cluster. Afterwards
+`porcupine.py` runs the checker on that history. "The store" is etcd.
 
-A write with an unknown outcome may have been done at any time from its beginning to the end of the
-history, or never.
+Each object is treated as a register: a read sees its value, and a write sets a new value if the old
+one is as expected (compare and set). A history is linearizable if one order of its operations
+explains all responses. In this order each read sees the value of the write before it, and no
+operation comes before another that had already ended when it began (Herlihy and Wing,
+'Linearizability: A Correctness Condition for Concurrent Objects', 1990). It is enough to check each
+object separately (theorem 1 of that paper).
+
+A write with an unknown outcome may have been applied at any time after it began, or never.
 """
 
 from __future__ import annotations
@@ -54,9 +56,13 @@ class Operation:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The checker's verdict, which is 'unknown' if its time ran out.
+    """The checker's verdict on a history.
 
-    `measured` names operations that do not fit.
+    Args:
+        result: 'unknown' if the checker ran out of time.
+        measured: a summary for the report, which names the operations that fit no order.
+        reads: the number of successful reads.
+        writes: the number of acknowledged writes.
     """
 
     result: Literal["linearizable", "not linearizable", "unknown"]
@@ -66,7 +72,10 @@ class Judgement:
 
 
 def value(numbers: Sequence[int]) -> str:
-    """Return a short text for a list of numbers. Different lists have different texts."""
+    """Return the register value for an object that holds these numbers, as a short unique text.
+
+    Each write appends a unique number to an object, so an object's content is a list of numbers.
+    """
     if not numbers:
         return NOTHING
     digest = hashlib.sha256(" ".join(map(str, numbers)).encode()).hexdigest()[:8]
@@ -74,7 +83,7 @@ def value(numbers: Sequence[int]) -> str:
 
 
 def complete(operations: Sequence[Operation], restored: Restored | None) -> tuple[Operation, ...]:
-    """Return the operations, and for a restore of the store one more operation for each object.
+    """Return the operations, plus one 'restore' operation per object if etcd was restored.
 
     The restore set each object to its value at the snapshot's revision, at some time after the
     restore began.
@@ -117,7 +126,13 @@ def _to_checker_format(operation: Operation) -> dict[str, Any]:
 def judgement(
     answer: Mapping[str, Any], operations: Sequence[Operation], timeout: float
 ) -> Judgement:
-    """Return the checker's verdict on the operations that it was given, in the same order."""
+    """Convert the checker's JSON output to a `Judgement`.
+
+    Args:
+        answer: the parsed output. It refers to operations by index.
+        operations: the checker's input, in the same order.
+        timeout: the checker's time limit, in seconds.
+    """
     counts = Counter((operation.kind, operation.outcome) for operation in operations)
     reads = counts["read", "ok"]
     writes = counts["cas", "ok"]
@@ -136,6 +151,7 @@ def judgement(
 
 def _explain_violation(answer: Mapping[str, Any], operations: Sequence[Operation]) -> str:
     """Return how far the checker could order the operations, and which ones then did not fit."""
+    # 'stuck' lists the operations that cannot come next, and 'order' those that were ordered.
     stuck = [operations[number] for number in answer.get("stuck", ())]
     stuck.sort(key=lambda operation: operation.start)
     descriptions = [_describe_operation(operation) for operation in stuck[:_MOST_DESCRIBED]]

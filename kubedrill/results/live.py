@@ -1,7 +1,8 @@
-"""Tell other processes about a running drill, in the file live.json.
+"""Publish the progress of a running drill to other processes, in the file live.json.
 
-The file names the process that runs the drill. So if that process was killed, nobody takes the
-drill for a running one.
+A drill is a planned failure with measurements. The file is in the directory of the drill's run,
+where observers such as the dashboard read it. The file names the process that runs the drill, so a
+reader can detect a stale file whose process was killed.
 """
 
 from __future__ import annotations
@@ -20,17 +21,19 @@ from kubedrill.system.locks import Owner
 
 FILE = "live.json"
 # live.json has this many of the newest lines of the event log. The report has all of them.
-_STEPS = 12
+_MAX_STEPS = 12
 
 
 @dataclass(frozen=True)
 class Live:
-    """A running drill.
+    """The content of live.json.
 
     Args:
-        started: when the drill began, in seconds since 1970.
+        started: when the drill began, as a Unix timestamp.
+        owner: the process that runs the drill.
+        steps: the newest lines of the drill's event log.
         waiting: what the drill waits for, and what it saw last; empty if it does not wait.
-        lanes: probes that are sampled. Their samples are in samples/, beside live.json.
+        lanes: the probes (repeated test requests). Their results are in samples/, beside live.json.
     """
 
     cluster: str
@@ -61,9 +64,11 @@ class Present(NamedTuple):
 def going_on(
     folder: Path, about: Live, present: Callable[[], Present]
 ) -> Iterator[Callable[[], None]]:
-    """Keep live.json while the block runs.
+    """Yield a function that writes live.json, and delete the file when the block ends.
 
-    Yield a function that updates the file after a change.
+    Args:
+        about: the fields that stay the same throughout the drill.
+        present: returns the current values of the other fields. It is called for each write.
     """
     lock = threading.Lock()
     file = folder / FILE
@@ -77,7 +82,7 @@ def going_on(
                 phase=phase,
                 waiting=waiting,
                 started=started or about.started,
-                steps=tuple(steps[-_STEPS:]),
+                steps=tuple(steps[-_MAX_STEPS:]),
                 lanes=tuple(probes),
             )
             paths.write_whole(file, json.dumps(asdict(content)) + "\n")

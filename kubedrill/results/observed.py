@@ -1,6 +1,10 @@
-"""The observed history of a cluster during one run: what was up when, and where each pod ran.
+"""The state of a cluster over one run of a drill: what was up when, and where each pod ran.
 
-Times are seconds of the run. Nodes go by their names without that of the cluster.
+This history is saved beside the run's report. The judge uses it to explain failed requests, for
+example by a loss of etcd's quorum.
+
+Times are seconds since the start of the run, and a `Window` is a (start, end) pair. Node names lack
+the cluster's name as a prefix. A *probe* is a request that the drill repeats.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ Health = Literal["up", "down", "unknown"]
 
 @dataclass(frozen=True)
 class StateSpan:
-    """A time in which a node or a member of etcd was seen in one state, or was not seen."""
+    """A period in which a node or an etcd member stayed in one state."""
 
     start: float
     end: float
@@ -29,14 +33,14 @@ class StateSpan:
 
 @dataclass(frozen=True)
 class ObservedPod:
-    """A pod of a Service that the run samples.
+    """A pod behind a Service that one of the run's probes calls.
 
     Args:
         name: NAMESPACE/NAME.
-        node: '' if it never got one.
-        probes: those that call its Services.
-        ready: the times in which it was ready, and not deleted.
-        stopping: from its deletion until it had ended; None if it was not deleted.
+        node: '' if the pod was never scheduled.
+        probes: the names of the probes that call the pod's Services.
+        ready: the periods in which the pod was ready and not being deleted.
+        stopping: from the pod's deletion until it had terminated; None if it was not deleted.
     """
 
     name: str
@@ -48,12 +52,12 @@ class ObservedPod:
 
 @dataclass(frozen=True)
 class ClusterHistory:
-    """All that a run has observed of its cluster.
+    """Everything that a run has observed of its cluster.
 
     Args:
-        nodes: for each node, stretches without a hole from the start of the run.
-        members: the same for the process of each member of etcd, by its node.
-        pods_unknown: the times in which changes of pods were not received.
+        nodes: by node name, consecutive spans that begin at the start of the run.
+        members: the same for the process of each etcd member, by the name of its node.
+        pods_unknown: the periods in which the watch on pods was interrupted.
     """
 
     nodes: Mapping[str, tuple[StateSpan, ...]] = field(default_factory=dict)
@@ -67,7 +71,7 @@ class ClusterHistory:
 
 
 def select(stretches: Sequence[StateSpan], state: Health) -> list[Window]:
-    """Return the times of one state."""
+    """Return the (start, end) of each span that has the given state."""
     return [(stretch.start, stretch.end) for stretch in stretches if stretch.state == state]
 
 

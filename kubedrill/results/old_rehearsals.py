@@ -1,6 +1,11 @@
-"""Add the values that rehearsals up to 8726b058 stored only in words. Pure.
+"""Upgrade the saved results of old rehearsals to the current format, when they are loaded.
 
-This is the only code that reads the sentences of a rehearsal's result.
+A rehearsal installs the user's application and plays *events* against it, such as a node drain. Its
+result is a table with a *row* for each Service or check, and a column for each event. A *cell*
+(`Cell` in `run.py`) holds the result of one row during one event.
+
+Versions up to commit 8726b058 stored some values only inside English sentences. This module
+recovers them with regular expressions. No other code parses a rehearsal's sentences.
 """
 
 from __future__ import annotations
@@ -9,9 +14,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-# The reason of a verdict that the cells decided: '2 failed, 1 undecided of 12 cells'.
+# Matches a verdict's reason that counts cells: '2 failed, 1 undecided of 12 cells'.
 _COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
-# The kind of a row, by the beginning of its request.
+# Maps the beginning of a row's description (its field 'request') to the kind of row.
 _KINDS = {
     "only connects": "connection",
     "health check": "health",
@@ -21,9 +26,10 @@ _KINDS = {
     "slow ": "slow",
     "GET through": "route",
 }
-# The rows that are checks, and no Services.
+# The names of the rows that are pass/fail checks, not Services.
 _CHECKS = ("the event ends", "--verify")
-# Each kind of limit in `Cell.allowed`, with the unit of its number.
+# For each kind of limit: its pattern in the text `Cell.allowed`, and a factor that converts the
+# matched number to the stored unit.
 _LIMITS = {
     "downtime": (r"no outage over (\S+) s", 1),
     "failures": (r"at most (\S+) % of requests fail", 1),
@@ -41,8 +47,10 @@ _CHANGED = re.compile(r"(?:^|; )([^;]+?) of the (Secret \S+) changed, while")
 def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
     """Return a saved cell with all fields that a cell has today."""
     notes = list(cell.get("notes", ()))
+    # 'harmed' means that a Helm release destroyed or changed objects; 'harms' lists them.
     if cell.get("problem") == "harmed" and "harms" not in cell:
         return {**cell, "harms": read_harms(notes[0] if notes else "")}
+    # Cells that have the field 'kind' are already in the current format.
     if "kind" in cell:
         return dict(cell)
     added: dict[str, Any] = {
@@ -57,7 +65,8 @@ def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
         measured_notes = (note for note in notes if _MEASURED.match(note))
         note = next(measured_notes, "too little was measured")
         added["doubt"] = note.rpartition("; ")[2]
-    # The figures were those of one kind of connection.
+    # Old cells counted requests on kept-alive connections separately; current cells include them in
+    # the totals. If both counts are equal, the row had only kept-alive connections.
     kept_requests = cell.get("kept_requests", 0)
     kept_failed = cell.get("kept_failed", 0)
     has_kept_connections = kept_requests or kept_failed
@@ -84,6 +93,7 @@ def _read_limits(allowed: str) -> dict[str, float]:
 
 
 def _read_problem(check: str, note: str) -> str:
+    """Return the kind of problem for which a check failed, given the check's name and its note."""
     if check == "--verify":
         status = re.search(r"ended with (status \d+)", note)
         return status[1] if status else "timeout"
@@ -93,7 +103,7 @@ def _read_problem(check: str, note: str) -> str:
 
 
 def upgrade_evidence(saved: dict[str, Any]) -> None:
-    """Add the fields that a rehearsal.json has today to the content of an older one."""
+    """Add the missing fields to the parsed content of an old rehearsal.json, in place."""
     saved["limits"]["baseline"] = list(map(upgrade_cell, saved["limits"]["baseline"]))
     for run in saved.get("later_runs", ()):
         run.setdefault("by_cells", is_decided_by_cells(run))
@@ -121,7 +131,7 @@ def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
 
 
 def read_harms(problem: str) -> list[str]:
-    """Return `Cell.harms` for the words in which 8726b058 told of a harmful release."""
+    """Return `Cell.harms`, the objects that a release lost or changed, from an old sentence."""
     harms = [f"{name}: lost" for name in _LOST.findall(problem)]
     for keys, name in _CHANGED.findall(problem):
         harms += [f"{name}: {key} changed" for key in keys.split(", ")]

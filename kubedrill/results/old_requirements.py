@@ -1,4 +1,10 @@
-"""Read the values that reports up to 8726b058 stored only in the words of requirements. Pure."""
+"""Recover values that old reports stored only inside English sentences.
+
+A *requirement* is one condition that a drill (a planned failure) checks, such as "no outage longer
+than 5 s". Its field `measured` is a sentence about the result, and `found` has the same values as
+data. Reports up to commit 8726b058 lack `found` and some other fields. Each function here returns
+the stored field if it exists, and otherwise parses the sentence.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +15,14 @@ from typing import Any
 from kubedrill.results import stored_words
 from kubedrill.results.run import Requirement, Run
 
-# Where the measured text of an undecided requirement says why it is undecided.
+# Patterns whose first group is the reason why a requirement is undecided.
 _DOUBTS = (
     r", but (.+?); \S+ s are allowed",
     r"(no request was sent then)",
     r"; (\d+ samples, \d+ are needed)",
     r"; (\d+ requests are needed)",
 )
-# For each kind of requirement, where its measured text has the values of `Requirement.found`.
+# For each kind of requirement, a pattern whose named groups are the keys of `Requirement.found`.
 _NUMBERS = {
     "failures": r"(?P<failed>\d+) of (?P<sent>\d+) \((?P<measured>[\d.]+) %\)",
     "latency": r"p99 (?:(?P<measured>[\d,.]+) ms|unknown, since (?P<failed>\d+))",
@@ -37,12 +43,14 @@ def read_found(requirement: Requirement) -> Mapping[str, Any]:
         return {}
     values: dict[str, Any] = {}
     for key, text in match.groupdict().items():
+        # These three values are lists of strings. All other values are numbers.
         if key in ("lanes", "titles", "sleeps"):
             values[key] = [text]
         else:
             values[key] = float(text.replace(",", "")) if text else None
     if requirement.kind == "latency" and values["measured"]:
         values["measured"] /= 1000  # from milliseconds
+    # This kind has the text 'SUBJECT within LIMIT s'.
     if requirement.kind == "within":
         subject, _, limit = requirement.text.rpartition(" within ")
         if not subject:
@@ -54,6 +62,7 @@ def read_found(requirement: Requirement) -> Mapping[str, Any]:
 
 def read_doubt(requirement: Requirement) -> str:
     """Return why a requirement is undecided; '' if that is unknown."""
+    # A requirement with `found` is in the current format, in which `excuse` is the reason.
     if requirement.excuse or requirement.found:
         return requirement.excuse
     for pattern in _DOUBTS:
@@ -64,11 +73,12 @@ def read_doubt(requirement: Requirement) -> str:
 
 
 def is_decided_by_requirements(run: Run) -> bool:
-    """Return `Run.by_requirements`, also for an old report."""
+    """Return whether unmet requirements alone explain a run's verdict (`Run.by_requirements`)."""
     if run.by_requirements is not None:
         return run.by_requirements
     reason = run.bare_reason if run.notes else run.reason
-    # The requirements have decided if the reason has nothing besides them.
+    # Remove the text of each unmet requirement from the verdict's reason. If nothing else remains,
+    # the requirements decided the verdict.
     rest = reason
     for requirement in run.requirements:
         if not requirement.ok:

@@ -1,4 +1,8 @@
-"""The outcome of each drill that a command was asked to run, even if it left no report."""
+"""The outcome of each drill that a command was asked to run, even if it left no report.
+
+One command can run several drills (planned failures with measurements). It collects a
+`DrillOutcome` for each, and derives its summary and exit status from them.
+"""
 
 from __future__ import annotations
 
@@ -26,15 +30,15 @@ class DrillOutcome:
 
     Args:
         verdict: one of the constants of this module.
-        seconds: None if the drill did not run.
-        report: the page of the run; None if the drill did not get that far.
-        notes: printed below the drill's line, and never shortened.
-        with_cluster: the seconds together with the creation of a cluster, and the clean-up.
-        cause: as in `Run.cause`.
+        seconds: the drill's duration; None if the drill did not run.
+        report: the HTML report of the run; None if the drill did not get that far.
+        notes: printed below the drill's line in the summary, and never shortened.
+        with_cluster: the duration in seconds, including cluster creation and clean-up.
+        cause: why the run is inconclusive: 'busy' for an overloaded host, or 'other'.
         run_number: counts the runs of `--repeat` from 1; 0 for a drill that runs once.
-        job: the job of the matrix; '' in other commands.
-        evidence: the evidence of the error that kept the drill from beginning.
-        advice: the suggestions of that error.
+        job: the job of the test matrix that ran the drill; '' in other commands.
+        evidence: lines of detail from the error that kept the drill from starting.
+        advice: the suggested remedies for that error.
     """
 
     drill: str
@@ -57,7 +61,7 @@ class DrillOutcome:
 
 
 def combine(outcomes: Sequence[DrillOutcome]) -> str:
-    """Return the verdict of a whole command. It passes only if at least one drill has."""
+    """Return the worst verdict of a command's drills; INCONCLUSIVE if all were skipped."""
     verdicts = {outcome.verdict for outcome in outcomes}
     for verdict in (INTERRUPTED, FAILED, ERROR, INCONCLUSIVE):
         if verdict in verdicts:

@@ -1,4 +1,10 @@
-"""Run Porcupine, a linearizability checker (github.com/anishathalye/porcupine)."""
+"""Run Porcupine, a linearizability checker (github.com/anishathalye/porcupine).
+
+A drill (a planned failure) records its reads and writes to the Kubernetes API. The checker then
+decides whether some sequential order of these operations explains all responses. It is a Go binary,
+which is either built on demand or taken from a *loaded build*: a set of prebuilt images and Linux
+binaries that the user has imported.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +23,7 @@ from kubedrill.system import shell
 
 COMPONENT = "porcupine"
 PROGRAM = "linearizable"
-# Porcupine's own page about the operations that fit into no order.
+# The file name of Porcupine's HTML visualization of the operations that fit no order.
 PICTURE = "linearizability.html"
 # Seconds. A decision can take for ever, because the problem is NP-complete. Histories of drills
 # take about a second.
@@ -25,7 +31,7 @@ TIMEOUT = 60.0
 
 
 def ensure(say: Callable[[str], None]) -> Path:
-    """Return the path of the checker. If it is missing, build it, or raise KubedrillError."""
+    """Return the path of the checker, building it if needed. `say` prints progress messages."""
     return loaded.program(COMPONENT, say, here=True) / PROGRAM
 
 
@@ -37,18 +43,23 @@ def check(
     *,
     timeout: float = TIMEOUT,
 ) -> Judgement:
-    """Check whether one order explains all responses.
+    """Check whether the operations are linearizable. If not, write PICTURE into `folder`.
 
-    If none does, write PICTURE into the directory.
+    Args:
+        restored: the restore of etcd from a snapshot, if the drill did one.
+        say: prints progress messages.
+        timeout: seconds after which the checker gives up.
 
     Raises:
         KubedrillError: the checker cannot be built, or did not understand its input.
     """
+    # `complete` adds the restore to the history, as one operation for each object.
     all_operations = linearizability.complete(operations, restored)
     history = linearizability.document(all_operations, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
     builds = (build for build in loaded.builds() if COMPONENT in build.description.programs)
     loaded_build = next(builds, None)
+    # A host with another OS or processor than the nodes cannot run the loaded binary directly.
     if loaded_build and not processor.is_the_same():
         program = loaded_build.directory / COMPONENT / PROGRAM
         result = _run_in_container(loaded_build.built().node_image, program, history, folder)
@@ -69,9 +80,9 @@ def check(
 
 
 def _run_in_container(image: str, program: Path, history: str, directory: Path) -> shell.Result:
-    """Run the checker of a loaded build, which is for Linux.
+    """Run a loaded build's Linux binary of the checker in a container.
 
-    Otherwise a Mac would need Go for it.
+    This way, a Mac does not need Go to build its own checker.
     """
     from kubedrill.providers import files
     from kubedrill.providers.docker.docker_client import BUILDER, Docker
@@ -87,6 +98,7 @@ def _run_in_container(image: str, program: Path, history: str, directory: Path) 
         fetch=f"/{PICTURE}",
         into=directory / PICTURE,
     )
+    # `touch` made sure that there is a file to fetch. It stays empty if the history is fine.
     if result.status == 0 and not (directory / PICTURE).stat().st_size:
         (directory / PICTURE).unlink()
     return result

@@ -1,9 +1,17 @@
-"""The data of a run: samples, steps, faults, events and the verdict.
+"""The data of one run of a drill, as it is saved in report.json and in samples/.
 
-Saved as report.json and samples/.
+The terms, most of which are classes below:
 
-Times are seconds since the start of the run, on one clock that nobody sets and that runs on while
-the host sleeps (host/clock.py). `started` ties them to the calendar.
+- A *drill* injects *faults* into a cluster, undoes ("heals") them, and checks *requirements*.
+- A *probe* is a request that is repeated throughout the run, and a *sample* is one such request
+  with its result. Stored keys call a probe a *lane*.
+- A *rehearsal* is a drill on the user's application. It plays *events*, such as a node drain. Its
+  result is a table with a *row* for each Service and a *cell* for each row and event.
+- A *baseline* is an earlier result whose known failures the user accepts.
+- A *runbook* is the user's own maintenance procedure, which a drill can run.
+
+Times are seconds since the start of the run, on a monotonic clock that keeps running while the host
+sleeps (host/clock.py). `Run.started` gives the calendar time of that start.
 """
 
 from __future__ import annotations
@@ -36,11 +44,11 @@ CellState = Literal[
 ]
 # Why a run or a requirement has no verdict: only because the host was busy, or for another reason.
 Cause = Literal["", "busy", "other"]
-# Who took the cores: a CPU limit, other programs, or the cluster's own nodes.
+# What overloaded the host: a CPU limit, other programs, or the cluster's own nodes.
 Overload = Literal["", "limit", "others", "nodes"]
 # A start and an end, in seconds of the run.
 Window = tuple[float, float]
-# The beginning of the name of each probe that samples a service of the user's.
+# The prefix of the names of probes that call one of the user's Services.
 OWN = "own-"
 # Keys that are left out of a report if they are empty.
 _REHEARSAL_KEYS = ("cells", "with_fixes", "left_out", "later_controllers")
@@ -93,12 +101,13 @@ class Sample:
 
 @dataclass(frozen=True)
 class ProbeInfo:
-    """A request that is repeated throughout the run. Its samples belong together.
+    """A request that is repeated throughout the run.
 
     Args:
-        name: also a file name: 'api-read'.
-        connection: whether each request opens a connection of its own.
-        ended: when this probe was no longer sampled; None if it was sampled until the end.
+        name: the identifier, which is also used as a file name: 'api-read'.
+        interval: seconds between two requests.
+        connection: whether each request opens a new connection, or one is kept open.
+        ended: when this probe stopped; None if it ran until the end.
     """
 
     name: str
@@ -111,9 +120,10 @@ class ProbeInfo:
 
 @dataclass(frozen=True)
 class Step:
-    """One line of the event log.
+    """One line of the run's event log.
 
-    A 'wait' saw its state after `measured` seconds; `expected` is the prediction.
+    For the kind 'wait', `measured` is the number of seconds until the awaited state was seen, and
+    `expected` is the drill's prediction of that number.
     """
 
     time: float
@@ -177,15 +187,15 @@ class Requirement:
     """One requirement of a drill: 'API reads were down for at most 15 s'.
 
     Args:
-        rule: the kind of requirement, and what judge/requirements.py needs to judge it again from
-            samples; empty if it does not follow from samples.
-        undecided: if nobody can tell whether the requirement is met, the kind of reason, as in
-            `Run.cause`.
-        excuse: why something else than the cluster may have missed the limit.
-        proven: whether the requirement is certainly not met: no busy host and no late samples can
-            explain it.
-        found: the values that `measured` puts into words. Read them with
-            `old_requirements.read_found`.
+        text: what must be true.
+        measured: what was observed, in words.
+        rule: the kind of requirement, and the parameters that judge/requirements.py needs to judge
+            it again from samples; empty if it is not derived from samples.
+        undecided: the `Cause`, if the evidence cannot tell whether the requirement is met.
+        excuse: why something other than the cluster may be to blame for the missed limit.
+        proven: whether the requirement is certainly not met, so that neither a busy host nor late
+            samples can explain the result.
+        found: the values in `measured`, as data. Read them with `old_requirements.read_found`.
     """
 
     text: str
@@ -251,15 +261,18 @@ class Recovery:
     """How long the requests of a probe kept failing after a fault or its undo (recoveries.py).
 
     Args:
-        after: what the seconds count from; 'failure' is a failed request, in a run without faults.
+        after: the event that the seconds count from. In a run without faults, it is the first
+            failed request ('failure').
         fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
-        start: when that was set off. Requests count from then until `end`.
-        stray: 1 if one of the `failed` requests is a lone timeout outside the recovery. Older
-            versions left more out.
-        good_in_a_row: the most requests that succeeded one after another.
+        start: when that event began. The requests from `start` to `end` are considered.
+        samples: the number of those requests, of which `failed` failed.
+        stray: 1 if one failed request was an isolated timeout that is not counted as part of the
+            recovery. Older versions ignored more than one.
         first: seconds until the first failed request.
-        seconds: until requests stopped failing; None if they had not by `end`.
-        at_most: None if too few good requests followed to bound the recovery.
+        seconds: until requests stopped failing; None if they had not stopped by `end`.
+        at_least: the lower bound of `seconds`.
+        at_most: the upper bound; None if too few successful requests followed to give one.
+        good_in_a_row: the longest series of successful requests.
         is_cut_short: whether the requests may have recovered at `end`, although `seconds` is None.
     """
 
@@ -339,32 +352,33 @@ class Cell:
     """What the clients of one Service saw during one event of a rehearsal. Times are seconds.
 
     Args:
-        service: NAMESPACE/NAME; or the name of a check, which has no figures.
-        state: `suffers` is for a dependency that hurts, although no limit is missed. `no limit` is
-            for failed requests that nothing judged.
-        downtime: the longest outage, which lasted from `at_least` to `at_most`.
-        p99: of the latency of successful requests; None without any.
-        missed: the kinds of limits that were missed for certain, also if a baseline excuses that.
-        rules: the rules of `checkup` whose findings may explain the cell.
-        notes: these findings with their fixes, and what else the figures do not tell.
-        request: what the row sends, in words.
-        allowed: the cell's limits, in words.
-        crash_share: percent of requests that failed for `crash_seconds`, until a dead node was
-            NotReady.
-        kept_requests: those of the `requests` that went over kept connections. `kept_failed` of
-            them failed.
+        service: NAMESPACE/NAME; or the name of a pass/fail check, which has no figures.
+        state: 'known' means accepted by the baseline. 'suffers' means that the loss of a dependency
+            caused failures, but no limit was missed. 'no limit' means that requests failed, and no
+            limit applied. 'not hit' means that the event affected none of the Service's pods.
+        downtime: the longest outage. `at_least` and `at_most` are its bounds.
+        p99: the latency of successful requests; None if there were none.
+        missed: the kinds of limits that were certainly missed, even if the baseline accepts that.
+        rules: the rules of the command `checkup` whose findings may explain the result.
+        notes: those findings with their fixes, and other remarks.
+        request: a description of the request that the row sends.
+        allowed: a description of the cell's limits.
+        crash_share: the percentage of requests that failed in the `crash_seconds` until a crashed
+            node was marked NotReady.
+        kept_requests: how many `requests` used kept-alive connections. `kept_failed` of them
+            failed.
         kind: what the row measures (`RowKind` of a rehearsal), or 'check'.
-        limits: by their kinds (cell_sentences.py), before a baseline has widened them.
+        limits: by kind (cell_sentences.py), as they were before a baseline relaxed them.
         failures: by kind (failures.py), how often requests and containers failed. Empty in older
             reports.
         problem: the kind of reason why a check failed.
         causes: the `notes` that may explain the failures.
-        warnings: the `notes` that name a container that failed without failing the cell.
+        warnings: the `notes` about containers that failed without failing the cell.
         doubt: why the cell is undecided.
         recovery: the longest time from a fault until requests stopped failing; None in older
             reports.
-        first_failure: the seconds of that time before the first failed request.
-        has_recovered: False if requests still failed after that time.
+        first_failure: the time from that fault to the first failed request.
+        has_recovered: False if requests were still failing after `recovery` seconds.
         harms: each object that made a check fail, with what happened to it.
     """
 
@@ -401,7 +415,7 @@ class Cell:
 
 @dataclass(frozen=True)
 class Holder:
-    """A time in which a node held the API's floating address."""
+    """A period in which a node held the virtual IP address of the API endpoint."""
 
     node: str
     start: float
@@ -410,12 +424,13 @@ class Holder:
 
 @dataclass(frozen=True)
 class Failover:
-    """How the clients of the API's endpoint got over a fault, or over its undo.
+    """How the clients of the API endpoint recovered from a fault, or from its undo.
 
     Args:
-        when: as in the rules of its requirements.
-        recoveries: the seconds of each of `failovers.PROBES`; None if it did not recover.
-        causes: the settings that explain a missed limit.
+        when: the name of this period of the run. Requirements refer to it by `rule["when"]`.
+        recoveries: seconds, for each of `failovers.PROBES`; None if that probe did not recover.
+        causes: the endpoint's settings that explain a missed limit.
+        is_return: whether this is the recovery from the undo.
         at_least: with `at_most`, the bounds of `recoveries`. Empty in reports of older versions.
     """
 
@@ -446,7 +461,11 @@ class Run:
     """A whole run, except for its samples, which have one file for each probe.
 
     Args:
-        ended: why the drill broke off; empty if it ran to its end.
+        reason: the explanation of the verdict.
+        cluster: the cluster's configuration.
+        targets: for each node that a fault targeted, why it was chosen.
+        facts: named values that the drill has recorded for the report.
+        ended: why the drill stopped early; empty if it ran to its end.
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples
             prevent a verdict, otherwise 'other'. Empty for runs that passed or failed, and in
             reports of older versions.
@@ -455,8 +474,8 @@ class Run:
         failed_requests: the note on failed requests, if `notes` has one.
         lanes: the probes that were sampled. 'lane' is the stored word for a probe.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
-        parts: what the nodes were made of. Empty if an older release made the cluster or the
-            report.
+        parts: the software components of the nodes. Empty if an older release made the cluster or
+            the report.
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
         by_cells: whether the cells explain the verdict. A drill or a broken probe may decide
             instead.
@@ -464,17 +483,19 @@ class Run:
             cells.
         by_requirements: whether requirements alone explain a verdict other than passed; None in
             older reports.
-        summary: what the drill has found out, in its own words. A pass begins with it.
-        endpoint: the set-up of `--endpoint`; '' for the cluster's own load balancer.
+        summary: what the drill has found out, as a sentence for the verdict of a pass.
+        endpoint: the load balancer setup that `--endpoint` named; '' for kubedrill's default.
+        holders: which node held the API endpoint's virtual IP address, and when.
+        readings: the figures that the drill has measured with its own code.
         later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
-        overload: who took the cores, if `cause` is 'busy' and that is known.
+        overload: what overloaded the host, if `cause` is 'busy' and that is known.
         placement: by watched Service and node, the number of ready pods before the first fault.
         tasks: the tasks of the user's runbook.
         background: the `notes` that only explain. The terminal prints them with `--verbose`.
         version: of kubedrill, with its commit if that is known.
-        command: repeats the run. All that may be a secret is masked.
+        command: the command that repeats the run, with possible secrets masked.
         cluster_flags: the flags with which a command names the cluster.
-        previous: the directory, beside this one, of the last run of the same `command`.
+        previous: the name of the sibling directory with the last run of the same `command`.
         plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
             among the `parts`.
     """
@@ -582,7 +603,7 @@ _get_field_types = cache(get_type_hints)
 
 
 def _migrate_rule(requirement: dict[str, Any]) -> None:
-    """Move the state of a requirement out of its rule, where older versions kept it."""
+    """Move a requirement's state from its rule, where older versions stored it, to its fields."""
     rule = requirement["rule"]
     for key in ("excuse", "proven"):
         if key in rule:
@@ -593,7 +614,7 @@ def _migrate_rule(requirement: dict[str, Any]) -> None:
 
 
 def _migrate_sentences(run: dict[str, Any]) -> None:
-    """Add the values that reports of older versions have only in the words of reason and notes."""
+    """Add the fields that older reports lack, by parsing the run's reason and notes."""
     notes = run.get("notes", ())
     appended_notes = "".join(f"; {note}" for note in notes)
     reason = run["reason"].removesuffix(appended_notes)

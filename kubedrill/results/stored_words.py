@@ -1,13 +1,14 @@
-"""Show stored texts in today's words. Pure.
+"""Translate texts that older releases stored into the current terminology, for display.
 
-Histories, benchmarks and JSON keep the words of their release, and so does the probe in images that
-exist already.
+History files, benchmarks and JSON reports keep the wording of the release that wrote them. So does
+the probe binary (the test client) in node images that were built earlier.
 """
 
 from __future__ import annotations
 
 import re
 
+# Pairs of a regular expression for the old wording, and its replacement.
 _REPLACEMENTS = (
     (r"^longest gap:", "longest outage:"),
     (r"^answered (?=\d)", "returned "),
@@ -29,7 +30,7 @@ _REPLACEMENTS = (
 
 
 def current(text: str) -> str:
-    """Return a stored text in today's words: a figure, finding, phase, part or sample's detail."""
+    """Return a stored text, such as the name of a figure or a phase, in the current terminology."""
     for old, new in _REPLACEMENTS:
         text = re.sub(old, new, text)
     return text
