@@ -1,4 +1,8 @@
-"""Read from a kubeconfig how probes reach the API, and how they log in."""
+"""Derive from a kubeconfig the address and credentials with which probes call the API.
+
+A probe is a test request that kubedrill repeats during a drill to measure downtime. Probes use
+their own HTTP client (`http.py`), not kubectl or a Kubernetes client library.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +16,12 @@ from kubedrill.probes.http import SocketAddress
 
 @dataclass(frozen=True)
 class Access:
-    """The address of an API, and the login of a user.
+    """The URL of an API server, and a user's credentials.
 
     Args:
         tls: trusts only the cluster's CA, and presents the user's client certificate. None for
             plain http.
+        login: supplies the authentication headers, and renews them when they expire.
     """
 
     server: str

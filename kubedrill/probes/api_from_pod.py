@@ -1,4 +1,9 @@
-"""Probes that use the API as controllers do: from a pod, through the Service default/kubernetes."""
+"""Define the probes that use the API as controllers do: from a pod, via the Service `kubernetes`.
+
+A probe is a test request that kubedrill repeats during a drill (a planned failure) to measure
+downtime. Pods bypass the API's load balancer, so they can see other outages than outside clients.
+The probes here are only definitions; a Go program in kubedrill's probe pod runs them.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +28,14 @@ PING_TIMEOUT = 15
 
 
 def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
-    """Return a probe of new connections, and two that keep a watch on each API server.
+    """Return three probes: reads over new connections, and watches with and without pings.
+
+    Each watch probe keeps one watch open on each API server.
 
     Args:
         servers: names of the control-plane nodes.
-        run: the run whose writes the watches report.
+        run: the ID of the run. It labels the ConfigMaps that the drill writes and the watches see.
+        interval: seconds between two samples.
     """
     selector = quote(f"{RUN_LABEL}={run}")
     plain_target = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
@@ -36,6 +44,7 @@ def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
     with_pings = ProbeInfo(PINGING, NAMES[PINGING], interval, "watch", "kept")
     without_pings = ProbeInfo(PLAIN, NAMES[PLAIN], interval, "watch", "kept")
     return [
+        # The second argument is the target. READ is the name of a ConfigMap that always exists.
         PodProbe(reads, f"{CONFIG_MAPS}/{READ}"),
         PodProbe(with_pings, json.dumps(pinging_target)),
         PodProbe(without_pings, json.dumps(plain_target)),

@@ -1,4 +1,8 @@
-"""The protocol of a probe, and functions that all probes share."""
+"""The protocol of a probe, and functions that all probes share.
+
+A *probe* sends one kind of test request to a cluster. During a drill (a planned failure), a
+*sampler* calls it about ten times a second, and records each result to measure downtime.
+"""
 
 from __future__ import annotations
 
@@ -41,16 +45,17 @@ class Probe(Protocol):
         """Close connections and end threads. The sampler sends no request after this call."""
         return
 
-    # Name of earlier releases. Type checkers must not demand it of implementations.
+    # `lane` is the attribute's name in earlier releases. It is hidden from type checkers, so that
+    # they do not require it of implementations.
     if not TYPE_CHECKING:
         lane = OldName("probe_info")
 
 
 def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, float], Answered]:
-    """Decorate `Probe.ask`, so that it repeats its request after the user's login was renewed.
+    """Decorate `Probe.ask`, so that it repeats its request after expired credentials were renewed.
 
-    The repeated request gets its whole timeout. To log in may take a second, and the cluster is not
-    to blame for that.
+    The repeated request gets the full timeout, because the time spent logging in is not the
+    cluster's fault.
     """
 
     @wraps(ask)
@@ -65,10 +70,9 @@ def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, fl
 
 
 def unanswered_read(error: Unanswered) -> Answered:
-    """Return the outcome of a read without an answer.
+    """Return the outcome of a read that got no valid response.
 
-    It has failed if the connection was refused or the answer was nonsense. Otherwise the outcome is
-    unknown.
+    It is 'failed' if the request was never sent or the response was invalid, and else 'unknown'.
     """
     if error.sent and not isinstance(error, WrongAnswer):
         return "unknown", error.what

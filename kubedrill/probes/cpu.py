@@ -1,4 +1,8 @@
-"""Record how busy the cores are during a run."""
+"""Record the host's CPU usage once a second during a drill (a planned failure).
+
+The judge uses the record to tell whether an overloaded host caused a delay. The recorder poses as a
+`Probe`, normally a test request, so that the same scheduler (`Sampler`) can call it.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ from kubedrill.results.run import ProbeInfo
 
 
 class CpuProbe(Probe):
-    """A probe that notes what this host's cores do. The sampler calls it each second."""
+    """A probe that sends no request, but appends the host's CPU counters to a log."""
 
     probe_info = ProbeInfo("cores", "the host's CPU", 1.0, "read", "kept")
 
@@ -16,12 +20,12 @@ class CpuProbe(Probe):
         self._cpu_log = diary
 
     def ask(self, timeout: float) -> Answered:
-        """Add a note to the log."""
+        """Append a reading to the log."""
         self._cpu_log.note()
         return "ok", ""
 
     def close(self) -> None:
-        """Add the last note, since sampling went on until now."""
+        """Append a last reading, so that the log covers the run to its end."""
         self._cpu_log.note()
 
 

@@ -1,7 +1,11 @@
-"""An HTTP/1.1 client with one deadline for a whole request.
+"""A minimal HTTP/1.1 client that enforces one deadline for a whole request.
 
-h11 parses the responses. http.client does not fit: its timeout starts again with each read, so a
-slow response outlasts it, and it does not say whether the request was sent.
+Probes, the test requests with which kubedrill measures downtime, use this client. The standard
+http.client does not fit: its timeout restarts with each read, so a slow response can outlast it,
+and it does not tell whether a failed request was sent. h11 parses the responses.
+
+A `Link` is one connection. To "ask" is to send a request and read its response (the "answer"), and
+a "login" is the user's credentials.
 """
 
 from __future__ import annotations
@@ -22,9 +26,11 @@ from kubedrill.errors import KubedrillError
 from kubedrill.probes import tunnel
 from kubedrill.system import connection_errors
 
-# Maximum bytes of one read, and of the headers of an answer.
+# The maximum number of bytes in one read from a socket, and in the headers of a response.
 MOST = 64 * 1024
 _HTTP = b"HTTP/"
+# An error quotes this many bytes of a response that is not HTTP.
+_QUOTED_BYTES = 40
 
 
 class Unanswered(KubedrillError):
@@ -71,14 +77,15 @@ class Authenticator(Protocol):
 
 @dataclass(frozen=True)
 class SocketAddress:
-    """An address to connect to.
+    """An address to connect to, with the options for the connection.
 
     Args:
-        server_name: the name in the server's certificate; '' for the host.
+        server_name: the name to expect in the server's certificate; '' for `host`.
         proxy: URL of an HTTP proxy; '' for none.
-        prefix: path in front of all requests, without a slash at its end.
-        authority: value of the header Host; '' for the address and port.
-        is_service: whether kube-proxy may stand on the way, so that source ports must not repeat.
+        prefix: a path to put in front of all requests, without a trailing slash.
+        authority: the value of the Host header; '' for the address and port.
+        is_service: whether the address may be a Kubernetes Service. Each connection then uses a new
+            source port, so that stale conntrack entries do not affect it.
     """
 
     host: str
@@ -172,7 +179,7 @@ class Link:
         return answer
 
     def refused(self) -> None:
-        """Renew the login of the last request after a 401. Errors are those of `ask`."""
+        """Handle a 401: renew the credentials if possible, and then raise LoginRenewed."""
         if self._login is not None and self._login.renew(self._login_headers):
             self.close()  # a new client certificate needs a new connection
             raise LoginRenewed
@@ -225,7 +232,7 @@ class Link:
         if not isinstance(self._socket, ssl.SSLSocket):
             return []
         certificate = self._socket.getpeercert() or {}
-        return [str(entry[1]) for entry in certificate.get("subjectAltName", ())]
+        return [str(entry[1]) for entry in certificate.get("subjectAltName", ())]  # (type, name)
 
     def shutdown(self) -> None:
         """Wake another thread that is receiving: it sees the end of the connection."""
@@ -268,23 +275,24 @@ class _Parser:
 
     def __init__(self, method: str) -> None:
         self._connection = h11.Connection(h11.CLIENT, max_incomplete_event_size=MOST)
-        # Only the method decides how a response is read: one to HEAD has no body.
+        # h11 must see a request before it parses a response. A dummy with the same method is
+        # enough: only the method matters, because a response to HEAD has no body.
         self._connection.send(_request(method))
         self._connection.send(h11.EndOfMessage())
         self._start = b""
         self._closed = False
 
     def feed(self, data: bytes) -> None:
-        """Add received bytes; none mean that the server has closed the connection.
+        """Add received bytes. Empty bytes mean that the server has closed the connection.
 
         Raises:
-            ValueError: the server speaks another protocol. h11 would wait for the end of the
-                headers.
+            ValueError: the response does not begin with 'HTTP/'. h11 alone would keep waiting for
+                the end of the headers.
         """
         if len(self._start) < len(_HTTP):
-            self._start += data[:40]
+            self._start += data[:_QUOTED_BYTES]
             if not _HTTP.startswith(self._start[: len(_HTTP)]):
-                raise ValueError(f"not HTTP: {self._start[:40]!r}")
+                raise ValueError(f"not HTTP: {self._start[:_QUOTED_BYTES]!r}")
         self._closed = not data
         self._connection.receive_data(data)
 
@@ -299,7 +307,7 @@ class _Parser:
                 ) from error
             if error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
                 raise ValueError("the headers do not end") from error
-            # After a colon h11 quotes the line, which may hold a cookie.
+            # Cut the message at the colon, after which h11 quotes a line that may contain a cookie.
             raise ValueError(f"not HTTP: {str(error).partition(':')[0]}") from error
 
     def unread(self) -> int:
@@ -307,7 +315,7 @@ class _Parser:
         return len(self._connection.trailing_data[0])
 
     def reusable(self) -> bool:
-        """Return whether the response is complete, nothing follows it, and the server stays."""
+        """Return whether the connection can carry another request after this response."""
         return self._connection.their_state is h11.DONE and not self.unread()
 
 
@@ -388,6 +396,7 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
     """
     parts: list[bytes] = []
     position = 0
+    # A chunk is 'SIZE[;extension] CRLF DATA CRLF', with SIZE in hex. Each 2 below is a CRLF.
     while (line_end := data.find(b"\r\n", position)) >= 0:
         size = int(data[position:line_end].split(b";")[0], 16)
         chunk_end = line_end + 2 + size

@@ -1,8 +1,13 @@
-"""Read the samples of the probe that runs inside a pod.
+"""Build the probe pod, and parse the samples in its log.
 
-The pod's log is a file on its node. So it can be read while the API is down, and after the pod is
-gone from the API. The probe reads its node's wall clock once, when it begins, and counts on from
-there (cmd/probe/main.go). `convert_times` turns its times into those of the run.
+A *probe* is a test request that kubedrill repeats during a drill (a planned failure), and a
+*sample* is one such request with its result. To see the cluster from the inside, a pod runs the Go
+program `probe` (cmd/probe), which prints each sample as a line of JSON. That JSON calls a probe a
+'lane'. The program is part of the node image, so older clusters have older versions.
+
+The pod's log is a file on its node, so it can be read while the API is down, and after the pod has
+been deleted. The program reads its node's wall clock once at startup, and uses a monotonic clock
+from then on. `convert_times` maps those times to seconds since the start of the run.
 """
 
 from __future__ import annotations
@@ -29,28 +34,29 @@ from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system.redaction import without_url
 
 LOGS = "/var/log/pods"
-# Name of the Secret with the requests that may hold a token.
+# The name of the Secret that holds those targets which may contain a token.
 SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
 ACCOUNT = "kubedrill-probe"
-# The program's name for each kind of probe that uses the API.
+# For each kind of probe that uses the API, the name by which the Go program knows it.
 _API_KINDS = {"read": "api", "watch": "watches"}
-# The program quotes an argument that it cannot use, and that may hold a token.
+# When the program rejects an argument, it quotes it. The quote may contain a token, so this pattern
+# removes it.
 _QUOTED_ARGUMENT = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
 @old_parameters(lane="probe_info")
 @dataclass(frozen=True)
 class PodProbe:
-    """A probe that a pod samples.
+    """A probe that runs in the probe pod.
 
     Args:
         probe_info: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any
             other for the API.
-        target: a URL such as http://hello.default/, or a DNS name. End the name with a dot: the
-            search list of the pod would turn any other name into several queries.
-        own: whether the target is a service of the user's, as `OwnService.question` returns it.
-        confidential: whether the pod gets the target from the Secret that `secret` returns.
+        target: a URL such as http://hello.default/, or a DNS name. End a name with a dot, or the
+            pod's search list turns it into several queries.
+        own: whether the target is one of the user's Services, as JSON from `OwnService.question`.
+        confidential: whether the target is passed in a Secret instead of on the command line.
         reads_endpoints: whether the pod watches the EndpointSlices of the target.
     """
 
@@ -68,7 +74,7 @@ class PodProbe:
             kind = "dns"
         else:
             kind = _API_KINDS.get(self.probe_info.kind, "http")
-        # The kubelet expands $(NAME) in a command, and turns $$ into $.
+        # The kubelet expands $(NAME) in a command from the environment, and turns $$ into $.
         target = f"$({self.variable})" if self.confidential else self.target.replace("$", "$$")
         return f"{kind},{self.probe_info.name},{self.probe_info.interval:g}s,{target}"
 
@@ -102,14 +108,14 @@ class ProbePodTuning:
 @old_parameters(lanes="probes")
 @dataclass(frozen=True)
 class PodSamples:
-    """The content of the probe pod's log.
+    """The parsed content of the probe pod's log.
 
     Args:
+        probes: the samples, by probe name.
         overhead: share of one core that the program used for each probe, 0 to 1.
-        noise: lines that are not samples: errors of the program, or a panic. If there are any, the
-            probes are inconclusive.
-        version: of the program, which comes with the nodes. 1 has modes, and 2 sends methods and
-            bodies.
+        noise: lines that are not samples, such as errors or a panic. If there are any, the probes
+            are inconclusive.
+        version: the program's version. Version 1 added modes of requests, and 2 methods and bodies.
     """
 
     probes: dict[str, tuple[Sample, ...]]
@@ -142,10 +148,10 @@ def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
 
 
 def environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
-    """Return a container's `envFrom` with the Secret, and its `env` with the probes of the API.
+    """Return the container's `envFrom` for the Secret, and its `env` with the API probes.
 
-    The program of an older cluster does not know these probes. It ignores the variable, but an
-    unknown argument would end it.
+    The API probes are passed in a variable because older versions of the program do not know them.
+    Those versions ignore a variable, but would exit on an unknown argument.
     """
     fields: dict[str, Any] = {}
     if secret(probes):
@@ -168,14 +174,16 @@ def pod_manifest(
     namespace: str = NAMESPACE,
     comfort: ProbePodTuning | None = None,
 ) -> str:
-    """Return the manifest of a pod that samples probes.
+    """Return the manifest of a pod that runs the probes.
 
-    The pod is bound to its node without the scheduler, tolerates all taints, and restarts when it
-    ends.
+    The pod is bound to its node without the scheduler, tolerates all taints, and is restarted if it
+    exits.
 
     Args:
         timeout: seconds for each request.
-        image: must contain the program `probe`.
+        image: must contain the program `probe`. The default, the image of the sample application
+            `hello`, does.
+        comfort: settings that help the pod send its requests on time.
     """
     tuning = comfort or ProbePodTuning()
     container = {
@@ -213,7 +221,7 @@ def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list
         tree: a tar archive of the node's /var/log/pods.
     """
     lines_by_process: dict[str, list[str]] = {}
-    # A DaemonSet appends five characters.
+    # A pod's directory is NAMESPACE_POD_UID. A DaemonSet's pod has a suffix of five characters.
     pod_directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         for member in tar:
@@ -237,6 +245,7 @@ def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list
 def tail_command(pod: str) -> list[str]:
     """Return the command that prints the newest samples of kubedrill's own probes on a node."""
     newest = f"$(ls -t {LOGS}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
+    # The names of the built-in probes begin with 'pod-'.
     return ["sh", "-c", f"""tail -n 5000 "{newest}" | grep -F '":"pod-' | tail -n 150"""]
 
 
@@ -286,13 +295,14 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     for stream, text in unwrap(lines):
         try:
             record = json.loads(text) if stream == "stdout" else None
+            # A record with 'cpu' is not a sample, but the program's report of its own CPU time.
             if record and "cpu" in record:
                 running_time = record["at"] - record["began"]
                 overheads[record["began"]] = record["cpu"] / running_time / record["lanes"]
             elif record:
                 sample = _to_sample(record, started_wall)
                 samples_by_probe.setdefault(record["lane"], []).append(sample)
-                # Version 1 of the program did not yet name its version.
+                # Version 1 of the program does not report its version, but has the field 'mode'.
                 implied_version = 1 if "mode" in record else 0
                 version = max(version, record.get("version", implied_version))
             elif text:
@@ -317,7 +327,7 @@ def _to_sample(record: Mapping[str, Any], started_wall: float) -> Sample:
 
 
 def moments(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
-    """Yield two times of each sample: when the node logged it, and its end by the probe's clock."""
+    """Yield for each sample when the node logged it, and when it ended by the program's clock."""
     for line in lines:
         logged_at, _, text = line.partition(" stdout F ")
         try:

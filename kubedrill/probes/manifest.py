@@ -1,4 +1,8 @@
-"""The objects that the probes need in the cluster."""
+"""The namespace and the ConfigMap that kubedrill's probes need in a cluster.
+
+A probe is a test request that kubedrill repeats during a drill (a planned failure) to measure
+downtime. The probes of the API read and write ConfigMaps in this namespace.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +10,11 @@ from kubedrill.kube import namespaces
 from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kubedrill"
+# The labels that mark an object as created by kubedrill.
 OWNER = namespaces.OWNER
 # Name of the ConfigMap that probes read.
 READ = "probe-read"
-# Label of the objects that hold one run's writes.
+# The label on the ConfigMaps that a run writes. Its value is the ID of the run.
 RUN_LABEL = "kubedrill/run"
 CONFIG_MAPS = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 

@@ -1,4 +1,9 @@
-"""Record reads and writes for the linearizability checker."""
+"""Record the API reads and writes of a drill, for the linearizability checker.
+
+During a drill (a planned failure), test clients append unique numbers to lists in ConfigMaps, and
+read those lists. Afterwards, a checker verifies that some sequential order of the operations
+explains every response. `key` is the name of a ConfigMap, and `client` the name of the test client.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +17,8 @@ from kubedrill.probes.http import HttpResponse, WrongAnswer
 from kubedrill.results.linearizability import Operation, value
 from kubedrill.results.run import Outcome
 
-# The content of an answer: the version of the object ('' if the object does not exist), and the
-# numbers in it.
+# What a response says about a ConfigMap: its resourceVersion ('' if it does not exist), and its
+# list of numbers.
 Content = tuple[str, tuple[int, ...]]
 
 
@@ -45,6 +50,7 @@ class Operations:
         version, numbers = content
         revision = int(version) if version else None
         end = self.now()
+        # `value` condenses a list of numbers into a short string that the checker compares.
         seen = value(numbers)
         self._add(Operation(key, client, "read", start, end, "ok", seen=seen, revision=revision))
 
@@ -58,13 +64,13 @@ class Operations:
         number: int,
         version: str,
     ) -> None:
-        """Record a write that was answered or given up just now.
+        """Record a compare-and-set write that has just been answered, or has timed out.
 
         Args:
-            start: in seconds of the run.
-            before: the numbers to which the write appends, on the condition that nobody has changed
-                them.
-            version: the acknowledged revision; '' if it is not known.
+            start: in seconds since the start of the run.
+            before: the list that the write expects to find.
+            number: the number that the write appends.
+            version: the acknowledged resourceVersion; '' if it is not known.
         """
         end = self.now()
         old = value(before)

@@ -1,4 +1,10 @@
-"""The user's own services: how they are named and requested, and which responses are good."""
+"""Describe the user's own services as targets of test requests, and call them from the host.
+
+With `--url` or `--service`, the user names a service whose downtime a drill (a planned failure)
+should measure. "Own" means the user's, as opposed to kubedrill's test services. `of_url`,
+`of_service` and `of_request` build an `OwnService`. A *probe* then repeats the request: `OwnUrl`
+calls a URL from this host, and the Go program `probe` calls a Service from a pod.
+"""
 
 from __future__ import annotations
 
@@ -29,40 +35,38 @@ _SERVICE = re.compile(
 )
 _CODES = re.compile(r"([1-5]\d\d)(?:-([1-5]\d\d))?")
 _HEADER = re.compile(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):\s*([\x20-\x7e\x80-\xff]*)")
-# Ports of Services that speak TLS, unless the Service itself says so.
+# A Service is assumed to use TLS on these ports, unless `OwnService.secure` says otherwise.
 _TLS_PORTS = (443, 8443)
-# Characters of a probe's name, which is also a file name.
+# The maximum length of a probe's name, which is also used as a file name.
 _LONGEST_PROBE_NAME = 60
-# Seconds in which a URL must give a good response before a run begins.
+# Before a run begins, a URL must respond successfully within this many seconds.
 _FIRST_RESPONSE_WITHIN = 10.0
 # Seconds that one of these first requests may take.
 _REQUEST_TIMEOUT = 5.0
-# Modes of the program `probe`: clients that keep their connections, and requests that take seconds.
+# Values of `OwnService.mode`: reuse connections, or send requests that each take seconds.
 KEPT = "kept"
 SLOW = "slow"
 
 
 @dataclass(frozen=True)
 class OwnService:
-    """A service of the user's.
+    """One of the user's services, and the request that tests it.
 
     Args:
-        text: how the user names it: https://shop.example/health, or shop/cart:8080/ready for a
-            Service of the cluster.
-        url: what is asked. With the scheme tcp, a connection is enough; grpc is a health check.
-        inside: whether pods of the cluster ask. Otherwise this host does.
-        good: ranges of status codes, with both ends.
-        host: name in TLS and in the header Host; '' for that of the URL.
-        secure: whether a Service of the cluster speaks TLS; None if its port tells.
-        number: tells services apart whose names differ only in parts that are not shown; 1 for the
-            first.
+        text: as the user wrote it: https://shop.example/health, or shop/cart:8080/ready for a
+            Service in the cluster.
+        url: the URL to request. The scheme tcp only opens a connection; grpc is a health check.
+        inside: whether a pod in the cluster sends the requests. Otherwise this host does.
+        good: the inclusive ranges of status codes that count as success.
+        host: the name for TLS and for the Host header; '' to take it from the URL.
+        secure: whether a Service uses TLS; None to infer that from its port.
+        number: distinguishes services that would have the same display name; 1 for the first.
         label: the name to show instead of `text`; '' for none.
-        mode: KEPT or SLOW; '' for quick requests, each over a new connection. Only pods have modes.
-        method: '' for GET. Only pods send another one, and a `body`.
-        as_kubelet: whether pods send the request with the headers of a kubelet, and follow its
-            redirects.
-        held_port: the name of the Service's port, to keep a request open on each pod that is
-            stopping.
+        mode: KEPT or SLOW; '' for quick requests, each over a new connection. Requires `inside`.
+        method: '' for GET. Other methods, and a `body`, require `inside`.
+        as_kubelet: whether to send a kubelet probe's headers, and to follow redirects as it does.
+        held_port: if set, the pod keeps a request open on each terminating pod of the Service. The
+            value is the name of the Service's port.
     """
 
     text: str = field(repr=False)
@@ -93,7 +97,7 @@ class OwnService:
 
     @property
     def secrets(self) -> set[str]:
-        """What may be secret in the request, in each form in which another program may log it."""
+        """The possibly secret parts of the request, in every form that a log might show."""
         headers = [(name, value) for name, value in self.headers if name.lower() != "content-type"]
         url_secrets = redaction.list_url_secrets(self.text, headers)
         return url_secrets | redaction.list_body_secrets(self.body)
@@ -113,7 +117,7 @@ class OwnService:
         return f"{self.name} from {'pods' if self.inside else 'your machine'}"
 
     def is_called(self, name: str) -> bool:
-        """Return whether a user may mean this service: 'shop/cart' is shop/cart:8080/ready, too."""
+        """Return whether `name` means this service: 'shop/cart' matches shop/cart:8080/ready."""
         if name == self.name:
             return True
         if self.inside:
@@ -125,7 +129,7 @@ class OwnService:
         return any(first <= status <= last for first, last in self.good)
 
     def question(self) -> str:
-        """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
+        """Return the request as JSON for the Go program `probe` (cmd/probe/own.go)."""
         fields = {
             "url": self.url,
             "good": self.good,
@@ -184,20 +188,32 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
             todo=["send the login as a header: --header 'NAME: VALUE'"],
         )
     return OwnService(
-        text, parts.geturl(), False, _parse_status_codes(good), _parse_headers(headers), host
+        text,
+        url=parts.geturl(),
+        inside=False,
+        good=_parse_status_codes(good),
+        headers=_parse_headers(headers),
+        host=host,
     )
 
 
 def of_service(
     text: str, good: str = "", headers: Iterable[str] = (), host: str = ""
 ) -> OwnService:
-    """Return a Service of the cluster that pods ask. `located` completes its address."""
+    """Return a Service in the cluster, without a URL. `located` adds the URL later."""
     if not _SERVICE.fullmatch(text):
         raise InvalidSpec(
             f"'{shorten_url(text)}' names no Service",
             todo=["write NAMESPACE/NAME:PORT/PATH, such as --service shop/cart:8080/ready"],
         )
-    return OwnService(text, "", True, _parse_status_codes(good), _parse_headers(headers), host)
+    return OwnService(
+        text,
+        url="",
+        inside=True,
+        good=_parse_status_codes(good),
+        headers=_parse_headers(headers),
+        host=host,
+    )
 
 
 def of_request(
@@ -206,7 +222,10 @@ def of_request(
     headers: Iterable[str] = (),
     host: str = "",
 ) -> OwnService:
-    """Return the Service for a request that was derived from its pods, with the user's flags."""
+    """Return the service for a request that was copied from a kubelet probe of its pods.
+
+    `good`, `headers` and `host` are the user's flags, which override or extend the request.
+    """
     all_headers = [f"{name}: {value}" for name, value in request.headers]
     all_headers += headers
     service = of_service(request.address, good or GOOD, all_headers, host or request.host)
@@ -226,17 +245,17 @@ def port(service: OwnService, manifest: Mapping[str, Any] | None) -> int:
 
 
 def holding(service: OwnService, manifest: Mapping[str, Any]) -> OwnService:
-    """Return a Service of the cluster with its `held_port`."""
+    """Return the service with `held_port` set. `manifest` is its Service object."""
     names = {entry["port"]: entry.get("name", "") for entry in manifest["spec"].get("ports") or ()}
     return replace(service, held_port=names.get(port(service, manifest)))
 
 
 def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
-    """Return a Service of the cluster with its URL.
+    """Return a Service in the cluster with its `url` filled in.
 
     Args:
-        found: the Service object; None if the user may not read it. Then the port is 80 unless the
-            text names one.
+        found: the Service object; None if the user may not read it. The port is then 80, unless the
+            user has named one.
     """
     parts = _split_service(service)
     ports = {int(entry["port"]): entry for entry in _list_ports(found)}
@@ -253,7 +272,8 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
         uses_tls = number in _TLS_PORTS or is_named_https
     target_port = port_entry.get("targetPort")
     if found and found["spec"].get("clusterIP") == "None" and isinstance(target_port, int):
-        number = target_port  # the name of a headless Service leads to the pods themselves
+        # A headless Service resolves to the pod IPs, so connect to the pods' port.
+        number = target_port
     if parts["grpc"]:
         scheme = "grpcs" if uses_tls else "grpc"
     elif parts["path"]:
@@ -299,7 +319,7 @@ class OwnUrl(Probe):
 
 
 def require_good(service: OwnService) -> None:
-    """Raise if a URL has no good answer even before anything is broken."""
+    """Raise KubedrillError if a URL does not respond successfully before the drill begins."""
     problems: list[KubedrillError] = []
 
     def ask() -> bool:

@@ -1,4 +1,10 @@
-"""Read the logs of probe pods through the API during the run: a log vanishes with its pod."""
+"""Collect the logs of probe pods through the API while a drill is running.
+
+A *probe* is a test request that kubedrill repeats during a drill (a planned failure). Some probes
+run in pods, and print each result (a *sample*) to their log. A log disappears with its pod, so it
+is read every few seconds. The node's clock may differ from this host's, so the offset between them
+is estimated too.
+"""
 
 from __future__ import annotations
 
@@ -15,31 +21,31 @@ from kubedrill.probes import in_pod
 from kubedrill.probes.in_pod import PodSamples
 
 # Seconds between two reads.
-_EVERY = 5.0
-# Seconds for which a pod goes on sampling after it is told to end, so that one more read happens.
+_READ_INTERVAL_SECONDS = 5.0
+# A probe pod keeps running for this many seconds after it is told to stop, so that its log is read
+# once more.
 LINGER = 6
-# Seconds by which a log may seem to be behind this host's clock, or ahead of it. A greater
-# difference means that the node's clock differs.
-_BEHIND = 2.0
-_AHEAD = 0.2
+# How far a log may appear to be behind or ahead of this host's clock. A greater difference means
+# that the node's clock is off.
+_MAX_BEHIND_SECONDS = 2.0
+_MAX_AHEAD_SECONDS = 0.2
 
 
 @dataclass
 class _Log:
-    """The lines of a pod in the format of its node's log files, and the time of the newest one."""
+    """The lines of one pod in CRI log format. `newest` is the last timestamp, as text."""
 
     lines: list[str] = field(default_factory=list)
     newest: str = ""
     newest_at: float = 0.0
-    # The smallest difference between this host's time and the probe's in a line that had just
-    # arrived, in seconds. The probe's time does not jump, unlike the node's wall clock, which gives
-    # the lines their times.
+    # The smallest difference seen between this host's clock and the end of the newest sample, in
+    # seconds. Sample times are used because they never jump, unlike the timestamps of log lines.
     lag: float = float("inf")
 
     @property
     def ahead(self) -> float:
         """Seconds by which the node's clock is ahead of this host's; 0 if they seem to agree."""
-        do_clocks_agree = -_AHEAD <= self.lag <= _BEHIND
+        do_clocks_agree = -_MAX_AHEAD_SECONDS <= self.lag <= _MAX_BEHIND_SECONDS
         if do_clocks_agree or not self.lines:
             return 0.0
         return -self.lag
@@ -47,22 +53,25 @@ class _Log:
 
 def _parse_log(log: _Log, started: float, run: RunClock | None) -> PodSamples:
     """Return the samples of one pod, with their times in seconds of the run."""
+    # If this host slept or its clock was set during the run, a constant offset is not enough.
+    # `of_neighbour` then returns a conversion for pods that share this host's clock, or None.
     to_run_time = None
     if run and run.jumps():
         to_run_time = run.of_neighbour(list(in_pod.moments(log.lines)))
     if to_run_time:
-        return in_pod.convert_times(in_pod.parse(log.lines, 0.0), to_run_time)
+        return in_pod.convert_times(in_pod.parse(log.lines, started_wall=0.0), to_run_time)
     return in_pod.parse(log.lines, started + log.ahead)
 
 
 class PodLogs:
-    """A thread that reads new lines every few seconds.
+    """A thread that reads the new log lines of all probe pods every few seconds.
 
     Args:
-        read: returns the log of a pod, each line with its time in front, from a time on ('' for
-            all).
-        clock: returns the seconds since 1970 at the start of the run, and those that have passed
-            since then. A wall clock that somebody sets during the run would move samples.
+        pods: returns the names of the pods.
+        read: takes a pod and a timestamp ('' for all lines), and returns the log since then, with a
+            timestamp in front of each line.
+        clock: returns the current Unix time. It should be the start of the run plus the elapsed
+            time, so that setting the wall clock does not shift samples.
     """
 
     def __init__(
@@ -109,16 +118,13 @@ class PodLogs:
 
     @old_parameters(lane="probe")
     def silent_for(self, probe: str) -> float:
-        """Return the seconds from the last good answer on a probe to its last sample.
-
-        Both are known a little late.
-        """
+        """Return the seconds since a probe's last successful response, as of the last read."""
         with self._lock:
             last_end, last_good_end = self._progress.get(probe, (0.0, 0.0))
         return last_end - last_good_end
 
     def _run(self) -> None:
-        while not self._stop.wait(_EVERY):
+        while not self._stop.wait(_READ_INTERVAL_SECONDS):
             try:
                 self.look()
             except KubedrillError:
@@ -132,19 +138,20 @@ class PodLogs:
 
     def _read_new_lines(self, log: _Log, pod: str) -> None:
         old_count = len(log.lines)
-        # The last line has no end if the pod is still writing it. The next read has it whole.
+        # Drop the last piece, which is empty or an incomplete line. The next read gets it in full.
         *lines, _ = self._read(pod, log.newest).split("\n")
         for line in lines:
             timestamp, _, text = line.partition(" ")
             try:
                 logged_at = datetime.fromisoformat(timestamp).timestamp()
             except ValueError:
-                continue  # the kubelet itself says that the log cannot be read
-            # The API counts in whole seconds, and gives some lines again.
+                continue  # not a log line, but the kubelet's message that the log is unreadable
+            # The API's `sinceTime` has a resolution of one second, so skip repeated lines.
             if logged_at > log.newest_at:
                 log.lines.append(f"{timestamp} stdout F {text}\n")
                 log.newest = timestamp
                 log.newest_at = logged_at
         self._update_progress(log.lines[old_count:])
+        # This loop runs once if the newest line is a sample, and otherwise not at all.
         for _, ended in in_pod.moments(log.lines[-1:]):
             log.lag = min(log.lag, self._clock() - ended)

@@ -1,4 +1,9 @@
-"""Read objects from the API, and call a Service from outside the cluster."""
+"""Probes that read from the API, or call a test Service from outside the cluster.
+
+A *probe* sends one test request each time its method `ask` is called. During a drill (a planned
+failure), a sampler calls it about ten times a second, from several threads. `ask` returns an
+outcome ('ok', 'failed' or 'unknown') and a detail text. A `Link` is an HTTP connection.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +23,20 @@ from kubedrill.results.run import ProbeInfo
 
 
 class ApiRead(Probe):
-    """A probe that reads a small object from the API by name.
+    """A probe that reads a small ConfigMap by name.
 
-    The read has no resourceVersion, so the API server asks a quorum of etcd.
+    The read has no resourceVersion, so the API server needs a quorum of etcd.
 
-    If the probe's connection is 'new', each request opens its own connection. If it is 'kept', all
-    requests share one, as those of a real client do. Then a request waits for the one before it,
-    and the wait counts toward its timeout. If the connection breaks, the request is not repeated,
-    and the next one opens a new connection.
+    If `probe_info.connection` is 'new', each request opens its own connection. If it is 'kept', all
+    requests share one, as those of a real client do. A request then waits for the previous one, and
+    the wait counts toward its timeout. If the connection breaks, the request is not repeated, and
+    the next request opens a new connection.
 
     Args:
-        history: records the reads, if the ConfigMaps are the lists of an ApiWrite. A list that does
-            not exist yet is then a valid answer.
+        names: the ConfigMaps to read in turn.
+        history: records the reads for the linearizability check. Pass it if the ConfigMaps are
+            those that the probe `ApiWrite` writes. A 404 then counts as success, because a
+            ConfigMap may not have been written yet.
     """
 
     @old_parameters(lane="probe_info")
@@ -63,6 +70,7 @@ class ApiRead(Probe):
             is_unwritten_list = answer.status == 404 and self._history
             if answer.status != 200 and not is_unwritten_list:
                 return "failed", f"returned {answer.status}: {brief(answer.body)}"
+            # `content` also validates the body, and raises a subclass of Unanswered if it is wrong.
             list_content = content(answer)
         except Unanswered as error:
             return unanswered_read(error)
@@ -77,7 +85,7 @@ class ApiRead(Probe):
                 self._link.close()
 
     def use(self, link: Link) -> None:
-        """Keep this connection in place of the present one."""
+        """Replace the kept connection with `link`."""
         with self._lock:
             if self._link is not None:
                 self._link.close()
@@ -114,14 +122,14 @@ class ApiPing(Probe):
 
 
 class HttpService(Probe):
-    """A probe that calls a Service of `hello` pods from outside the cluster.
+    """A probe that calls the Service of kubedrill's sample application `hello` from outside.
 
-    Each request opens its own connection, so that each may reach another pod. The detail of a
-    sample names the pod that answered.
+    Each request opens its own connection, so that each may reach a different pod. The detail of a
+    successful request is the name of the pod that responded.
 
     Args:
-        urls: called in turn: the node port on one or several nodes, as http://ADDRESS:PORT/path.
-        proxy: URL of an HTTP proxy on the way; '' for none.
+        urls: called in turn: the NodePort on one or several nodes, as http://ADDRESS:PORT/path.
+        proxy: URL of an HTTP proxy; '' for none.
     """
 
     @old_parameters(lane="probe_info")

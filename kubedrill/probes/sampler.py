@@ -1,12 +1,14 @@
-"""Call one probe on a fixed schedule, and record every answer, its cost and its delay.
+"""Call one probe on a fixed schedule, and record the result of every request.
 
-The schedule is absolute: request n is due n intervals after the start, however long the answers
-take. Worker threads send the requests, so one that hangs does not hold up the next. There are
-enough workers for all requests that can be open within the timeout.
+A *probe* sends one kind of test request to a cluster, and a *sample* is one request with its result
+and its times. During a drill (a planned failure), each probe has its own `Sampler`.
 
-If no worker is free, or the sampler itself was not running in time, the request is skipped. It is
-never made up for in a burst. `outages.figures` reports the longest such gap between two starts as
-`stalled`.
+The schedule is absolute: request n is due n intervals after the start, however long the responses
+take. Worker threads send the requests, so a request that hangs does not delay the next. There are
+enough workers for all requests that can be in flight within the timeout.
+
+If no worker is free, or the sampler itself wakes up late, the request is skipped. Skipped requests
+are never sent later in a burst. `outages.figures` reports the longest resulting pause as `stalled`.
 """
 
 from __future__ import annotations
@@ -26,14 +28,14 @@ from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Probe
 from kubedrill.results.run import Sample
 
+# Seconds between two writes of new samples to the file.
 FLUSH_EVERY = 1.0
-# Seconds that a request may exceed its timeout before the probe counts as broken: a busy host is
-# slow.
-_GRACE = 2.0
+# On a busy host, a request may exceed its timeout by this much before the probe counts as broken.
+_GRACE_SECONDS = 2.0
 
 
 class Pace(Protocol):
-    """Time as the sampler sees it. Tests can replace it."""
+    """The sampler's clock. Tests can replace it."""
 
     def now(self) -> float:
         """Return the seconds since the start of the run."""
@@ -71,6 +73,7 @@ class RunPace:
         return stop.wait(seconds) if seconds > 0 else stop.is_set()
 
 
+# The decorator keeps the constructor arguments of earlier releases working.
 @old_signature("kubedrill._compat.old_forms:init_with_missed")
 @dataclass(frozen=True)
 class Recording:
@@ -90,7 +93,11 @@ class Recording:
 
 
 def next_number(origin: float, interval: float, now: float, last: int) -> int:
-    """Return the number of the next request: the one after `last`, or a later one that is due."""
+    """Return the number of the next request: the one after `last`, or a later one if that is due.
+
+    Request 0 was due at `origin`.
+    """
+    # The tiny addition keeps a floating-point error from lowering the result by one.
     return max(last + 1, math.floor((now - origin) / interval + 1e-9))
 
 
@@ -113,13 +120,15 @@ class Sampler:
         asker: Asker | None = None,
     ) -> None:
         if not hasattr(probe, "probe_info"):
-            # A user's probe may have the attribute under its released name, and may be frozen.
+            # A probe that a user wrote for an earlier release calls this attribute `lane`. It may
+            # be a frozen dataclass, so bypass its __setattr__.
             object.__setattr__(probe, "probe_info", getattr(probe, "lane"))  # noqa: B009
         self.probe_info = probe.probe_info
         self.probe = probe
         self._pace = pace
         self._file = file
         self._timeout = timeout
+        # Enough for requests that all run into their timeout, plus two spare workers.
         self._max_open_requests = math.ceil(timeout / self.probe_info.interval) + 2
         self._asker = asker or ThreadPoolExecutor(
             self._max_open_requests, thread_name_prefix=f"probe-{self.probe_info.name}"
@@ -160,7 +169,7 @@ class Sampler:
             return tuple(self._samples)
 
     def halt(self) -> None:
-        """Send no more requests. Open ones are still answered, and `stop` does the rest."""
+        """Stop sending requests, without waiting. Call `stop` afterwards to get the results."""
         self._stop.set()
 
     def stop(self) -> Recording:
@@ -168,9 +177,9 @@ class Sampler:
         if self._thread.ident is None:
             raise KubedrillError(f"the sampler of {self.probe_info.name} was never started")
         self.halt()
-        self._thread.join(self._timeout + _GRACE)
+        self._thread.join(self._timeout + _GRACE_SECONDS)
         open_requests = tuple(self._open_requests)
-        _, late = concurrent.futures.wait(open_requests, timeout=self._timeout + _GRACE)
+        _, late = concurrent.futures.wait(open_requests, timeout=self._timeout + _GRACE_SECONDS)
         if self._thread.is_alive() or late:
             self._record_error(
                 f"{len(late)} requests outlasted their timeout of {self._timeout:g} s"
@@ -260,9 +269,10 @@ class Sampler:
 
 
 def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:
-    """Stop all samplers at the same moment.
+    """Stop all samplers at the same moment, and return their results by probe name.
 
-    A watch must not outlive the writes that it is measured by.
+    The watch probe checks that recent writes arrive, so it must not run longer than the write
+    probe.
     """
     for sampler in samplers:
         sampler.halt()

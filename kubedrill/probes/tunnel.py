@@ -1,4 +1,8 @@
-"""Open a TCP connection to a host, perhaps through an HTTP proxy, within one deadline."""
+"""Open a TCP connection within one deadline, directly or through an HTTP proxy.
+
+kubedrill's test requests use this to measure downtime about ten times a second. Unlike
+`socket.create_connection`, the deadline here also covers DNS and the proxy's CONNECT.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +18,10 @@ from urllib.parse import urlsplit
 
 from kubedrill.host import proxy as proxies
 
-# Seconds for which the addresses of a name are used without asking again. Ten requests a second are
-# no reason for ten queries, and the measured API is not the resolver of this host.
+# How long resolved addresses are reused. The requests should measure the cluster, not this host's
+# resolver.
 _CACHE_SECONDS = 5.0
-# Bytes of a proxy's answer that are read, to find out why it does not connect.
+# How much of a proxy's error response is read to find the reason.
 _REASON_BYTES = 1000
 _resolver = ThreadPoolExecutor(4, thread_name_prefix="resolver")
 # For each host name: when it was resolved, and its addresses.
@@ -29,7 +33,7 @@ _port_numbers = itertools.count(random.randrange(len(_PORTS)))
 
 def left(deadline: float) -> float:
     """Return the seconds until a time.monotonic(), as a timeout."""
-    # A timeout of 0 means "do not wait at all", which fails in another way than a time-out does.
+    # Never return 0, which would make the socket non-blocking and raise a different error.
     return max(deadline - time.monotonic(), 1e-3)
 
 
@@ -73,7 +77,8 @@ def _request_tunnel(connection: socket.socket, host: str, port: int, proxy: str)
         if response.status == http.client.OK:
             return
         reason = response.read(_REASON_BYTES).decode(errors="replace").strip()
-        # The proxy of a cluster in pods says so. Drills must know whether a process listens.
+        # If a cluster's nodes are pods, kubedrill's proxy reports a refused connection in its body.
+        # Keep that distinct, because it tells that no process is listening.
         if reason.endswith("connection refused"):
             raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
         raise OSError(f"Tunnel connection failed: {response.status} {response.reason}")
@@ -94,10 +99,11 @@ def _connect(host: str, port: int, deadline: float, *, fresh_port: bool = False)
 
 
 def _connect_from_fresh_port(address: tuple[str, int], timeout: float) -> socket.socket:
-    """Connect from the next source port in turn.
+    """Connect from the next source port in a cycle, so that no port is reused soon.
 
-    Conntrack remembers an unanswered connection to a Service for two minutes, and sends a new one
-    from the same port to the same dead pod. The kernel's own choice may repeat a port that soon.
+    Conntrack remembers an unanswered connection to a Service for two minutes, and sends a new
+    connection from the same source port to the same dead pod. The kernel might reuse a port within
+    that time.
     """
     for _ in _PORTS:
         source = ("", _PORTS[next(_port_numbers) % len(_PORTS)])
@@ -114,6 +120,7 @@ def _resolve(host: str, deadline: float) -> list[str]:
     try:
         return [str(ipaddress.ip_address(host))]
     except ValueError:
+        # The host is a name, not an IP address.
         cached_at, cached = _address_cache.get(host, (0.0, []))
     if cached and time.monotonic() < cached_at + _CACHE_SECONDS:
         return cached

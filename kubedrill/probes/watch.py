@@ -1,16 +1,16 @@
-"""Check that a watch reports new writes in time.
+"""A probe that checks whether a watch on the API delivers new writes in time.
 
-Each sample takes the newest acknowledged write:
+A *probe* is a test that kubedrill repeats about ten times a second during a drill (a planned
+failure). Another probe, `ApiWrite`, keeps writing numbers to ConfigMaps, and this one watches them.
+Each check looks at the newest acknowledged write (an `Ack`), and has one of three outcomes:
 
-- ok: an event with the number of that write arrives within the timeout after the acknowledgement.
-  The detail of the sample is the delay between the two.
-- failed: no such event arrives in time.
-- unknown: no write was acknowledged lately, so there is nothing to see. That counts as downtime,
+- ok: an event with that write's number arrived within the timeout after the acknowledgement.
+- failed: no such event arrived in time.
+- unknown: no write was acknowledged recently, so there is nothing to check. That counts as downtime
   too.
 
-So a watch is never reported better than it was. Its downtime contains the downtime of writes; the
-difference is what the watch adds. A sample waits for the very first acknowledgement, so that a run
-does not begin with downtime.
+So a watch never looks better than it was. Its downtime includes the downtime of writes, and the
+difference is what the watch adds.
 """
 
 from __future__ import annotations
@@ -35,10 +35,11 @@ _CONNECT_TIMEOUT = 1.0
 
 
 class Watch(Probe):
-    """A watch that stays open. If it breaks, it is opened again at the version that was seen last.
+    """A watch that stays open. If it breaks, it is reopened from the last resourceVersion.
 
     Args:
-        run: the `run` of the ApiWrite whose objects are watched.
+        run: the ID of the run, which labels the ConfigMaps that `ApiWrite` writes.
+        newest: returns the newest acknowledged write.
         silence: seconds without an event after which the connection counts as broken. (client-go
             notices a vanished peer after 45 s, unless something else closes the connection.)
         recent: maximum age of the newest acknowledgement, in seconds; 5 intervals by default.
@@ -111,7 +112,7 @@ class Watch(Probe):
             return self._new_event.wait_for(self._newest_ack, timeout)
 
     def use(self, link: Link) -> None:
-        """Go on watching over this connection."""
+        """Switch the watch to the connection `link`, by interrupting the current connection."""
         old_link = self._link
         self._offered_links.append(link)
         if old_link is not None:
@@ -157,10 +158,11 @@ class Watch(Probe):
                 data += self._receive(link)
             body = data[head.body_at :]
             if head.status != 200:
-                # 410: the requested version is compacted away. A watch without a version first
-                # reports all existing objects.
+                # Forget the version, in case it was compacted (410 Gone). A watch without a version
+                # first reports all existing objects, so no write is missed.
                 self._version = ""
                 if head.status == 401:
+                    # This renews expired credentials, and then raises LoginRenewed.
                     link.refused()
                 raise ValueError(f"{head.status}: {brief(body)}")
             self._set_state("connected")

@@ -1,21 +1,21 @@
-"""Write numbers to the API, so that a lost or reordered write is detected.
+"""A probe that writes numbers to the API, so that a lost or reordered write is detected.
 
-Each write appends its number to a list in a ConfigMap. The write carries a condition
-(resourceVersion): nobody may have changed the ConfigMap since it was read. The reasons:
+A *probe* is a test request that kubedrill repeats about ten times a second during a drill (a
+planned failure). Each write appends a unique number to a *list* in a ConfigMap, on the condition
+(resourceVersion) that the ConfigMap has not changed since it was read. The reasons for this design:
 
-- The list is the history. If the store goes back to an earlier state, numbers are missing from the
-  list, whatever is written later. A single value would be overwritten by the next write, and the
-  loss would be hidden.
+- The list keeps the history. If etcd ("the store") reverts to an earlier state, numbers stay
+  missing from the list. With a single value, the next write would hide the loss.
 - The condition settles unknown outcomes. Once a later write to the same list is acknowledged, an
-  earlier write without an answer is in the list, or can never get into it.
-- Writes to one list must wait for each other. So there are several lists (slots), used in turn.
-  There are enough of them that a hanging write reaches its timeout before its slot is used again.
-  This keeps the schedule, and all writes of a run are some 15 objects in etcd, not thousands.
-- Each acknowledgement carries the revision from etcd, which gives the order across lists. A write
-  that began after another one's acknowledgement must have a greater revision.
+  earlier unanswered write is either in the list, or can never get into it.
+- Writes to one list must wait for each other, so several lists (*slots*) are used in turn. There
+  are enough that a hanging write times out before its slot is used again. This keeps the schedule,
+  and a whole run creates about 15 objects instead of thousands.
+- Each acknowledgement carries etcd's revision, which orders writes across lists. A write that began
+  after another was acknowledged must have a greater revision.
 
-The details of the samples hold number and revision, so the saved samples are enough to rebuild the
-ledger.
+Each recorded result (a *sample*) has the number and the revision in its detail text, so `ledger`
+can rebuild the log of all writes from saved samples.
 """
 
 from __future__ import annotations
@@ -39,8 +39,9 @@ from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, RUN_LABEL
 from kubedrill.probes.operations import Content, Operations, content
 from kubedrill.results.run import Outcome, ProbeInfo, Sample
 
-# After this many conflicts in a row, another client must be writing, too.
+# A write gives up after this many conflicts in a row, which mean that another client is writing.
 _TRIES = 3
+# Matches the beginning of a sample's detail: '#NUMBER', optionally followed by ' @REVISION'.
 _DETAIL = re.compile(r"#(\d+)(?: @(\d+))?")
 
 
@@ -54,7 +55,7 @@ class Ack:
 
 @dataclass
 class _Slot:
-    """One list of numbers, in the state in which the store was last known to have it."""
+    """One ConfigMap, with its last known resourceVersion and numbers."""
 
     name: str
     # None: the list must be read first. Empty: the list does not exist yet.
@@ -99,6 +100,7 @@ class ApiWrite(Probe):
         self._lock = threading.Lock()
         self._last_number = 0
         self._newest: Ack | None = None
+        # Enough slots for writes that all run into their timeout, plus three spare ones.
         slot_count = math.ceil(timeout / probe_info.interval) + 3
         self._slots = [_Slot(f"probe-{run}-{index:02d}") for index in range(slot_count)]
 
@@ -173,6 +175,8 @@ class ApiWrite(Probe):
     def _write(self, slot: _Slot, number: int, deadline: float) -> Answered:
         """Append a number to a list. Return ('ok', the revision), or an outcome and its reason."""
         detail = "no time was left"
+        # The outcome if the write is abandoned. It stays 'failed' only while it is certain that no
+        # attempt was applied.
         outcome_of_giving_up: Outcome = "failed"
         try:
             link = Link(self._endpoint, deadline)
@@ -184,6 +188,7 @@ class ApiWrite(Probe):
                     problem = self._refresh_slot(link, slot, deadline)
                     if problem:
                         return outcome_of_giving_up, problem
+                # The list already has the number, so an earlier attempt was applied after all.
                 if number in slot.numbers:
                     return "ok", slot.version or "0"
                 answer = self._put(link, slot, number, deadline)
@@ -195,11 +200,10 @@ class ApiWrite(Probe):
                     return "unknown", detail
                 if answer.status not in (404, 409):
                     return outcome_of_giving_up, detail
-                # If a proxy repeats requests, the conflict may be with this very write.
+                # If a proxy repeated the request, the conflict may be with this very write.
                 if answer.status == 409:
                     outcome_of_giving_up = "unknown"
-                # An earlier write that had no answer has changed the list since it was read.
-                # Another read shows how.
+                # An earlier unanswered write may have changed the list. Read it again, and retry.
                 slot.version = None
             return outcome_of_giving_up, detail
         except Unanswered as error:
