@@ -1,4 +1,10 @@
-"""A cluster that kubedrill did not create, in the form that drills and their runner know."""
+"""Represent a foreign cluster with the same interface as a cluster that kubedrill created.
+
+A *foreign* cluster is one that the user selects with `--context`, and that is reachable only
+through its API. `attach` returns a `Cluster` for it, so that drills (planned failures) can run
+there. `remember` and `recall` store which kubeconfig context it was, so that the command `heal` can
+later undo the faults of an interrupted drill.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +40,12 @@ class ForeignSpec(ClusterSpec):
 
 @dataclass(frozen=True, kw_only=True)
 class ForeignCluster(Cluster):
-    """Handle of a cluster that is known by a kubeconfig alone.
+    """A cluster for which kubedrill has only a kubeconfig.
 
     Args:
-        image: name of the image with the programs `hello` and `probe`, as the cluster's nodes pull
-            it.
-        chooses_users: whether the cluster itself decides as whom pods run, as OpenShift does.
+        image: the image with kubedrill's sample application `hello` and its test client `probe`,
+            under the name by which the nodes pull it.
+        chooses_users: whether the cluster assigns the user IDs of pods, as OpenShift does.
         on_nodes: whether the user allows faults on nodes.
     """
 
@@ -72,7 +78,7 @@ class ForeignNode:
         return "running"
 
     def refusal(self) -> KubedrillError:
-        """Return the error of everything that the API cannot do."""
+        """Return the error to raise for any operation that the Kubernetes API cannot do."""
         return KubedrillError(
             f"{self.name} can only be reached through the API",
             todo=["use a cluster of kubedrill's own: invoke up"],
@@ -91,6 +97,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
 
     A user who may not list nodes gets a handle without nodes.
     """
+    # Give an interactive login plugin the chance to prompt the user.
     login.begin()
     versions = json.loads(login.kubectl("version", "--output=json").stdout)
     try:
@@ -115,6 +122,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
         login=login,
         image=image,
         pull_secret=pull_secret,
+        # A cluster with SecurityContextConstraints is OpenShift.
         chooses_users=kubectl.has_constraints(login.kubectl),
     )
 
@@ -165,7 +173,8 @@ def _contexts_directory() -> Path:
 
 
 def short_name(login: Login) -> str:
-    """Return the name under which this host keeps locks and faults of a cluster: a DNS label."""
+    """Return a DNS label that identifies the cluster in this host's locks and fault journals."""
     label = re.sub("[^a-z0-9]+", "-", login.context.lower()).strip("-")
     digest = hashlib.sha256(f"{login.context} {login.server}".encode()).hexdigest()[:6]
+    # Leave room for '-at-' and the digest.
     return f"{label[: MAX_NAME - 11].strip('-')}-at-{digest}".strip("-")

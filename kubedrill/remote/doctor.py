@@ -1,6 +1,9 @@
-"""Tell which drills a cluster that kubedrill did not create allows: `invoke doctor --context`.
+"""Report which drills can run on an existing cluster: the command `doctor --context`.
 
-That depends on the cluster's platform, and on the user's permissions.
+A drill is a planned failure with measurements. On a cluster that kubedrill did not create, it
+depends on the platform and on the user's permissions which drills are possible. Each *row* of the
+report is a `DoctorFinding` with a title, a result, a verdict ('ok', 'warn' or 'fail') and a hint. A
+`Right` is a single RBAC permission, and a `Rule` is a set of them.
 """
 
 from __future__ import annotations
@@ -19,10 +22,11 @@ from kubedrill.remote.rights import Kubectl, Right, Rule
 from kubedrill.remote.safeguards import is_control_plane, refusals, unready
 from kubedrill.terminal.console import several
 
-# A row names so many nodes, and only counts the others.
+# A row names up to this many nodes, and gives the number of the others.
 _MAX_NODE_NAMES = 3
 _LIST_NODES = Right("list", "", "nodes")
-# Rows that are the same for every cluster.
+# Rows that are the same for every cluster. 'lanes' is the stored name for probes, the test requests
+# that a drill repeats.
 _OTHER_FAULTS = DoctorFinding(
     "other faults", "not possible: kill, pause, power off", "warn", "they need the provider's API"
 )
@@ -57,6 +61,7 @@ def list_nodes(kubectl: Kubectl) -> list[Object]:
     return nodes
 
 
+# The decorator keeps the arguments of earlier releases working.
 @old_signature("kubedrill._compat.old_forms:judge_remote_cluster")
 def judge(
     nodes: Sequence[Object],
@@ -91,6 +96,7 @@ def judge(
         rows = [_describe_platform(nodes), _check_readiness(nodes)]
     else:
         rows = [DoctorFinding("platform", "unknown: you may not list nodes", "fail", rbac_hint)]
+    # BY_API has the drills that need only the API, and ON_NODES those that break a node.
     for drill, rules in rights.BY_API.items():
         rows.append(check_drill(drill, rules))
     if on_nodes:
@@ -120,6 +126,7 @@ def _describe_platform(nodes: Sequence[Object]) -> DoctorFinding:
         size = f"{several(len(nodes), 'node')}, and a control plane out of sight"
     versions = sorted({objects.kubelet_version(node) for node in nodes})
     summary = f"{', '.join(names)}; {size}; Kubernetes {', '.join(versions)}"
+    # `besides` is a platform's caveat, such as that it replaces nodes which stay NotReady.
     notes = dict.fromkeys(platform.besides for platform in node_platforms if platform.besides)
     return DoctorFinding("platform", summary, "ok", "; ".join(notes))
 
@@ -155,6 +162,7 @@ def _check_api_faults(lacking: Sequence[Right]) -> DoctorFinding:
 
 def _check_node_faults(nodes: Sequence[Object]) -> DoctorFinding:
     """Return the row that names the nodes on which a fault is possible, or why there are none."""
+    # By node name, why no fault may be injected there; '' if one may.
     reasons = refusals(nodes)
     candidates = [name for name, reason in reasons.items() if not reason]
     if not candidates:

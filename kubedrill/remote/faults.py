@@ -1,4 +1,10 @@
-"""Faults for clusters that kubedrill did not create. Their nodes can undo them by themselves."""
+"""Adapt the faults of drills to a shared cluster that kubedrill did not create.
+
+A *drill* injects *faults*, such as a node failure, and undoes them afterwards. On a cluster that is
+reachable only through its API, a fault must not disturb other users' pods, and must be reversible
+without access to the machines. Commands reach a node through a privileged pod (`hand.py`), and each
+node has a timer that undoes the fault if kubedrill does not.
+"""
 
 from __future__ import annotations
 
@@ -31,10 +37,11 @@ from kubedrill.remote.platform import platforms
 
 @dataclass(frozen=True)
 class SilenceNode(OnNode):
-    """A stopped kubelet: the cluster hears nothing of the node any more, while its pods go on.
+    """Stop a node's kubelet, so that the node turns NotReady while its pods keep running.
 
-    Nothing can be run on such a node through the API. The undo deletes kubedrill's pod there, which
-    makes the pod start the kubelet. If that fails, the node does so when its time limit ends.
+    Without the kubelet, no command reaches the node. So the undo deletes kubedrill's privileged
+    pod, which notices that through the API, and starts the kubelet. If that fails, the node's timer
+    starts it.
 
     Args:
         unit: the systemd unit that runs the kubelet.
@@ -53,7 +60,7 @@ class SilenceNode(OnNode):
         """Return a plan that stops the kubelet; the undo starts it."""
         node = node_name(cluster, self.node)
         is_active = Command(node, ("systemctl", "is-active", self.unit))
-        # The command's response passes through the kubelet, so the kubelet must end a moment later.
+        # The command's output travels through the kubelet, so delay the stop by one second.
         stop = (
             "systemd-run",
             "--quiet",
@@ -64,7 +71,7 @@ class SilenceNode(OnNode):
             "stop",
             self.unit,
         )
-        # kubectl waits until the kubelet has removed the pod.
+        # Delete the privileged pod. kubectl returns once the restarted kubelet has removed it.
         delete = (
             "kubectl",
             "delete",
@@ -76,6 +83,7 @@ class SilenceNode(OnNode):
             "--timeout=50s",
         )
         start = ("systemctl", "start", self.unit)
+        # `before` checks the precondition, and `healed` checks that the undo has worked.
         plan = Plan(
             before=(is_active,),
             inject=(Command(node, stop),),
@@ -86,10 +94,11 @@ class SilenceNode(OnNode):
 
 
 def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
-    """Return a fault of a drill in a form that does no harm to others.
+    """Return a variant of a fault that does no harm to other users of the cluster.
 
-    A drain evicts only the drill's own pods, and a static pod uses the user's image. Instead of
-    killing a node, its kubelet is stopped: nothing here could start the node again.
+    A drain evicts only the pods of kubedrill's sample application `hello`, and a static pod uses
+    the image that the user has provided. A node is not killed, because nothing could start it
+    again; its kubelet is stopped instead.
     """
     if isinstance(fault, Drain):
         return replace(fault, only=own_pods("hello"))

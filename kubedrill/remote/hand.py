@@ -1,6 +1,10 @@
 """Run commands on a node through a privileged pod, as if they were typed on the node itself.
 
-Whoever deletes the pod heals the node at once, even if its kubelet is stopped.
+On a cluster that kubedrill did not create, this is the only way for a drill (a planned failure) to
+inject a fault into a node. The pod is named `hand`, and lives in the namespace `rights.NODES`.
+
+Before each fault, its undo is *armed* as a systemd timer on the node (`switch.py`). Deleting the
+pod runs all armed undos immediately, even if the node's kubelet is stopped.
 """
 
 from __future__ import annotations
@@ -19,15 +23,14 @@ from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result, pasteable
 from kubedrill.system.wait import CheckResult, until
 
-# The pod always has this name, so there is never more than one: kubedrill breaks one node at a
-# time. The name cannot change: Roles that administrators have applied let the pod watch itself by
-# it.
+# The fixed name guarantees that there is only one such pod, so only one node is broken at a time.
+# Do not change it: Roles that administrators have already applied refer to it.
 POD = "hand"
-# Seconds after which the kubelet ends a pod that a killed drill left.
+# The kubelet terminates the pod after this time, in case a killed drill left it behind.
 _LIFETIME_SECONDS = 3600
 # Seconds until the pod runs. The node may have to pull its image.
 _START_SECONDS = 180
-# Annotation of the pod: the machine whose drill created it.
+# This annotation holds the boot ID of the machine whose drill created the pod.
 _MACHINE_ANNOTATION = "kubedrill/computer"
 # What kubectl says if the pod was deleted or has ended.
 _POD_GONE_MESSAGES = (
@@ -36,12 +39,12 @@ _POD_GONE_MESSAGES = (
     "cannot exec into a deleted pod",
     "completed pod",
 )
-# What the API says if the next try may succeed: the controller manager gives a new namespace its
-# ServiceAccount.
+# Errors after which a retry may succeed. A new namespace briefly lacks its ServiceAccount.
 _TRANSIENT_MESSAGES = ("AlreadyExists", 'serviceaccount "default" not found')
-# Enters the namespaces of the node's first process. Not every image has nsenter, but nearly every
-# node does. Its libraries are the node's, too, so the node's dynamic linker starts it.
-_ENTER = """
+# A script that runs its arguments in the namespaces of the node's PID 1. If the image lacks
+# nsenter, it uses the node's nsenter, started by the node's dynamic linker with the node's
+# libraries.
+_NSENTER_SCRIPT = """
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export PATH
 set -- -t 1 -m -u -i -n -p -- "$@"
@@ -58,10 +61,10 @@ exit 127
 """  # noqa: E501
 
 
-# The pod's own process. Somebody who deletes the pod wants the node back, but a stopped kubelet
-# cannot tell the pod. So the pod asks the API, and then undoes at once what the node would undo
-# later by itself.
-_WATCH = """
+# The pod's main process. A stopped kubelet cannot tell the pod that it was deleted, so the pod
+# polls the API, and then runs the undos. The arguments are the pod's namespace and name, the
+# nsenter script, and the script that runs all armed undos.
+_AWAIT_DELETION_SCRIPT = """
 trap : TERM
 account=/var/run/secrets/kubernetes.io/serviceaccount
 case $KUBERNETES_SERVICE_HOST in *:*) host="[$KUBERNETES_SERVICE_HOST]" ;; *) host=$KUBERNETES_SERVICE_HOST ;; esac
@@ -107,7 +110,7 @@ class NodeShell:
             self._start_pod()
         stdin_flags = ["--stdin"] if stdin is not None else []
         exec_in_pod = ["exec", "--namespace", rights.NODES, POD, *stdin_flags, "--"]
-        arguments = [*exec_in_pod, "sh", "-c", _ENTER, "sh", *argv]
+        arguments = [*exec_in_pod, "sh", "-c", _NSENTER_SCRIPT, "sh", *argv]
         try:
             result = self._kubectl(*arguments, stdin=stdin, check=False, timeout=timeout or 90)
         except CommandFailed as error:
@@ -147,7 +150,7 @@ class NodeShell:
             return {}
         live_pod: dict[str, Any] = json.loads(output)
         if live_pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
-            # Its time limit has ended. The next call creates a new pod.
+            # The pod has reached its deadline. The next call creates a new one.
             self._kubectl("delete", *target)
             return {}
         if "deletionTimestamp" in live_pod["metadata"]:
@@ -173,9 +176,9 @@ class NodeShell:
 
 
 def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> None:
-    """Remove the pod of this host's drills, and the namespace if kubedrill created it.
+    """Delete the privileged pod if this host created it, and then its namespace if that is ours.
 
-    The pod undoes whatever is still armed on its node.
+    The pod undoes any remaining faults on its node as it terminates. `say` prints progress.
     """
     flags = ("--namespace", rights.NODES, "--ignore-not-found")
     output = kubectl("get", "pod", POD, *flags, "-o", "json", check=False).stdout
@@ -183,12 +186,13 @@ def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> Non
         return
     kubectl("delete", "pod", POD, *flags, "--timeout=60s")
     namespace = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)
+    # The namespace has the OWNER labels only if kubedrill created it, not an administrator.
     if OWNER.items() <= namespace["metadata"]["labels"].items():
         NamespaceRemover(kubectl, say).remove(rights.NODES)
 
 
 def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
-    """Return the privileged pod for a node. No scheduler places it, and no taint evicts it."""
+    """Return the manifest of the privileged pod. It bypasses the scheduler and tolerates taints."""
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -211,7 +215,16 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
                     "name": POD,
                     "image": image,
                     "imagePullPolicy": "IfNotPresent",
-                    "command": ["sh", "-c", _WATCH, "sh", rights.NODES, POD, _ENTER, switch.NOW],
+                    "command": [
+                        "sh",
+                        "-c",
+                        _AWAIT_DELETION_SCRIPT,
+                        "sh",
+                        rights.NODES,
+                        POD,
+                        _NSENTER_SCRIPT,
+                        switch.NOW,
+                    ],
                     "securityContext": {"privileged": True},
                 }
             ],

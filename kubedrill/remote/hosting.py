@@ -1,6 +1,8 @@
-"""Tell whether a cluster can host another one, whose nodes are then pods.
+"""Check whether an existing cluster can host a kubedrill cluster whose nodes are pods.
 
-The command is `invoke doctor --provider kubernetes --context CTX`.
+This is the command `invoke doctor --provider kubernetes --context CTX`. Each *row* of its report is
+a `DoctorFinding` with a title, a result, a verdict and a hint. A `Right` is a single RBAC
+permission, and a `Rule` is a set of them. *Hosts* are the existing cluster's nodes.
 """
 
 from __future__ import annotations
@@ -23,8 +25,8 @@ from kubedrill.remote.safeguards import hosts, name_of
 from kubedrill.terminal.console import several
 
 _USUAL_VERBS = ("get", "list", "create", "delete")
-# The permissions for creating such clusters. Whoever creates a Role must have its permissions:
-# here, to watch pods.
+# The permissions for creating such a cluster. 'watch' on pods is needed because kubedrill creates a
+# Role that grants it, and RBAC lets users grant only what they have.
 RULES = (
     Rule("", ("nodes",), ("list",)),
     Rule("", ("namespaces", "pods"), (*_USUAL_VERBS, "watch")),
@@ -34,7 +36,7 @@ RULES = (
     Rule("", ("pods/log",), ("get",)),
     Rule("rbac.authorization.k8s.io", ("roles", "rolebindings"), ("create",)),
 )
-# On OpenShift, this lets pods be privileged. Whoever grants it to the nodes' pods must have it.
+# On OpenShift, privileged pods need this permission, and so does the user who grants it to them.
 _CONSTRAINT = Rule(
     "security.openshift.io", ("securitycontextconstraints",), ("use",), names=("privileged",)
 )
@@ -51,6 +53,7 @@ def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
     """Return whether a cluster fits, and what an administrator must allow. Nothing is changed."""
     lacking = rights.missing(kubectl, rules(kubectl))
     nodes = [] if Right("list", "", "nodes") in lacking else list_nodes(kubectl)
+    # Try, as a server-side dry run, to create a namespace like the one for the nodes' pods.
     manifest = json.dumps(objects.home("doctor", "kubedrill-doctor"))
     result = kubectl("create", "--dry-run=server", "--filename=-", stdin=manifest, check=False)
     refusal = "" if result.status == 0 else result.output.strip()
@@ -103,7 +106,7 @@ def _check_reachability(addresses: Sequence[str]) -> DoctorFinding:
 
 
 def _check_hosts(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
-    """Return the rows on the nodes that take privileged pods, and on their room."""
+    """Return the rows on the hosts that can run privileged pods, and on their capacity."""
     node_platforms = platforms(nodes)
     schedulable_names = {node.name for node in hosts([snapshots.node(node) for node in nodes])}
     usable_nodes = []
@@ -116,10 +119,10 @@ def _check_hosts(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFindi
         problem = f"{platform_names}: no node takes privileged pods"
         return [DoctorFinding("hosts", problem, "fail", "use another cluster")]
     summary = f"{platform_names}; {several(len(usable_nodes), 'node')} take pods"
-    return [DoctorFinding("hosts", summary, "ok"), _check_room(spec, usable_nodes)]
+    return [DoctorFinding("hosts", summary, "ok"), _check_capacity(spec, usable_nodes)]
 
 
-def _check_room(spec: ClusterSpec, nodes: Sequence[Object]) -> DoctorFinding:
+def _check_capacity(spec: ClusterSpec, nodes: Sequence[Object]) -> DoctorFinding:
     requested_cores, requested_memory = objects.requests(spec)
     capacities = [objects.allocatable(node) for node in nodes]
     total_cores = sum(cores for cores, _ in capacities)

@@ -1,6 +1,9 @@
-"""Log in to a cluster that kubedrill did not create, by a context of the user's kubeconfig.
+"""Resolve a context of the user's kubeconfig into access to an existing cluster.
 
-The rules are those of kubectl (client-go, tools/clientcmd).
+With `--context`, kubedrill works on a cluster that it did not create. A `Login` runs kubectl
+against that cluster, and also holds a self-contained kubeconfig for kubedrill's own API clients.
+Files are merged by kubectl's rules (client-go, tools/clientcmd). They are handled as YAML nodes,
+not as Python values, so that a name like `123` or `no` keeps its exact text.
 """
 
 from __future__ import annotations
@@ -24,8 +27,7 @@ from kubedrill.system.shell import Result
 
 # Keys whose value is a path. A relative path begins in the directory of its kubeconfig.
 _PATH_KEYS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-# All other single values of a kubeconfig are strings, even if they look like numbers, dates or
-# booleans.
+# All scalars under other keys are strings, even if they look like numbers, dates or booleans.
 _NON_STRING_KEYS = (
     "insecure-skip-tls-verify",
     "disable-compression",
@@ -68,6 +70,7 @@ class Login:
     def among(cls, context: str, listed: Sequence[Path]) -> Login:
         """Return the login of a context in the `listed` kubeconfigs; '' is the current context."""
         files = tuple(path.absolute() for path in listed)
+        # For each file: its directory, which relative paths refer to, and its parsed YAML.
         roots = [(file.parent, kubeconfig_files.load(file)) for file in files]
         name = context or kubeconfig.current_context(files)
         _, context_entry = _find_entry(roots, "contexts", name)
@@ -86,16 +89,17 @@ class Login:
                 evidence=[f"kubeconfig: {_join_paths(files)}"],
                 todo=[f"see how kubectl reads it: kubectl config view --minify --context {name}"],
             )
+        # If the environment sets a proxy for this server, make it explicit in the new kubeconfig.
         proxy = proxies.of_url(server)
         if proxy and kubeconfig_yaml.get(entries["clusters"], "proxy-url") is None:
             kubeconfig_yaml.put(entries["clusters"], "proxy-url", kubeconfig_yaml.text(proxy))
         return cls(name, server, _render_kubeconfig(name, entries), files)
 
     def begin(self) -> None:
-        """Let a login plugin ask the user something, if there is a terminal.
+        """Run kubectl once with the terminal attached, so that a login plugin can prompt the user.
 
-        Plugins keep the login for later calls. Those calls of kubectl have no terminal, so a plugin
-        that needs a code or a browser would wait in silence.
+        The plugin caches its credentials. Later calls of kubectl have no terminal, so a plugin that
+        needs a code or a browser would hang silently.
 
         Raises:
             KubedrillError: kubectl cannot log in or reach the API. It has told the user why.
@@ -128,16 +132,17 @@ class Login:
         )
 
 
-# Older programs import it from here.
+# Code written for earlier releases imports this name from here.
 program = kubectl.program
 
 
 def _find_entry(
     roots: Sequence[tuple[Path, MappingNode]], key: str, name: str
 ) -> tuple[Path, MappingNode | None]:
-    """Return an entry, and the directory of its kubeconfig.
+    """Return the directory of the first kubeconfig that has the named entry, and the entry.
 
-    Of several entries with one name, the first one counts.
+    Args:
+        key: the list to search: 'contexts', 'clusters' or 'users'.
     """
     for directory, root in roots:
         entry = kubeconfig.entry(root, key, name)
@@ -158,7 +163,7 @@ def _make_absolute(entry: MappingNode, directory: Path) -> None:
             kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(directory / path)))
     plugin = kubeconfig_yaml.get(entry, "exec")
     command = _read_text(plugin, "command")
-    # Other commands are searched in $PATH.
+    # A command without a slash is looked up in $PATH, and stays unchanged.
     if isinstance(plugin, MappingNode) and os.sep in command:
         kubeconfig_yaml.put(plugin, "command", kubeconfig_yaml.text(str(directory / command)))
 
@@ -167,6 +172,7 @@ def _render_kubeconfig(name: str, entries: dict[str, MappingNode]) -> str:
     """Return a kubeconfig of one context, its cluster and its user."""
     root = kubeconfig_yaml.parse("")
     for key, content in entries.items():
+        # The singular of the list's name: 'cluster' for 'clusters'.
         kind = kubeconfig_yaml.LISTS[key]
         entry_name = name if key == "contexts" else _read_text(entries["contexts"], kind)
         fields = {"name": kubeconfig_yaml.text(entry_name), kind: _force_strings(content)}
@@ -198,6 +204,7 @@ def _build_no_context_error(
             context_names.append(kubeconfig_yaml.name_of(item) or "")
     context_names = list(dict.fromkeys(context_names))
     if name:
+        # `nearest` returns a "did you mean" suffix, or ''.
         message = f"there is no context '{name}'{nearest(name, context_names)}"
     else:
         message = "the kubeconfig has no current context"

@@ -1,4 +1,10 @@
-"""The nodes of a cluster that kubedrill did not create, as faults use them."""
+"""Give faults access to the nodes of a cluster that kubedrill did not create.
+
+A drill injects *faults* by running commands on objects that implement the protocol `Node`. For an
+existing cluster (`--context`) there are three implementations: `RemoteNode` runs commands through a
+privileged pod, `SparedNode` refuses all commands, and `LocalKubectl` runs kubectl on this host.
+Their base class `ForeignNode` raises `refusal()` for every operation that is not overridden.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +27,15 @@ from kubedrill.system.shell import Result
 
 @dataclass(frozen=True)
 class RemoteNode(ForeignNode):
-    """A node that a privileged pod reaches.
+    """A node on which commands run through a privileged pod, `hand`.
 
-    What only the provider's API could do is refused, such as `kill`.
+    Operations that would need the cloud provider's API, such as `kill`, are refused.
     """
 
     hand: NodeShell = field(compare=False)
 
     def run(self, argv: Sequence[str], *, show: bool = True, **given: Any) -> Result:
-        """Run a command on the node. See `Node.run`."""
+        """Run a command on the node. `given` may have `stdin`, `check` and `timeout`."""
         return self.hand.run(argv, **given)
 
     def write(self, files: Sequence[File]) -> None:
@@ -81,7 +87,7 @@ class RemoteNode(ForeignNode):
 
 @dataclass(frozen=True)
 class LocalKubectl(ForeignNode):
-    """This host, in the role of a control plane: `kubectl` uses the user's login."""
+    """This host, standing in for a control-plane node on which faults run kubectl."""
 
     login: Login
 
@@ -98,12 +104,14 @@ class LocalKubectl(ForeignNode):
         command, *arguments = argv
         if command == "kubectl":
             return self.login.kubectl(*arguments, stdin=stdin, check=check, timeout=timeout or 90)
-        if command != "sh" or len(arguments) != 2:
+        is_shell_script = command == "sh" and len(arguments) == 2  # sh -c SCRIPT
+        if not is_shell_script:
             raise self.refusal()
+        _, original_script = arguments
         binary = shlex.quote(kubectl.program())
         context = shlex.quote(self.login.context)
         # In the script, `kubectl` becomes a shell function that names the user's context.
-        script = f'kubectl() {{ {binary} --context={context} "$@"; }}\n{arguments[1]}'
+        script = f'kubectl() {{ {binary} --context={context} "$@"; }}\n{original_script}'
         env = kubectl.environment(self.login.files)
         return shell.run(["sh", "-c", script], env=env, stdin=stdin, check=check, timeout=timeout)
 
@@ -124,10 +132,13 @@ class SparedNode(ForeignNode):
 
 @dataclass(frozen=True)
 class RemoteNodes:
-    """The nodes of a foreign cluster for faults. See `kubedrill.providers.base.ClusterNodes`.
+    """The nodes of an existing cluster, as faults see them (`providers.base.ClusterNodes`).
 
-    Faults that call the API do so on a control plane. Here that is this host alone, so all nodes
-    are workers.
+    Faults run kubectl on any node with the role 'control-plane'. Only this host gets that role
+    here, so all real nodes are listed as workers.
+
+    Args:
+        slow: how many times slower than real hardware the nodes are.
     """
 
     nodes: tuple[Node, ...]

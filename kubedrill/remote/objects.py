@@ -1,4 +1,9 @@
-"""Adapt the objects of drills to a cluster that others use, too, and remove them."""
+"""Adapt a drill's Kubernetes objects to a shared cluster, and remove them afterwards.
+
+A drill (a planned failure) deploys a few test pods. On a cluster that kubedrill did not create,
+they must stay in kubedrill's namespace, pass strict admission, and use an image that the user has
+provided. The labels OWNER mark every object that kubedrill creates.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,8 @@ from kubedrill.remote.rights import Kubectl
 # What the Pod Security level `restricted` demands.
 # https://kubernetes.io/docs/concepts/security/pod-security-standards/#restricted
 _POD_SECURITY = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
-# The image names no user. OpenShift chooses one for each namespace, and refuses any other.
+# The image sets no user, so pods need one. On OpenShift this is omitted, because OpenShift assigns
+# a user for each namespace and rejects any other.
 _RUN_AS_USER = {"runAsUser": 65532}
 _CONTAINER_SECURITY = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 
@@ -26,10 +32,10 @@ _CONTAINER_SECURITY = {"allowPrivilegeEscalation": False, "capabilities": {"drop
 def adapted(
     made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Return a copy of the object `made` for kubedrill's namespace.
+    """Return a copy of the object `made`, adapted and moved into kubedrill's namespace.
 
-    Pods pass the Pod Security level `restricted` and use the user's image. Services take no port of
-    the nodes.
+    Pods satisfy the Pod Security level `restricted`, and use the user's image. Services become
+    ClusterIP Services, so that they occupy no NodePort.
 
     Args:
         prefer: names of the nodes that the pods of a Deployment prefer.
@@ -42,10 +48,10 @@ def adapted(
         for port in item["spec"]["ports"]:
             port.pop("nodePort", None)
     if item["kind"] == "Pod":
-        _restrict(item["spec"], cluster)
+        _adapt_pod_spec(item["spec"], cluster)
     elif "template" in item.get("spec", {}):
         _add_owner_label(item["spec"]["template"])
-        _restrict(item["spec"]["template"]["spec"], cluster)
+        _adapt_pod_spec(item["spec"]["template"]["spec"], cluster)
     if item["kind"] == "Deployment" and prefer:
         item["spec"]["template"]["spec"].setdefault("affinity", _build_affinity(prefer))
     return item
@@ -60,9 +66,10 @@ def _build_affinity(node_names: Sequence[str]) -> dict[str, Any]:
 
 
 def own_pods(app: str) -> str:
-    """Return the selector of a drill's pods.
+    """Return a label selector for a drill's pods of one application.
 
-    A drain applies it to all namespaces, where others use `app`, too.
+    It includes OWNER, because a drain applies it in all namespaces, where other pods may have the
+    same `app` label.
     """
     return _to_selector({"app": app, **OWNER})
 
@@ -82,12 +89,15 @@ def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> Non
             return
         namespace_labels = json.loads(result.stdout)["metadata"].get("labels") or {}
     scope = ("--namespace", NAMESPACE)
-    # A user who may not delete the Secret could not create it.
+    # This Secret holds confidential test requests. Ignore a failure: a user who may not delete it
+    # could not have created it either.
     kubectl("delete", "secret", SECRET, *scope, "--ignore-not-found", "--wait=false", check=False)
     kinds = "deployments,poddisruptionbudgets,services,pods,configmaps"
     selector = f"--selector={_to_selector(OWNER)}"
     kubectl("delete", kinds, *scope, selector, "--cascade=foreground", "--timeout=60s")
+    # These are the ConfigMaps that the drill's test writes have created.
     kubectl("delete", "configmaps", *scope, f"--selector={RUN_LABEL}", "--timeout=60s")
+    # Keep the namespace if an administrator created it, in which case it lacks the labels.
     if OWNER.items() <= namespace_labels.items():
         NamespaceRemover(kubectl, say).remove(NAMESPACE)
 
@@ -96,7 +106,7 @@ def _add_owner_label(item: dict[str, Any]) -> None:
     item["metadata"]["labels"] = {**item["metadata"].get("labels", {}), **OWNER}
 
 
-def _restrict(pod_spec: dict[str, Any], cluster: ForeignCluster) -> None:
+def _adapt_pod_spec(pod_spec: dict[str, Any], cluster: ForeignCluster) -> None:
     pod_spec["securityContext"] = (
         _POD_SECURITY if cluster.chooses_users else {**_POD_SECURITY, **_RUN_AS_USER}
     )

@@ -1,6 +1,9 @@
-"""Find out what in a cluster keeps a drill from running.
+"""Find out whether anything in an existing cluster prevents a drill from running.
 
-Both `invoke doctor` and the drill itself use this module.
+A drill is a planned failure with measurements; 'hello', 'drain', 'dns', 'node-failure' and
+'static-pods' are the drills that can run on a cluster that kubedrill did not create. Both the
+command `doctor` and the drill itself run these read-only checks. *Hosts* are the nodes that can run
+the drill's pods.
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ def require_none(kubectl: Kubectl, drill: str) -> None:
 
 def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
     """Return what keeps a drill from running; '' if nothing does."""
+    # Ignore hollow nodes, which are simulated and run no containers.
     real_nodes = [
         snapshots.node(node)
         for node in nodes
@@ -51,6 +55,7 @@ def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
     if not host_names:
         return "no node takes its pods, which tolerate no taints"
     if drill in ("drain", CHECKUP):
+        # These drills may drain any host, so the cluster must be able to spare each of them.
         for name in host_names:
             if reason := needed(real_nodes, name):
                 return reason
@@ -61,11 +66,12 @@ def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
 
 
 def _find_node_obstacle(drill: str, nodes: Sequence[Object], host_names: Sequence[str]) -> str:
-    """Return why no worker can bear the fault of a drill; '' if one can.
+    """Return why the drill's fault cannot be injected on any worker; '' if it can.
 
     Args:
         host_names: the nodes that take the drill's pods.
     """
+    # By node name, why no fault may be injected there; '' if one may.
     reasons = refusals(nodes)
     workers = [name_of(node) for node in nodes if not is_control_plane(node)]
     if not workers:
@@ -104,7 +110,7 @@ def _find_dns_obstacle(kubectl: Kubectl) -> str:
         if _is_dns_autoscaler(pod):
             return f"the autoscaler {pod['metadata']['name']} sets the number of CoreDNS's pods"
     result = kubectl("get", "horizontalpodautoscalers", *flags, check=False)
-    # Few users may list these. For the others, assume that there is none.
+    # Many users may not list autoscalers. In that case, assume that there is none.
     if result.status == 0 and result.stdout:
         for autoscaler in json.loads(result.stdout)["items"]:
             if autoscaler["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT:

@@ -1,4 +1,9 @@
-"""Recognise a node's platform by its Node object, and tell whether the node can bear a fault."""
+"""Recognize a node's platform (GKE, EKS, k3s, ...) from its Node object.
+
+On a cluster that kubedrill did not create, a drill injects faults such as a stopped kubelet through
+a privileged pod, and relies on the node's systemd to undo them. The platform tells whether that is
+possible and safe.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +70,7 @@ KUBEDRILL = NodePlatform(
     static_pods=True,
 )
 _NO_SYSTEMD = "its nodes have no systemd, which would heal them"
-# The first match counts: special kinds of a platform come before the platform itself.
+# Each platform with its test. The first match wins, so special cases precede the general ones.
 _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_NodeTraits], bool]], ...] = (
     (
         NodePlatform("Windows", _NO_SYSTEMD),

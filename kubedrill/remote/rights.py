@@ -1,6 +1,9 @@
-"""The permissions that drills need in a cluster that kubedrill did not create.
+"""The RBAC permissions that drills need on a cluster that kubedrill did not create.
 
-The same tables serve to check a user's permissions, and to print RBAC objects that grant them.
+A drill is a planned failure with measurements. The tables below list the permissions of each drill.
+They are used both to check what the user lacks (`missing`), and to print RBAC objects that an
+administrator can apply (`rbac`). A `Right` is a single permission. `manifest.NAMESPACE` is the
+namespace of kubedrill's test pods.
 """
 
 from __future__ import annotations
@@ -18,11 +21,11 @@ from kubedrill.system.shell import Result
 
 # Namespace of the privileged pod through which kubedrill breaks a node.
 NODES = "kubedrill-nodes"
-# Permissions that one kubectl process checks.
+# The number of permissions that one kubectl process checks.
 _BATCH_SIZE = 25
-# kubectl processes that run at the same time.
+# The number of kubectl processes that run in parallel.
 _PROCESSES = 4
-# A message names so many groups of missing permissions, and only counts the others.
+# A message lists up to this many groups of missing permissions, and counts the rest.
 _MAX_GROUPS = 3
 _READ = ("get", "list", "watch")
 _ALL = (*_READ, "create", "update", "patch", "delete")
@@ -70,7 +73,7 @@ class Rule:
     names: tuple[str, ...] = ()
 
     def rights(self) -> Iterator[Right]:
-        """Return each verb on each resource."""
+        """Yield each single permission that the rule grants."""
         for resource in self.resources:
             for name in self.names or ("",):
                 for verb in self.verbs:
@@ -80,8 +83,8 @@ class Rule:
 def _get_namespace_rule(namespace: str) -> Rule:
     """Return the permission to get one of kubedrill's namespaces.
 
-    An administrator creates them. Whoever may change a namespace may also change its Pod Security
-    level.
+    An administrator has to create the namespace. Drills do not ask for write access, because that
+    would let the user change its Pod Security level.
     """
     return Rule("", ("namespaces",), ("get",), namespace)
 
@@ -91,7 +94,7 @@ _EVERY_DRILL = (
     _get_namespace_rule(manifest.NAMESPACE),
     Rule("", ("configmaps", "pods", "services"), _ALL, manifest.NAMESPACE),
     Rule("", ("pods/log",), ("get",), manifest.NAMESPACE),
-    # kubectl exec sends a GET that becomes a WebSocket. The API server also asks for `create`.
+    # kubectl exec sends a GET that is upgraded to a WebSocket. The API server also checks `create`.
     Rule("", ("pods/exec",), ("get", "create"), manifest.NAMESPACE),
     Rule("apps", ("deployments",), _ALL, manifest.NAMESPACE),
     Rule("policy", ("poddisruptionbudgets",), _ALL, manifest.NAMESPACE),
@@ -109,7 +112,7 @@ _NODE = (
     Rule("", ("pods",), (*_READ, "create", "delete"), NODES),
     Rule("", ("pods/exec",), ("get", "create"), NODES),
 )
-# What a check-up reads, and its drill needs.
+# What the command `checkup` reads, and what its drill needs.
 _CHECKUP = (
     *_EVERY_DRILL,
     *_DRAIN,
@@ -117,8 +120,8 @@ _CHECKUP = (
     Rule("apps", ("deployments", "statefulsets"), _READ),
     Rule("policy", ("poddisruptionbudgets",), _READ),
 )
-# Without these, a check-up leaves something out and a drill explains less; both say so. Older roles
-# lack them.
+# Without these, `checkup` skips some checks and drills explain less; both tell the user so. They
+# are optional because roles from earlier releases lack them.
 OPTIONAL = (
     Rule("apps", ("daemonsets",), _READ),
     Rule("autoscaling", ("horizontalpodautoscalers",), _READ),
@@ -134,15 +137,15 @@ OPTIONAL = (
     Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
     Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),
 )
-# What each fault needs that only calls the API.
+# The permissions for each fault that needs only the API. Cordoning just patches nodes.
 FAULTS: Mapping[str, tuple[Rule, ...]] = {
     "cordon, taint": _DRAIN[:1],
     "drain": _DRAIN,
     "change CoreDNS": _DNS,
 }
 CHECKUP = "checkup"
-# What each drill needs, and the command `checkup`. Those in BY_API need only the API, and those in
-# ON_NODES break nodes.
+# The permissions for each drill, by its name. The drills in BY_API need only the API, and those in
+# ON_NODES break a node.
 BY_API: Mapping[str, tuple[Rule, ...]] = {
     "hello": _EVERY_DRILL,
     "drain": (*_EVERY_DRILL, *_DRAIN),
@@ -174,7 +177,7 @@ def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
 
 
 def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
-    """Return the permissions that the user lacks. The API decides, whatever grants them."""
+    """Return the permissions that the user lacks, according to SelfSubjectAccessReviews."""
     rights: list[Right] = []
     for rule in rules:
         rights += rule.rights()
@@ -223,7 +226,7 @@ def groups(kubectl: Kubectl) -> list[str]:
 
 
 def is_session(user: str) -> bool:
-    """Return whether a user may have another name after the next login.
+    """Return whether the user name may change with the next login, so that a binding would expire.
 
     On EKS, the user name of an assumed role ends with the name of the session.
     """
@@ -253,11 +256,11 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
     """Return the objects that give a user these permissions, as YAML for `kubectl apply`.
 
     Args:
-        user: the name by which the API knows the user. A ServiceAccount,
-            system:serviceaccount:NAMESPACE:NAME, is created if it is missing, as is its namespace.
-            group:NAME is a group.
+        user: a user name, or group:NAME, or system:serviceaccount:NAMESPACE:NAME. For a
+            ServiceAccount, the YAML also creates the account and its namespace.
     """
     unique_rules = list(dict.fromkeys(rules))
+    # Each namespace to create has a rule from `_get_namespace_rule`.
     namespaces = [rule.namespace for rule in unique_rules if rule.resources == ("namespaces",)]
     service_accounts = []
     if account := _SERVICE_ACCOUNT.fullmatch(user):
@@ -275,7 +278,8 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
     for namespace in dict.fromkeys(namespaces):
         objects += own_objects(namespace)
     objects += service_accounts
-    binding_name = f"kubedrill:{re.sub('[/%]', '-', user)}"  # all other characters are allowed
+    # '/' and '%' are the only characters that the name of a binding must not contain.
+    binding_name = f"kubedrill:{re.sub('[/%]', '-', user)}"
     for namespace in dict.fromkeys(rule.namespace for rule in unique_rules):
         namespace_rules = [rule for rule in unique_rules if rule.namespace == namespace]
         objects += _build_role_and_binding("kubedrill", namespace_rules, binding_name, subject)
@@ -283,10 +287,10 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
 
 
 def own_objects(namespace: str) -> list[dict[str, Any]]:
-    """Return one of kubedrill's namespaces, and what belongs to it.
+    """Return the manifest of one of kubedrill's namespaces, followed by its RBAC objects.
 
-    The one for the privileged pod has the Pod Security label that such a pod needs. The pod may
-    read itself, to notice that somebody deletes it.
+    Only the namespace NODES has any. It allows privileged pods, and lets its pod `hand` read its
+    own Pod object, to notice when it is deleted.
     """
     namespace_object: dict[str, Any] = {
         "apiVersion": "v1",

@@ -1,6 +1,8 @@
-"""Tell which nodes a cluster can do without for a while, and which take the pods of drills.
+"""Decide on which nodes of an existing cluster a drill may inject a fault, or run its pods.
 
-All functions are pure.
+A drill is a planned failure. On a cluster that kubedrill did not create, it must break a node only
+if the cluster is healthy and can spare that node. The functions take Node objects as parsed JSON,
+or as a `NodeSnapshot`, whose `machine` is a platform such as linux/amd64.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
     node_snapshots = [snapshots.node(node) for node in nodes]
     machines = {node.name: node.machine for node in node_snapshots}
     control_planes = [name_of(node) for node in nodes if is_control_plane(node)]
+    # The remaining members must still be more than half, assuming that etcd is stacked.
     can_lose_a_member = len(control_planes) - 1 > len(control_planes) / 2
 
     def find_reason(name: str) -> str:
@@ -49,9 +52,9 @@ def needed(nodes: Sequence[NodeSnapshot], victim: str) -> str:
 
 
 def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> list[NodeSnapshot]:
-    """Return the nodes that take the pods of drills.
+    """Return the nodes on which a drill's pods can be scheduled.
 
-    These pods tolerate no taints, since others want them respected.
+    The pods tolerate no taints, so that they respect the restrictions of a shared cluster.
 
     Args:
         control_planes: whether the pods tolerate the usual taint of control planes.

@@ -1,6 +1,11 @@
-"""Let a node undo a fault by itself after a time limit, even without kubedrill, network or API.
+"""A dead man's switch: make a node undo a fault by itself after a time limit.
 
-The undo is a transient timer of the node's systemd. It needs neither the kubelet nor a pod.
+On a cluster that kubedrill did not create, a node must recover even if kubedrill, the network or
+the API fails. So before each fault, its undo is *armed* as a transient systemd timer on the node,
+which needs neither the kubelet nor a pod. After a normal undo, the timer is *disarmed*.
+
+The *journal* is kubedrill's on-disk record of active faults. Each entry has the commands that undo
+a fault, and a unique ID called its *mark*.
 """
 
 from __future__ import annotations
@@ -12,11 +17,11 @@ from kubedrill.faults.model import Action, Command
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.providers.base import ClusterNodes
 
-# Seconds. AKS and Cluster API's usual MachineHealthCheck replace a node that is NotReady for five
-# minutes.
+# Seconds until a node undoes a fault. This stays below the five minutes after which AKS and Cluster
+# API's usual MachineHealthCheck replace a NotReady node.
 LIMIT = 240
-# Undoes all armed faults of a node at once. `systemctl start` matches patterns with active units
-# alone.
+# A script that immediately runs all armed undos of a node. It lists the units first, because
+# `systemctl start` matches a pattern only against active units.
 NOW = """
 systemctl list-units --all --plain --no-legend 'kubedrill-heal-*.service' |
     while read -r unit _; do systemctl start "$unit"; done
@@ -54,9 +59,10 @@ class SelfHealing(Journal):
 
 
 def scripts(undo: Sequence[Action]) -> dict[str, str]:
-    """Return the shell script of an undo for each node on which it runs commands.
+    """Return the undo as one shell script for each node.
 
-    Commands for any control plane, whose node begins with '@', only call the API, and are left out.
+    Commands whose node begins with '@' stand for kubectl calls on any control plane. They are left
+    out.
     """
     lines_by_node: dict[str, list[str]] = {}
     for action in undo:
@@ -70,7 +76,7 @@ def scripts(undo: Sequence[Action]) -> dict[str, str]:
 
 def arm(mark: str, script: str, limit: int) -> list[str]:
     """Return the command that makes a node run a script after a time limit."""
-    # systemd replaces variables in commands, and $$ stands for a dollar sign.
+    # Escape each $ as $$, because systemd expands variables in commands.
     return [
         "systemd-run",
         "--quiet",
