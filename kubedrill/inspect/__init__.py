@@ -1,6 +1,8 @@
-"""Each component of a running cluster: how it starts, its files, flags and health.
+"""Inspect the components of a running cluster: how each starts, and its files, flags and health.
 
-Behind `invoke components`. Imports `clusters`. Start with `gather.py`.
+This package implements `invoke components`. A *component* is a system program such as the kubelet,
+etcd or CoreDNS. `gather.py` collects raw facts with shell scripts, `find.py` locates the components
+in them, `describe.py` builds a `Component` for each, and `table.py` formats the result.
 """
 
 from __future__ import annotations
@@ -31,14 +33,13 @@ __all__ = [
 
 
 def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component, ...]:
-    """Return the components of a cluster as they are now, in the order of nodes.
+    """Return the current state of a cluster's components, ordered by node.
 
-    The cluster may be in any state. If a node or the API does not respond, the components say so;
-    nothing is raised.
+    An unresponsive node or API raises no error; the components report it instead.
 
     Args:
-        node: the name of the only node to look at; None for all nodes. With a name, the result
-            includes components that need not run on the node (state 'absent').
+        node: the name of the only node to inspect; None for all nodes. With a name, the result also
+            includes components that need not run on that node (state 'absent').
 
     Raises:
         NotFound: the cluster has no such node or no nodes at all, or the node is the load balancer.
@@ -55,6 +56,7 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
             todo=[f"see the other nodes: invoke components --name {cluster.spec.name}"],
         )
     inspected_nodes, api = gather.gather(nodes_to_inspect, of_role(cluster.nodes, "control-plane"))
+    # A cluster has nodes with the role 'etcd' only if its etcd is external.
     component_kinds = kinds(external=bool(of_role(cluster.nodes, "etcd")))
     components = []
     for inspected_node in inspected_nodes:

@@ -1,4 +1,11 @@
-"""Build the description of a component from the gathered facts, without any I/O."""
+"""Build the full description of one component, for the command `components`. No I/O.
+
+A *component* is a system program such as the kubelet or etcd. The scripts node.sh and api.sh have
+already collected the raw facts, as named *sections* of text such as '1234 healthz' (a PID and a
+topic). A *page* is one of a component's HTTP endpoints, such as /configz, and its section holds
+curl's output, which `parse.answer` reads. A `Source` is any place that shows the component's
+effective configuration. A *gate* is a feature gate.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +32,7 @@ _VERSION_METRICS = (
     ("etcd_server_version", "server_version"),
 )
 _EMULATION_FLAGS = ("emulated-version", "min-compatibility-version")
-_FLANNEL_LEASE = "/run/flannel/subnet.env"
+_FLANNEL_LEASE_FILE = "/run/flannel/subnet.env"
 _FLAGZ_NOTE = "flags only, without the configuration file; configz has the values in effect"
 
 
@@ -110,7 +117,7 @@ class _ComponentReader:
         if self._kind.name == "flannel":
             has_lease = "FLANNEL_SUBNET=" in self._read_flannel_lease()
             summary = "has this node's lease" if has_lease else "has no lease"
-            checks.append(Check("subnet.env", _FLANNEL_LEASE, has_lease, summary))
+            checks.append(Check("subnet.env", _FLANNEL_LEASE_FILE, has_lease, summary))
         return tuple(checks)
 
     def read_gates(
@@ -134,6 +141,7 @@ class _ComponentReader:
 
     def read_version(self, sources: tuple[Source, ...]) -> tuple[str, str]:
         """Return the version of the running program, and where it was read."""
+        # Try the metrics, then statusz, then the program's own output, and last the image tag.
         metrics = parse.answer(self._page_section("metrics"))
         if metrics is not None and metrics.ok:
             for metric, label in _VERSION_METRICS:
@@ -162,10 +170,12 @@ class _ComponentReader:
         if response is None:
             return Source(name, "", answered=False, note=self._api.error or "was not read")
         access = _describe_access(response.url)
+        # Mask the secrets anywhere in the parsed JSON.
         content = redaction.tree(parse.data(section))
         if content is None:
             note = "responds with plain text instead of JSON" if response.ok else response.short
             return Source(name, access, answered=False, note=note)
+        # Unwrap the content: configz nests it under one of _WRAPPER_KEYS, and flagz under 'flags'.
         if isinstance(content, dict):
             wrappers = [key for key in content if key in _WRAPPER_KEYS]
             content = content[wrappers[0]] if wrappers else content.get("flags", content)
@@ -180,7 +190,10 @@ class _ComponentReader:
             case "flannel":
                 config = self._read_config_map("kube-flannel", "kube-flannel-cfg", "net-conf.json")
                 lease = self._read_flannel_lease() or None
-                return [config, _build_source("subnet.env", _FLANNEL_LEASE, lease, "is missing")]
+                return [
+                    config,
+                    _build_source("subnet.env", _FLANNEL_LEASE_FILE, lease, "is missing"),
+                ]
             case "etcd" if self._pid:
                 status = redaction.tree(parse.as_json(self._process_section("etcdctl")))
                 problem = "no response from etcdctl"
@@ -197,7 +210,7 @@ class _ComponentReader:
         return []
 
     def _read_config_map(self, namespace: str, config_map: str, key: str) -> Source:
-        """Return one key of a ConfigMap. Without the API, CoreDNS's container has the Corefile."""
+        """Return one key of a ConfigMap. Without the API, use the Corefile that CoreDNS mounts."""
         origin = f"ConfigMap {namespace}/{config_map}"
         section = self._api.sections.get(f"configmap {namespace} {config_map}")
         data = parse.data(section)
@@ -213,12 +226,12 @@ class _ComponentReader:
         return Source(key, origin, answered=False, note=self._api.error or "was not read")
 
     def _read_flannel_lease(self) -> str:
-        return self._node.sections.get(f"text {_FLANNEL_LEASE}", "")
+        return self._node.sections.get(f"text {_FLANNEL_LEASE_FILE}", "")
 
     def _page_section(self, name: str) -> str | None:
         """Return curl's output for a page of the component; None if the page was not requested."""
-        # Only clients that may read nodes/proxy can read the kubelet's pages. No worker has such a
-        # client, so api.sh reads the pages from a control plane.
+        # Reading the kubelet's pages needs the permission nodes/proxy, for which no worker has
+        # credentials. So api.sh reads them from a control-plane node.
         if self._kind.name == "kubelet":
             return self._api.sections.get(f"kubelet {self._node.name} {name}")
         return self._node.sections.get(f"{self._pid} {name}")

@@ -1,4 +1,8 @@
-"""Explain flags and configuration fields of components, with the texts of explanations.toml."""
+"""Look up explanations of the flags and configuration fields of Kubernetes components.
+
+The command `components` can print them next to the values that it has read from a cluster. The
+texts are in explanations.toml, by component, then 'flags' or 'fields', then name.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +33,11 @@ def fields(component: str) -> dict[str, str]:
 
 
 def value(content: Any, field: str) -> str | None:
-    """Return the value of a configuration field as text; None if the field is missing.
+    """Return the value of a field in a parsed configuration as text; None if it is missing.
 
     Args:
-        field: the name, with a dot between levels. The name of a level may contain dots, as
-            containerd's plugins do.
+        field: a dotted path, matched without regard to case. A key may itself contain dots, as the
+            names of containerd's plugins do, so the path cannot simply be split.
     """
     if not isinstance(content, dict):
         return None

@@ -1,4 +1,9 @@
-"""Facts that were gathered from the nodes and the API."""
+"""The raw facts that the command `components` gathers from the nodes and the API.
+
+The script node.sh runs on each node, and api.sh on one control-plane node. Each prints named
+*sections* of text. The classes here hold those sections, and parse them on demand. A *component* is
+a system program such as the kubelet or etcd.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +22,11 @@ class Pod:
     """A pod, as the container runtime or the API lists it.
 
     Args:
-        uid: the UID in the names of the pod's cgroup and logs. The mirror of a static pod has
-            another one.
+        uid: the UID in the names of the pod's cgroup and log directory. For a static pod, that is
+            not the UID of its mirror pod in the API.
         owner: KIND/NAME; empty if the pod has no owner or the owner is unknown.
-        told_by: the source of `static` and `owner`.
-        ending: whether the pod is being deleted. It is listed until its containers have ended.
+        told_by: where `static` and `owner` were read, for display.
+        ending: whether the pod is terminating.
     """
 
     uid: str
@@ -151,6 +156,7 @@ def _to_pod(item: Mapping[str, Any]) -> Pod:
         source = "annotation kubernetes.io/config.mirror of the pod"
     else:
         uid = item["uid"]
+        # api.sh prints KIND/NAME, which is a bare slash for a pod without an owner.
         owner = "" if item["owner"] == "/" else str(item["owner"])
         source = "ownerReferences of the pod"
     return Pod(

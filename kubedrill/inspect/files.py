@@ -1,4 +1,10 @@
-"""List the files of a component from the gathered facts, without any I/O."""
+"""List the files that a component uses, for the command `components`. No I/O.
+
+A *component* is a system program such as the kubelet or etcd, and a `Found` is one instance of it
+on a node. Candidate paths come from its unit or manifest, its flags, its configuration, and a fixed
+table. The scripts node.sh and api.sh have already recorded which files exist, in named *sections*
+of their output.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +33,7 @@ _FIXED_FILES = {
         ("/etc/cni/net.d/10-flannel.conflist", "pod network configuration"),
     ),
 }
-# Configuration fields that name files, with a dot between levels.
+# Configuration fields that name files, as dotted paths, each with the file's purpose.
 _FILE_FIELDS = {
     "kubelet": (
         ("staticPodPath", "static manifests"),
@@ -60,6 +66,7 @@ def files_of(
     inodes_in_container = {}
     if found.pod:
         pid = found.process.pid if found.process else 0
+        # This section lists the files as the container sees them, below /proc/PID/root.
         section = node.sections.get(f"{pid} inside", "")
         inodes_in_container = parse.paths(section, f"/proc/{pid}/root")
     candidates = [
@@ -68,6 +75,7 @@ def files_of(
         *_list_config_files(found, sources),
         *_FIXED_FILES.get(found.kind.name, ()),
     ]
+    # If a path occurs several times, keep its first purpose.
     purposes: dict[str, str] = {}
     for path, purpose in candidates:
         purposes.setdefault(path, purpose)
@@ -83,7 +91,10 @@ def files_of(
 def _locate(
     path: str, purpose: str, inodes_on_node: dict[str, str], inodes_in_container: dict[str, str]
 ) -> ComponentFile:
-    """Describe a file as the container's if the node has none or another one at that path."""
+    """Describe a file, and whether it is on the node or only in the container.
+
+    It counts as the container's if the node has no file at that path, or one with another inode.
+    """
     if path in inodes_in_container and inodes_in_container[path] != inodes_on_node.get(path):
         return ComponentFile(path, purpose, "container", exists=True)
     return ComponentFile(path, purpose, "node", exists=path in inodes_on_node)
@@ -92,6 +103,7 @@ def _locate(
 def _describe_config_map(component: str, api: ApiFacts) -> ComponentFile:
     section, name = _CONFIG_MAPS[component]
     response = parse.answer(api.sections.get(section))
+    # Any status other than 200 or 404 leaves it unknown whether the ConfigMap exists.
     exists = response.ok if response and response.status in (200, 404) else None
     return ComponentFile(f"ConfigMap {name}", "configuration", "API", exists)
 

@@ -1,4 +1,12 @@
-"""Find the components of a node in the gathered facts, without any I/O."""
+"""Find the instances of a component on a node, for the command `components`. No I/O.
+
+A *component* is a system program such as the kubelet or etcd. The facts were gathered beforehand:
+`InspectedNode` has the node's processes, containers and static manifests, and `ApiFacts` what the
+API lists. Each has an `error` if it could not be read.
+
+An instance is 'running', 'down' (it should run), 'absent' (it need not run on this node) or
+'unknown'. Its `Start` says what starts it, and `told_by` where that was read.
+"""
 
 from __future__ import annotations
 
@@ -44,11 +52,12 @@ def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Fou
     pods = _merge_pods(node, api)
     instances = _find_running(kind, node, pods, api)
     running_uids = {instance.pod.uid for instance in instances if instance.pod}
+    # Add the component's pods that exist but have no process.
     for pod in pods.values():
         is_of_kind = kind.container in pod.containers and pod.namespace in SYSTEM_NAMESPACES
         if not is_of_kind or pod.uid in running_uids:
             continue
-        # The container runtime remembers pods that are long gone; the API does not.
+        # Trust only the API here, because the container runtime also lists pods that are long gone.
         if not api.error and pod.uid in api.pods(node.name):
             instances.append(_describe_down(kind, pod, node, api))
     return instances or [_describe_missing(kind, node, api)]
@@ -78,12 +87,10 @@ def _find_service(kind: ComponentKind, node: InspectedNode) -> Found:
 
 
 def _merge_pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
-    """Return {uid: pod} from the container runtime and the API.
+    """Return {uid: pod}, merged from the container runtime and the API.
 
-    The API knows more, except about static pods.
-
-    If a pod of a ReplicaSet is being deleted, it is left out: its replacement exists already, here
-    or on another node.
+    The API's data wins, except that the runtime knows better whether a pod is static. A terminating
+    pod of a ReplicaSet is left out, because its replacement exists already.
     """
     pods = dict(node.pods)
     for uid, api_pod in api.pods(node.name).items():
@@ -114,7 +121,7 @@ def _find_running(
         if pod and pod.namespace not in SYSTEM_NAMESPACES:
             continue
         if process.pod and not pod and not api.error:
-            continue  # the API lists all pods of the system namespaces, but not this one
+            continue  # the API listed all system pods, so this process is in a user's pod
         seen_containers.add(process.container)
         if pod:
             path, manifest = _find_manifest(pod, node)
@@ -156,6 +163,7 @@ def _describe_pod_start(pod: Pod, manifest_path: str, api: ApiFacts) -> Start:
         return Start("pod", pod.name, told_by=source)
     owner_kind, _, owner_name = pod.owner.partition("/")
     replica_set = api.workload(owner_kind, owner_name) if owner_kind == "ReplicaSet" else None
+    # Report the ReplicaSet's Deployment. The owner is KIND/NAME, so '/' means none.
     if replica_set and replica_set["owner"] != "/":
         owner_kind, _, owner_name = str(replica_set["owner"]).partition("/")
     return Start(owner_kind, owner_name, told_by=pod.told_by)
@@ -198,14 +206,15 @@ def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -
         workload_kind, workload = kind_and_workload
         start = Start(workload_kind, str(workload["name"]), told_by="the API")
         readiness = f"{workload['ready']} of {workload['desired'] or 0} pods are ready"
-        # A DaemonSet or Deployment may be meant for other nodes; kubeadm's DaemonSet runs on every
-        # node.
+        # Having no pod is a failure only if the component must run on this node, like kube-proxy.
         state: State = "down" if is_expected else "absent"
         return Found(kind, state, start, f"no pod on this node; {readiness}")
 
     if not is_expected:
         reason = f"runs on {kind.place.replace('some node', 'any node')}"
         return Found(kind, "absent", _UNKNOWN_START, reason)
+    # A component of the control plane must exist. One for every node, such as kube-proxy or
+    # flannel, may have been left out on purpose, which only the API can tell.
     if kind.place != "every node":
         return Found(kind, "down", _UNKNOWN_START, "no process, no manifest, no DaemonSet")
     if api.error:

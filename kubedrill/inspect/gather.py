@@ -1,4 +1,8 @@
-"""Gather facts from all nodes and the API, with one command for each."""
+"""Gather raw facts about a cluster's components, for the command `components`.
+
+The script node.sh runs on each node, and api.sh on one control-plane node, all in parallel. Each
+prints named *sections* of text, which other modules of this package parse.
+"""
 
 from __future__ import annotations
 
@@ -63,16 +67,18 @@ def _inspect_api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFa
 
 def _run_script(node: Node, script: str, *arguments: str) -> dict[str, str]:
     """Run node.sh or api.sh, and return the sections of its output by name."""
-    # Each section begins with a random word, which no output contains by chance.
+    # The script begins each section with this random marker, which no output contains by chance.
     mark = f"part-{secrets.token_hex(8)}"
     directory = resources.files(__package__)
     library = (directory / "lib.sh").read_text()
     text = "\n".join([f"mark={mark}", library, (directory / script).read_text()])
+    # 'anatomy' is only the script's name ($0).
     command = ["bash", "-c", text, "anatomy", *arguments]
     result = node.run(command, check=False, timeout=_SCRIPT_SECONDS, show=False)
     sections = parse.sections(result.stdout, mark)
     if "end" not in sections:
-        # With half of the output, running components would seem to be down.
+        # The script prints the section 'end' last. Reject partial output, because running
+        # components would seem to be down.
         raise KubedrillError(
             f"the response of {node.name} is incomplete", evidence=[result.stderr[-200:]]
         )
@@ -80,6 +86,7 @@ def _run_script(node: Node, script: str, *arguments: str) -> dict[str, str]:
 
 
 def _summarize(error: KubedrillError) -> str:
-    if isinstance(error, CommandFailed):  # its evidence begins with a script of two hundred lines
+    # Omit the evidence of a failed command, which begins with the whole script.
+    if isinstance(error, CommandFailed):
         return error.what
     return "; ".join([error.what, *error.evidence[:1]])[:200]

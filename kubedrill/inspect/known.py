@@ -1,4 +1,7 @@
-"""The components that `invoke components` looks for."""
+"""The system components that `invoke components` looks for on each node of a cluster.
+
+A *page* is an HTTP endpoint that a component serves, such as /healthz or /configz.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,9 @@ class ComponentKind:
     """A kind of component, and how to recognize it.
 
     Args:
-        place: the nodes that must run the component: every node, control planes, nodes for etcd
-            alone, or any node that the scheduler chooses.
+        program: the name of its executable.
+        place: the nodes that must run it. 'etcd nodes' are those of an external etcd, and 'some
+            node' is any node that the scheduler chooses.
         container: the name of its container; '' if systemd starts the component.
         unit: the name of its systemd unit; '' if it runs in a pod.
         health: pages that respond with 200 if the component is healthy.
@@ -42,7 +46,7 @@ class ComponentKind:
 def _in_pod(
     name: str, place: Placement, *, health: tuple[str, ...], pages: tuple[str, ...] = ()
 ) -> ComponentKind:
-    """Return a component that runs in a pod, with its own name for program and container."""
+    """Return a component that runs in a pod, and whose program and container are called `name`."""
     return ComponentKind(name, name, place, container=name, health=health, pages=pages)
 
 
@@ -79,7 +83,7 @@ KINDS = (
 
 
 def kinds(*, external: bool) -> tuple[ComponentKind, ...]:
-    """Return the components of a cluster. An external etcd runs on nodes of its own."""
+    """Return the components of a cluster. `external` says whether etcd has its own nodes."""
     return tuple(
         replace(kind, place="etcd nodes") if external and kind.name == "etcd" else kind
         for kind in KINDS

@@ -1,4 +1,8 @@
-"""`Component` and its parts: the fields of `invoke components --json`."""
+"""The result of inspecting a cluster's components, as `invoke components --json` prints it.
+
+A `Component` is one system program, such as the kubelet or etcd, on one node. The other classes are
+its parts. Fields that end in `_from` say where a value was read.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +49,8 @@ class ComponentFile:
     Args:
         purpose: unit, drop-in, environment, manifest, configuration, kubeconfig, certificate,
             private key, data, log, or the flag that names the file.
-        place: node; container, if the file is mounted there and the node has another or none at
-            that path; or API (a ConfigMap).
+        place: 'node'; 'container' if the container sees another file at that path than the node
+            does; or 'API' for a ConfigMap.
         exists: None if unknown.
     """
 

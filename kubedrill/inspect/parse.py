@@ -1,4 +1,9 @@
-"""Parse the output of node.sh and api.sh, which run on the nodes."""
+"""Parse the output of node.sh and api.sh, the scripts behind the command `components`.
+
+The scripts run on a cluster's nodes, and collect facts about system components such as the kubelet.
+Their output consists of named *sections*. `sections` splits it, and most other functions parse one
+kind of section. A *gate* is a feature gate.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +19,19 @@ import yaml
 from kubedrill.inspect.model import Flag, Gate
 from kubedrill.system import redaction
 
+# Parts of a cgroup's path. The pod's UID has underscores under systemd, and no dashes at all if
+# the pod is static.
 _POD = re.compile(r"pod([0-9a-f]{8}[-_][0-9a-f_-]{27}|[0-9a-f]{32})")
 _CONTAINER = re.compile(r"[0-9a-f]{64}")
 _UNIT = re.compile(r"/([^/]+)\.service")
+# A gate in the metrics: its name, its stage, and whether it is enabled.
 _GATE = re.compile(
     r'^(?:kubernetes|etcd_server)_feature_enabled\{name="(\w+)",stage="(\w*)"\} ([01])',
     re.MULTILINE,
 )
+# A gate in --help: 'Name=true|false (BETA - default=true)'.
 _DEFAULT = re.compile(r"(?:^|[\s:])(\w+)=true\|false \(\w+ - default=(true|false)\)")
+# The line that the scripts make curl print last: 'STATUS URL ERROR'.
 _STATUS = re.compile(r"^(\d{3}) (https?://\S*) ?(.*)$")
 
 
@@ -55,6 +65,7 @@ class UrlResponse:
     def short(self) -> str:
         """One line of the response: the one that names the problem, if there is any."""
         if self.status == 0:
+            # Drop the timing from curl's message, as in '... after 2001 ms'.
             return self.error.partition(" after ")[0] or "no response"
         lines = self._summarize_json()
         if not lines:
@@ -114,7 +125,7 @@ def as_json(text: str) -> Any:
 
 
 def processes(section: str) -> tuple[Process, ...]:
-    """Return the processes, sorted by PID."""
+    """Parse lines of 'PID PROGRAM CGROUP BASE64_ARGV' into processes, sorted by PID."""
     parsed = []
     for line in section.splitlines():
         words = line.split()
@@ -168,6 +179,7 @@ def unit(section: str) -> dict[str, str]:
 def environment_files(properties: Mapping[str, str]) -> tuple[str, ...]:
     """Return the paths of a unit's EnvironmentFiles."""
     lines = properties.get("EnvironmentFiles", "").splitlines()
+    # Each line is like '/etc/default/kubelet (ignore_errors=yes)'.
     return tuple(line.partition(" (")[0] for line in lines if line)
 
 
@@ -207,9 +219,9 @@ def gate_defaults(section: str) -> dict[str, bool]:
 
 
 def field(content: Mapping[str, Any], name: str) -> Any:
-    """Return a field of a configuration; None if it is missing.
+    """Return a field of a configuration, ignoring case; None if it is missing.
 
-    Until 1.34, kube-proxy writes its fields as Go names them: FeatureGates instead of featureGates.
+    Until 1.34, kube-proxy uses Go's names for its fields: FeatureGates instead of featureGates.
     """
     if name in content:
         return content[name]

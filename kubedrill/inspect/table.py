@@ -1,4 +1,10 @@
-"""Show components as tables or JSON."""
+"""Format inspected components as tables or JSON, for the command `components`.
+
+A `Component` is a system program, such as the kubelet or etcd, on one node. The output is either an
+overview with a table for each node, or the details of each component. Both are a series of `Block`
+objects, which the caller prints. A *gate* is a feature gate, and a `Source` is a place that shows a
+component's effective configuration, such as /configz.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,7 @@ _EXISTENCE_WORDS = {
     "container": "yes, mounted into its container",
     "API": "yes, in the API",
 }
-# The overview names so many gates, and only counts the others.
+# The overview names up to this many gates, and gives the number of the others.
 _MAX_GATE_NAMES = 6
 
 
@@ -114,6 +120,8 @@ def _build_overview_row(component: Component) -> tuple[str, ...]:
         on_count = sum(gate.on for gate in component.gates)
         gate_counts = f"{on_count}/{len(component.gates) - on_count}"
     else:
+        # Without gates, `gates_from` says why they could not be read, or is empty if there are
+        # none.
         gate_counts = "unknown" if component.gates_from else "-"
 
     version = component.version or "-"
