@@ -1,4 +1,13 @@
-"""Save a whole cluster, and restore it: `invoke checkpoint`, `invoke restore`."""
+"""Save a whole cluster, and restore it: `invoke checkpoint`, `invoke restore`.
+
+A checkpoint is a named copy of the disks of all nodes, taken while the cluster is stopped. The
+provider, which runs the nodes as containers or VMs, does the copying. This module checks the
+preconditions, and stops and starts the cluster. Unless a docstring says otherwise, `name` is the
+checkpoint's name.
+
+In a dry run (`--dry`), `dry_run.stop_before_change` ends the command and reports the planned
+change. In a real run it does nothing.
+"""
 
 from __future__ import annotations
 
@@ -64,6 +73,7 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
     require_no_unfinished_restore(cluster_name, cluster.restoring)
     if was_running:
         _require_healthy(cluster)
+    # Tell the user what the checkpoint will lack: data in memory, and directories of the host.
     volatile.tell_losses(cluster, console.say)
     for mount in volatile.describe_host_mounts(cluster.spec):
         console.say(f"not in the checkpoint: {mount}")
@@ -110,8 +120,9 @@ def restore(
     Everything that happened after the checkpoint is lost.
 
     Args:
-        forget: whether to remove the fault journal. Callers that restore in order to undo a fault
-            set False, and update the journal themselves.
+        forget: whether to remove the fault journal, the list of injected faults that have yet to be
+            undone. A caller that restores in order to undo a fault passes False, and updates the
+            journal itself.
 
     Raises:
         NotFound: no such cluster or checkpoint exists. Nothing was changed.
@@ -137,15 +148,16 @@ def restore(
     restored = clusters.attach(provider, cluster_name)
     for mount in volatile.describe_host_mounts(restored.spec):
         console.say(f"not restored, and left as it is: {mount}")
-    problem: KubedrillError | None = None
+    kubeconfig_error: KubedrillError | None = None
     try:
+        # Update the user's kubeconfig: the restored API may have another address.
         publishing.republish(restored)
     except KubedrillError as error:
-        # No reason to leave the cluster stopped, or to call a drill's fault not undone.
-        problem = publishing.not_updated(cluster_name, error)
+        # Only warn. The restore itself has succeeded, so the cluster must still be started.
+        kubeconfig_error = publishing.not_updated(cluster_name, error)
     _start(restored, console)
-    if problem is not None:
-        console.say(str(problem))
+    if kubeconfig_error is not None:
+        console.say(str(kubeconfig_error))
     return restored
 
 
@@ -158,11 +170,14 @@ def remove(provider: Provider, cluster: Cluster, name: str) -> None:
     _require_checkpoints(cluster)
     store = keeper_of(provider)
     cluster_name = cluster.spec.name
+    # An interrupted restore still needs this checkpoint, so this call raises.
     if name == cluster.restoring:
         require_no_unfinished_restore(cluster_name, name)
     checkpoint_names = _list_names(store, cluster_name)
     if valid_name(name) in checkpoint_names:
         dry_run.stop_before_change()
+    # `forget` also removes the remains of an interrupted save, and returns whether it found
+    # anything. A dry run gets here only if the checkpoint is not listed.
     if dry_run.is_on() or not store.forget(cluster_name, name):
         raise NotFound(
             f"there is no checkpoint '{name}' of {cluster_name}",
@@ -203,7 +218,7 @@ def restore_network(provider: Provider, cluster_name: str, name: str) -> None:
 
 @old_parameters(whose="cluster_name")
 def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Cluster:
-    """Return a cluster if it can be restored to a checkpoint. Otherwise raise."""
+    """Return the named cluster, after checking that it has the checkpoint `name`."""
     valid_name(name)
     if not cluster_name:
         raise InvalidSpec(
@@ -223,7 +238,7 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
 
 
 def _require_checkpoints(cluster: Cluster) -> None:
-    """Raise if the nodes can have no checkpoints, before anything is stopped."""
+    """Raise if this kind of node does not support checkpoints."""
     if not cluster.spec.kind.checkpoints:
         message = (
             f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, "
@@ -233,7 +248,7 @@ def _require_checkpoints(cluster: Cluster) -> None:
 
 
 def keeper_of(provider: Provider) -> CheckpointStore:
-    """Return the provider as a store of checkpoints."""
+    """Return the provider, typed as a CheckpointStore. Raise if it cannot save checkpoints."""
     if not isinstance(provider, CheckpointStore):
         raise KubedrillError(
             "nodes of this provider cannot be saved as checkpoints",

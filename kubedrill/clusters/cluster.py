@@ -1,4 +1,10 @@
-"""Handle of an existing cluster, and functions that find a cluster by its name."""
+"""Define `Cluster`, the handle of an existing cluster, and find a cluster by its name.
+
+Most commands begin here: `local_platform` connects to Docker and the providers, and `attach`
+returns the handle. A provider runs the nodes: as Docker containers, as Vagrant VMs, or as pods of
+another cluster. A cluster's settings (its spec) and state are stored as metadata of its nodes'
+network, and `attach` reads them from there.
+"""
 
 from __future__ import annotations
 
@@ -34,10 +40,11 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 @old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Platform:
-    """Where this machine runs clusters: Docker, and the providers of nodes.
+    """The means by which this machine runs clusters: Docker, and the provider of nodes.
 
     Args:
-        missing: the Linux capabilities that Docker lacks.
+        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
+            containers.
     """
 
     docker: Docker
@@ -53,20 +60,22 @@ class Cluster:
     """An existing cluster, in any state.
 
     Args:
-        api_host: 127.0.0.1, or the address of the API endpoint if nodes are not containers.
-        slow: how many times slower than real hardware the nodes are.
-        upgrading: the Kubernetes minor version that an unfinished upgrade goes to; '' if there is
-            none.
-        restoring: the checkpoint of an unfinished restore; '' if there is none.
-        source: 'modules' or 'packages', from which the first nodes were built; '' if that was not
-            recorded.
+        api_host: the address at which this machine reaches the API: 127.0.0.1, or the API
+            endpoint's own address if the nodes are not containers.
+        slow: how many times slower than real hardware the nodes are. Time limits are scaled
+            accordingly.
+        upgrading: the target version of an interrupted upgrade; '' if there is none.
+        restoring: the checkpoint of an interrupted restore; '' if there is none.
+        source: where the first nodes' software came from, such as 'packages' (official binaries) or
+            'modules' (compiled); '' if that was not recorded.
         proxy: URL of the HTTP proxy through which this machine reaches the nodes; '' for none.
         adding: the node whose addition was interrupted, such as worker-3; '' for none.
-        removing: the control plane whose removal was interrupted, and with it that of the load
-            balancer; '' for none.
-        installing: 'by hand' until a learner has installed Kubernetes on the nodes of `up --bare`;
-            '' otherwise.
-        parts: what the nodes are made of. Empty if an older release made the cluster.
+        removing: the second control plane, if its removal (together with the load balancer) was
+            interrupted; '' otherwise.
+        installing: 'by hand' while the nodes of `up --bare` wait for a learner to install
+            Kubernetes on them; '' otherwise.
+        parts: the nodes' software (Kubernetes, etcd, containerd and so on), each with its version
+            and origin. Empty if an older release created the cluster.
     """
 
     spec: ClusterSpec
@@ -85,9 +94,9 @@ class Cluster:
 
     @property
     def pulls(self) -> bool:
-        """Whether Kubernetes is the official build.
+        """Whether the nodes can be expected to pull images from upstream's registries.
 
-        If so, nodes can be expected to reach upstream's registries.
+        This is assumed if they run the official build of Kubernetes, which was itself downloaded.
         """
         if not self.parts:
             return self.source == "packages"
@@ -95,9 +104,10 @@ class Cluster:
 
     @property
     def made(self) -> tuple[str, ...]:
-        """Tags for the history of measurements: emulated VMs, and the parts of nodes.
+        """Tags that describe how the nodes were made: emulated or not, and from which software.
 
-        These properties influence measurements, but are not in the spec.
+        The history of measurements stores these tags with each result, because they influence
+        timing but are not in the spec.
         """
         from kubedrill.results import history
 
@@ -117,12 +127,12 @@ class Cluster:
 
     @property
     def shares_kernel(self) -> bool:
-        """Whether the nodes have this host's kernel, and so its clock and processors."""
+        """Whether the nodes run on this machine's kernel, and so share its clock and CPUs."""
         return self.spec.kind.shares_kernel and not self.proxy
 
     @property
     def unfinished(self) -> dict[Task, str]:
-        """Interrupted tasks, each with its checkpoint, version or node."""
+        """The interrupted commands, each with the checkpoint, version or node that it worked on."""
         tasks: dict[Task, str] = {
             "install": self.installing,
             "restore": self.restoring,
@@ -134,7 +144,10 @@ class Cluster:
 
     @property
     def interrupted(self) -> str:
-        """Interrupted tasks in words, with the commands that continue them; '' for none."""
+        """A phrase that names the interrupted commands and how to continue them; '' for none.
+
+        The caller puts 'an ' in front: 'an unfinished upgrade ... and an unfinished addition ...'.
+        """
         return " and an ".join(
             describe(self.spec.name, task, subject) for task, subject in self.unfinished.items()
         )
@@ -144,9 +157,11 @@ class Cluster:
         return speed.limit(seconds, self.slow)
 
     def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
-        """Raise if a command was interrupted, other than those in `ignore`.
+        """Raise if a command on this cluster was interrupted, and has to be finished first.
 
-        Older programs name them in `but`.
+        Args:
+            but: the same as `ignore`, kept for callers of earlier releases.
+            ignore: the interrupted commands that do not matter to the caller.
         """
         require_finished(self.spec.name, self.unfinished, (*but, *ignore))
 
@@ -169,6 +184,8 @@ class Cluster:
         """Return an administrator's kubeconfig that works on this machine."""
         for node in self.nodes:
             if node.role == "control-plane":
+                # Try the next control plane if this node lacks the file. `read_tree` returns the
+                # file as a tar, and also works on a stopped node.
                 with contextlib.suppress(NotFound):
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
                     return kubeconfig.standalone(self.spec.name, text, self.server, self.proxy)
@@ -230,7 +247,9 @@ def attach(provider: Provider, name: str) -> Cluster:
 def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) -> NotFound:
     """Return the error for a name that no cluster has.
 
-    With `create`, it offers to create the cluster.
+    Args:
+        others: the names of the existing clusters, from which a similar name is suggested.
+        create: whether to also suggest creating the cluster.
     """
     bare_name = name.removeprefix(kubeconfig.PREFIX)  # the user may have named kubectl's context
     guesses = difflib.get_close_matches(bare_name, others, n=1)
@@ -240,7 +259,8 @@ def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) ->
             f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME"
         )
     if create:
-        with contextlib.suppress(ValueError):  # no cluster can have that name
+        # `valid_name` raises if no cluster can have this name. Then do not suggest creating it.
+        with contextlib.suppress(ValueError):
             advice = f"create it: invoke up --name {valid_name(name)}"
             todo.append(f"or {advice}" if todo else advice)
     return NotFound(
@@ -251,12 +271,12 @@ def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) ->
 
 
 def require_no_unfinished_upgrade(cluster: Cluster) -> None:
-    """Raise if an upgrade was interrupted. A node that joins then could match neither version."""
+    """Raise if an upgrade was interrupted: a new node could then match neither version."""
     cluster.require_finished(ignore=["restore", "remove-node", "add-node"])
 
 
 def addresses(provider: Provider, name: str) -> network.Addresses:
-    """Return the addresses in a cluster's network."""
+    """Return the address plan of a cluster's network: the IPs of its nodes and API endpoint."""
     node_network = provider.network(name)
     if node_network is None:
         raise KubedrillError(

@@ -1,4 +1,10 @@
-"""Remove a cluster: `invoke down`."""
+"""Remove a cluster and everything that belongs to it: `invoke down`.
+
+A cluster leaves traces in three places. Its provider (Docker, Vagrant or another Kubernetes
+cluster) has its nodes, disks, network and checkpoints. The user's kubeconfig has its context;
+`publishing` manages that entry. And its fault journal on this machine lists the faults that drills
+have injected and not yet undone.
+"""
 
 from __future__ import annotations
 
@@ -15,35 +21,37 @@ from kubedrill.terminal.console import Reporter
 def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = False) -> bool:
     """Remove a cluster with its checkpoints, kubeconfig entry and fault journal.
 
-    If `quiet`, list none of its parts.
-
-    Returns:
-        Whether the provider or the user's kubeconfig had any part of the cluster.
+    Args:
+        quiet: do not print a line for each removed node, disk and network.
 
     Raises:
         InvalidSpec: no cluster can have that name.
-        DisksInUse: all is removed but the volumes that containers of the user mount.
+        DisksInUse: everything was removed except for volumes that the user's own containers mount.
         Busy: another process is changing the cluster.
         KubedrillError: the cluster is removed, but its kubeconfig entry could not be. Another call
             removes the entry.
+
+    Returns:
+        Whether the provider or the user's kubeconfig had any part of the cluster.
     """
     try:
         valid_name(name)
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
-    with only_one(name):
+    with only_one(name):  # the cluster's lock
         checkpoint_names = []
         if isinstance(provider, CheckpointStore):
             checkpoint_names = [checkpoint.name for checkpoint in provider.saved(name)]
         if dry_run.is_on():
             _stop_if_found(provider, name, checkpoint_names)
-            return False
+            return False  # there is nothing to remove
         if checkpoint_names:
             console.say(f"also removing the checkpoints of {name}: {', '.join(checkpoint_names)}")
         disks_in_use = None
         try:
             removed = provider.remove_cluster(name)
         except DisksInUse as error:
+            # Finish the rest of the cleanup first, and raise this error at the end.
             removed = error.removed
             disks_in_use = error
         fault_journals.forget(name)
@@ -64,7 +72,7 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
 
 
 def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> None:
-    """End a dry run with the parts that it would remove, if there are any."""
+    """End a dry run by raising its plan, if anything of the cluster exists. Otherwise return."""
     if name in provider.clusters():
         parts = {"nodes": [node.name for node in provider.nodes(name)], "checkpoints": checkpoints}
         details = [f"{kind}: {', '.join(names)}" for kind, names in parts.items() if names]
@@ -78,15 +86,16 @@ def everything(provider: Provider) -> list[str]:
     """Return the names of all clusters of which anything exists.
 
     That may be a node, a network, a disk, a kubeconfig entry or a fault journal. Remove the
-    clusters in this order: some may host others.
+    clusters in the returned order, because the nodes of one cluster may be pods in another.
 
     Raises:
-        KubedrillError: the user's kubeconfig cannot be read, and it alone could name a cluster.
+        KubedrillError: the user's kubeconfig cannot be read, and no other cluster was found.
     """
     names = [*provider.clusters(), *sorted(fault_journals.clusters())]
     try:
         names += sorted(publishing.published())
     except KubedrillError:
-        if not names:  # otherwise `down` reports it
+        # If there are clusters to remove, `down` will report the unreadable kubeconfig.
+        if not names:
             raise
     return list(dict.fromkeys(names))

@@ -1,4 +1,13 @@
-"""Write hand edits into a manifest, a kubelet's file, or patches of kubeadm. Functions are pure."""
+"""Apply hand edits to the text of a static pod manifest or a kubelet configuration.
+
+A twin is a local cluster that copies the settings of a production cluster. A hand edit (`Edit`) is
+a setting that somebody changed directly on a production node, so that kubeadm's ConfigMaps do not
+show it. `invoke up` repeats these edits on the twin's nodes.
+
+An edit's `name` is a flag, a volume's mountPath, a resource such as 'limits.memory', or a dotted
+field of the kubelet. A `value` of None removes the setting. `survives` means that an upgrade must
+keep the edit, so it is also written as a kubeadm patch. All functions are pure.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +24,9 @@ from kubedrill.config.node_paths import PATCHES
 from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.settings import node_agents, static_pods
 
-# A worker has this patch if its kubelet has edits that survive an upgrade.
+# Path of the kubeadm patch with those edits of a kubelet that must survive an upgrade.
 KUBELET_PATCH = f"{PATCHES}/kubeletconfiguration-twin+merge.yaml"
-# The API server refuses the second flag if it has the first.
+# {flag: the flag that it replaces}. The API server refuses to start with both.
 _REPLACED_FLAGS = {"authorization-config": "authorization-mode"}
 
 
@@ -25,7 +34,8 @@ def edit_kubelet(text: str, edits: Sequence[Edit]) -> str:
     """Return a KubeletConfiguration with edits."""
     document = yaml.safe_load(text)
     for edit in edits:
-        # The first patch removes the field, so that a map is replaced instead of merged.
+        # Merge twice: None first removes the field, so that a map is replaced instead of merged.
+        # `nest` turns the dotted name into nested dictionaries.
         for value in (None, edit.value):
             document = merge_fields(document, node_agents.nest({edit.name: value}))
     return yaml.safe_dump(document)
@@ -34,9 +44,11 @@ def edit_kubelet(text: str, edits: Sequence[Edit]) -> str:
 def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
     """Return the manifest of a static pod with edits."""
     flag_edits = [edit for edit in edits if edit.type == "flag"]
-    names = {edit.name for edit in flag_edits}
-    names |= {_REPLACED_FLAGS[edit.name] for edit in flag_edits if _replaces_another(edit)}
-    with_new_flags = manifest.with_flags(_as_arguments(flag_edits), without=names)
+    flags_to_remove = {edit.name for edit in flag_edits}
+    flags_to_remove |= {
+        _REPLACED_FLAGS[edit.name] for edit in flag_edits if _replaces_another(edit)
+    }
+    with_new_flags = manifest.with_flags(_as_arguments(flag_edits), without=flags_to_remove)
     pod = copy.deepcopy(with_new_flags.pod)
     container = static_pods.find_container(manifest.component, pod)
     for edit in edits:
@@ -48,20 +60,26 @@ def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
 
 
 def as_patches(edits: Sequence[Edit]) -> dict[str, str]:
-    """Return, by path, the patches with which kubeadm keeps the edits that survive an upgrade."""
+    """Return {path: YAML text} of the kubeadm patches that keep edits across an upgrade.
+
+    A static pod gets a JSON patch that appends flags, and a strategic merge patch for volumes and
+    resources. Empty patches are left out.
+    """
     patches: dict[str, Any] = {}
     for component in {edit.component for edit in edits}:
-        lasting = [edit for edit in edits if edit.component == component and edit.survives]
+        surviving_edits = [edit for edit in edits if edit.component == component and edit.survives]
         if component == KUBELET:
-            patches[KUBELET_PATCH] = node_agents.nest({edit.name: edit.value for edit in lasting})
+            patches[KUBELET_PATCH] = node_agents.nest(
+                {edit.name: edit.value for edit in surviving_edits}
+            )
             continue
-        arguments = _as_arguments([edit for edit in lasting if edit.type == "flag"])
+        arguments = _as_arguments([edit for edit in surviving_edits if edit.type == "flag"])
         patches[f"{PATCHES}/{component}-twin+json.yaml"] = [
             {"op": "add", "path": "/spec/containers/0/command/-", "value": argument}
             for argument in arguments
         ]
         patches[f"{PATCHES}/{component}-twin+strategic.yaml"] = _as_strategic_patch(
-            component, lasting
+            component, surviving_edits
         )
     return {path: yaml.safe_dump(patch) for path, patch in patches.items() if patch}
 
@@ -75,6 +93,7 @@ def _as_arguments(flag_edits: Sequence[Edit]) -> list[str]:
 
 
 def _as_resources(edits: Sequence[Edit]) -> dict[str, dict[str, str | None]]:
+    """Turn edits with names such as 'limits.memory' into a container's `resources`."""
     resources: dict[str, dict[str, str | None]] = {}
     for edit in edits:
         kind, _, name = edit.name.partition(".")
@@ -83,6 +102,7 @@ def _as_resources(edits: Sequence[Edit]) -> dict[str, dict[str, str | None]]:
 
 
 def _edit_volume(pod_spec: dict[str, Any], container: dict[str, Any], edit: Edit) -> None:
+    """Replace or remove, in place, the volume that the container mounts at `edit.name`."""
     mounts = container.get("volumeMounts") or []
     container["volumeMounts"] = [mount for mount in mounts if mount["mountPath"] != edit.name]
     used = {mount["name"] for mount in container["volumeMounts"]}
@@ -96,6 +116,7 @@ def _edit_volume(pod_spec: dict[str, Any], container: dict[str, Any], edit: Edit
 
 
 def _as_volume_and_mount(edit: Edit) -> tuple[dict[str, Any], dict[str, Any]]:
+    # Derive a valid and stable volume name from the mount path.
     name = f"edit-{hashlib.sha256(edit.name.encode()).hexdigest()[:8]}"
     host_path = {"path": edit.value["hostPath"], "type": edit.value.get("pathType", "")}
     mount = {"name": name, "mountPath": edit.name, "readOnly": bool(edit.value.get("readOnly"))}

@@ -1,6 +1,15 @@
-"""Find and remove the fault journals of clusters, and name the faults that killed drills left.
+"""Find and remove fault journals, and report the faults that killed drills have left behind.
 
-This module is separate from faults/undo/journal.py, because reading journals needs slow imports.
+A drill injects faults into a cluster, and undoes them at its end. Each fault is noted in the
+cluster's fault journal: a directory on this machine with one JSON file per fault, which also names
+the process that owns the fault. If that process is killed, the fault is left behind until the user
+runs `invoke heal`. Commands such as `status` and `up` use this module to point that out.
+
+A lab is an exercise of `invoke course`, in which a learner has to repair a broken cluster. While a
+lab is open, its faults are kept secret.
+
+In all functions, `cluster` is the cluster's name. This module is separate from
+faults/undo/journal.py, because that module is slow to import.
 """
 
 from __future__ import annotations
@@ -18,12 +27,18 @@ from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import Owner
 from kubedrill.terminal.terminal_text import printable
 
+# Stands in for the description of a fault whose file cannot be parsed.
 UNREADABLE = "an unreadable entry of the journal"
 
 
 @dataclass(frozen=True)
 class LeftFault:
-    """Fault that a drill did not undo. `entry` names it for `heal --drop`."""
+    """A fault that a drill did not undo.
+
+    Args:
+        entry: the name of its journal entry, which `invoke heal --drop` takes.
+        fault: its description for the user.
+    """
 
     entry: str
     fault: str
@@ -42,20 +57,21 @@ def journal_folder(cluster: str) -> Path:
 
 
 def lab_file(cluster: str) -> Path:
-    """Return the file that says which lab a learner repairs in a cluster.
+    """Return the path of the file that names the cluster's open lab.
 
-    The file is missing if no lab is open. It has no suffix: the journal's own files end with .json.
+    The file is missing if no lab is open. Its name has no suffix, so that it is not mistaken for a
+    journal entry, which ends with .json.
     """
     return journal_folder(cluster) / "lab"
 
 
 def has_lab(cluster: str) -> bool:
-    """Return whether a learner repairs this cluster."""
+    """Return whether a lab is open in this cluster."""
     return lab_file(cluster).exists()
 
 
 def require_no_lab(cluster: str) -> None:
-    """Raise if a learner repairs this cluster. Any other change would give the cause away."""
+    """Raise if a lab is open, because another command could reveal the solution to the learner."""
     if has_lab(cluster):
         raise KubedrillError(
             f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"]
@@ -95,7 +111,12 @@ def describe_left(cluster: str, faults: tuple[LeftFault, ...]) -> list[str]:
 
 
 def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
-    """Name the faults that a drill has left. Return the error in case they keep a cluster down."""
+    """Print the faults that drills have left behind.
+
+    Returns:
+        An error that blames these faults, for the caller to raise if the cluster does not become
+            healthy. None if there are no such faults.
+    """
     faults = find_left(cluster)
     for line in describe_left(cluster, faults):
         say(line)
@@ -109,10 +130,11 @@ def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
 
 
 def suspect(error: Hopeless | None, after: float) -> Callable[[], Hopeless | None]:
-    """Return a function that gives None at first, and `error` after `after` seconds.
+    """Return a function that returns None for the first `after` seconds, and then `error`.
 
-    A wait takes it as `because`, and so blames a drill's faults only after some time.
-    Many faults, such as an audit log, do not keep a cluster from starting.
+    Pass it to `until` as `because`, so that a long wait ends with the left faults as its reason.
+    The delay is needed because many faults, such as an audit log, do not keep a cluster from
+    starting.
     """
     deadline = time.monotonic() + after
     return lambda: error if time.monotonic() >= deadline else None
@@ -132,7 +154,8 @@ def _may_have_files(directory: Path) -> bool:
         return any(directory.iterdir())
     except NotADirectoryError:
         return False
-    except PermissionError:  # root's; whoever reads the journal says so
+    except PermissionError:
+        # The journal belongs to root. List it, so that the command that reads it reports the error.
         return True
 
 

@@ -1,6 +1,12 @@
-"""Give the nodes of a twin the settings that were edited by hand in the cluster that it copies.
+"""Repeat a production cluster's hand edits on the nodes of its twin.
 
-As in that cluster, the edits are in the nodes' own files, and in no ConfigMap.
+A twin is a local cluster that copies the settings of a production cluster; `spec.imported` holds
+those settings. A hand edit is a flag, volume, resource or kubelet field that somebody changed
+directly in a node's files. `invoke up` calls `apply` after the twin has come up. As in production,
+the edits go into the nodes' own files, and not into kubeadm's ConfigMaps.
+
+This module also gives the twin's CoreDNS the Corefile of the production cluster.
+`cluster.limit(seconds)` lengthens a time limit for slow nodes, such as emulated VMs.
 """
 
 from __future__ import annotations
@@ -26,16 +32,18 @@ from kubedrill.providers.nodes import of_role
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
-# Marker files in a node. They keep a later `up` from undoing what an upgrade or a user has changed.
-_EDITED = "/var/lib/kubedrill/hand-edits-done"
-_HAS_COREFILE = "/var/lib/kubedrill/corefile-done"
+# Marker files in a node: the edits, or the Corefile, have been applied. They keep a later `up` from
+# applying them again, which would undo what an upgrade or the user has changed since.
+_EDITS_DONE_MARKER = "/var/lib/kubedrill/hand-edits-done"
+_COREFILE_DONE_MARKER = "/var/lib/kubedrill/corefile-done"
 _KUBELET_FILE = "/var/lib/kubelet/config.yaml"
-# Stops the containers of these names while the kubelet is down. The API server comes first: without
-# etcd it would accept requests and not respond, and a new kubelet would wait two minutes for it.
+# Shell script that stops the kubelet, stops the containers named in its arguments, and starts the
+# kubelet again. Name the API server first: without etcd it would accept requests but not respond,
+# and the new kubelet would wait two minutes for it.
 _RESTART = """systemctl stop kubelet
 for name; do crictl ps --quiet --name "^$name\\$" | xargs -r crictl stop --timeout 1; done
 systemctl start kubelet"""
-# Seconds. Limits, not expectations.
+# Generous time limits for the edits to take effect, and for CoreDNS to restart.
 _EDITS_SECONDS = 180
 _DNS_SECONDS = 120
 # Seconds between two checks for a component that cannot start.
@@ -45,35 +53,42 @@ _FAILURE_CHECK_SECONDS = 10
 def apply(cluster: Cluster, console: Reporter) -> None:
     """Make the edits that the nodes lack, and wait until the API shows each of them."""
     _replace_corefile(cluster, console)
-    edits = {}
+    edits_by_node = {}
     for key, node_edits in cluster.spec.imported.edits.items():
         for node in cluster.nodes:
-            if node.name == f"{cluster.spec.name}-{key}" and not has_file(node, _EDITED):
-                edits[node] = node_edits
-    if not edits:
+            if node.name == f"{cluster.spec.name}-{key}" and not has_file(node, _EDITS_DONE_MARKER):
+                edits_by_node[node] = node_edits
+    if not edits_by_node:
         return
 
     began_at = time.time()
     with console.step("hand edits applied"):
-        stopped: set[str] = set()
-        for node_edits in edits.values():
-            stopped.update(edit.component for edit in node_edits if edit.component != KUBELET)
-        restarted = set(edits)
-        if stopped:
-            restarted.update(of_role(cluster.nodes, "control-plane"))
+        edited_components: set[str] = set()
+        for node_edits in edits_by_node.values():
+            edited_components.update(
+                edit.component for edit in node_edits if edit.component != KUBELET
+            )
+        nodes_to_restart = set(edits_by_node)
+        # If a static pod was edited on any node, restart that component on all control planes.
+        if edited_components:
+            nodes_to_restart.update(of_role(cluster.nodes, "control-plane"))
 
         def edit_and_restart(node: Node) -> None:
-            _edit_node(node, edits.get(node, ()), stopped)
+            _edit_node(node, edits_by_node.get(node, ()), edited_components)
 
         with ThreadPoolExecutor() as pool:
-            list(pool.map(edit_and_restart, restarted))
-        _await_edits(cluster, edits)
+            list(pool.map(edit_and_restart, nodes_to_restart))
+        _await_edits(cluster, edits_by_node)
     # The controllers may have lost their leases while etcd or the API server restarted.
     lifecycle.wait_until_whole(
-        cluster, console, [], began_at, resumed=[node.name for node in restarted]
+        cluster,
+        console,
+        booted=[],
+        since=began_at,
+        resumed=[node.name for node in nodes_to_restart],
     )
-    for node in edits:
-        node.write([File(_EDITED, "")])
+    for node in edits_by_node:
+        node.write([File(_EDITS_DONE_MARKER, "")])
 
 
 def _edit_node(node: Node, edits: Sequence[Edit], stopped: Collection[str]) -> None:
@@ -96,10 +111,12 @@ def _edit_node(node: Node, edits: Sequence[Edit], stopped: Collection[str]) -> N
 
 def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
+    # The number of restarts after which a container counts as crash-looping.
     restart_limit = crash_loops.TIMES if cluster.slow == 1 else crash_loops.SLOW_TIMES
     checked_at = time.monotonic()
 
     def read_unless_failing() -> list[str]:
+        """Return what is still pending. Fail early if an edit keeps a component from starting."""
         nonlocal checked_at
         if time.monotonic() - checked_at > _FAILURE_CHECK_SECONDS:
             checked_at = time.monotonic()
@@ -142,19 +159,22 @@ def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
     """Give CoreDNS the twin's configuration, if that differs from kubeadm's."""
     twin_corefile = cluster.spec.imported.corefile
     control_planes = of_role(cluster.nodes, "control-plane")
-    if not twin_corefile or any(has_file(node, _HAS_COREFILE) for node in control_planes):
+    if not twin_corefile or any(has_file(node, _COREFILE_DONE_MARKER) for node in control_planes):
         return
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     config_map = api.config_map("kube-system", "coredns")
     current_corefile = config_map["data"]["Corefile"]
-    if corefile.clean(current_corefile)[0] != twin_corefile:
+    # The twin's Corefile was cleaned of addresses and comments, so compare cleaned texts.
+    cleaned_corefile, _ = corefile.clean(current_corefile)
+    if cleaned_corefile != twin_corefile:
+        # Keep kubedrill's own block, through which pods resolve the name of the host.
         new_corefile = host_name.find_block(current_corefile) + twin_corefile
         data = {**config_map["data"], "Corefile": new_corefile}
         with console.step("your Corefile applied"):
             api.replace_config_map({**config_map, "data": data})
             _restart_coredns(control_planes[0], round(cluster.limit(_DNS_SECONDS)))
     for node in control_planes:
-        node.write([File(_HAS_COREFILE, "")])
+        node.write([File(_COREFILE_DONE_MARKER, "")])
 
 
 def _restart_coredns(node: Node, seconds: int) -> None:

@@ -1,13 +1,19 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
+This module is behind `invoke stop`, `start`, `pause` and `resume`. Other commands use its waits. In
+function names, "whole" means healthy: the API responds, all nodes are Ready, and the pod network
+and CoreDNS work. A lab is an exercise of `invoke course`, in which a learner has to repair a broken
+cluster. Nothing is repaired automatically while a lab is open. `cluster.limit(seconds)` lengthens a
+time limit for slow nodes, such as emulated VMs.
+
 Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this
 order: workers, control planes, nodes of an external etcd, load balancer. They start in the opposite
 order.
 
-Members of etcd start one after another. kubeadm makes each member compare its data with the other
-members' before it serves (etcd's feature InitialCorruptCheck). A peer that is just starting does
-not answer, and each such peer costs 7 s: 14 s if three members start at once. A peer that is off
-refuses the connection at once, and a peer that serves answers.
+Members of etcd start one after another, because that is faster. kubeadm makes each member compare
+its data with its peers' before it serves (etcd's feature InitialCorruptCheck). A peer that is off
+refuses the connection immediately, and a running peer responds. But a peer that is just starting
+causes a timeout of 7 s, which adds up to 14 s if three members start together.
 """
 
 from __future__ import annotations
@@ -39,26 +45,33 @@ from kubedrill.terminal.console import Steps
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
+# The order of roles in which nodes are stopped, and in which they are started.
 DOWNWARDS: tuple[Role, ...] = ("worker", "control-plane", "etcd", "load-balancer")
 UPWARDS: tuple[Role, ...] = DOWNWARDS[::-1]
-# Seconds until a cluster must be healthy. A limit, not an expectation: ten times what a slow
-# machine with two cores took for six nodes.
+# A generous time limit for a cluster to become healthy: ten times what a slow machine with two
+# cores took for six nodes.
 _HEALTHY_SECONDS = 300
 # Seconds to wait for a member of etcd; it took 3 s when measured. If it takes longer, the start
 # goes on, and later checks find the cause.
 _ETCD_SECONDS = 15
 _SYSTEM_NAMESPACES = ("kube-system", FLANNEL_NAMESPACE)
-# kubeadm's Corefile keeps CoreDNS serving for 5 s after it is told to end (`lameduck 5s`), for
-# clients that do not know yet. When all clients stop too, nobody needs that, so CoreDNS is killed.
-# The kubelet would start CoreDNS again, so the kubelet stops first.
-_DNS_OFF = ["sh", "-c", "systemctl stop kubelet; pkill -KILL -x coredns"]
-_KUBELET_ON = ["systemctl", "start", "kubelet"]
-_DNS_OFF_SECONDS = 10
+# Command that kills CoreDNS before its node shuts down, to save 5 s. kubeadm's Corefile keeps
+# CoreDNS serving that long after SIGTERM (`lameduck 5s`), which is useless when all clients stop,
+# too. The kubelet is stopped first, or it would restart CoreDNS.
+_STOP_KUBELET_AND_DNS = ["sh", "-c", "systemctl stop kubelet; pkill -KILL -x coredns"]
+_START_KUBELET = ["systemctl", "start", "kubelet"]
+_COMMAND_SECONDS = 10
 
 
 @dataclass(frozen=True)
 class Seen:
-    """What the API reports at one moment about nodes, heartbeats, system pods and leaders."""
+    """What the API reports at one moment about nodes, heartbeats, system pods and leaders.
+
+    Args:
+        heartbeats: {node name: timestamp of its last heartbeat}.
+        leaders: the timestamp at which the controller manager and the scheduler each last renewed
+            their leader lease.
+    """
 
     cluster: ClusterSnapshot
     heartbeats: Mapping[str, float]
@@ -72,7 +85,7 @@ def states(cluster: Cluster) -> dict[str, State]:
 
 
 def stop(cluster: Cluster, console: Steps) -> bool:
-    """Shut all nodes down in order.
+    """Shut all nodes down cleanly, role by role.
 
     Paused nodes resume first, because a frozen node cannot shut down.
 
@@ -84,12 +97,12 @@ def stop(cluster: Cluster, console: Steps) -> bool:
         if node.state() == "paused":
             node.resume()
         # A node that does not respond is stopped all the same.
-        _try_on_kubernetes_node(cluster, node, _DNS_OFF)
+        _try_on_kubernetes_node(cluster, node, _STOP_KUBELET_AND_DNS)
         try:
             node.stop()
         except KubedrillError:
             # The node is still running, and needs its kubelet.
-            _try_on_kubernetes_node(cluster, node, _KUBELET_ON)
+            _try_on_kubernetes_node(cluster, node, _START_KUBELET)
             raise
 
     return _change_role_by_role(
@@ -101,7 +114,7 @@ def _try_on_kubernetes_node(cluster: Cluster, node: Node, command: Sequence[str]
     """Run a command if the node has a kubelet, and ignore any failure."""
     if node.role in KUBERNETES:
         with contextlib.suppress(KubedrillError):
-            node.run(command, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
+            node.run(command, check=False, show=False, timeout=cluster.limit(_COMMAND_SECONDS))
 
 
 def start(cluster: Cluster, console: Steps) -> bool:
@@ -114,6 +127,7 @@ def start(cluster: Cluster, console: Steps) -> bool:
         Whether any node had to be started or resumed.
     """
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
+    # An interrupted `remove-node` is allowed to have removed nodes already.
     node_count = cluster.spec.count_nodes()
     if len(cluster.nodes) < node_count and not cluster.removing:
         node_names = ", ".join(node.name for node in cluster.nodes) or "none"
@@ -135,6 +149,7 @@ def start(cluster: Cluster, console: Steps) -> bool:
             node.resume()
             return
         node.start()
+        # The last member needs no wait, because no other member starts after it.
         if node.name in stopped_members[:-1]:
             _await_etcd(node, cluster.limit(_ETCD_SECONDS))
 
@@ -179,12 +194,13 @@ def start_and_wait(
 ) -> bool:
     """Start or resume all nodes, renew expired certificates, and wait until the cluster is healthy.
 
-    Nodes on which a learner still installs Kubernetes are only started. Nodes whose Node object was
-    deleted register again, unless a lab is open.
+    If a learner has yet to install Kubernetes on the nodes, only start them. Nodes whose Node
+    object was deleted register again, unless a lab is open.
 
     Args:
-        leftover_error: the error for faults that a drill has left; raised unless the cluster is
-            healthy soon.
+        within: seconds to wait at most.
+        leftover_error: if a killed drill has left faults in the cluster, the error that blames
+            them. It is raised if the cluster does not become healthy soon.
 
     Returns:
         Whether any node had to be started or resumed.
@@ -198,6 +214,7 @@ def start_and_wait(
     if certificates.renew(cluster, console):
         has_changed = True
     control_planes = of_role(cluster.nodes, "control-plane")
+    # Do not wait if a fault has removed the API servers' manifests: the API cannot come back.
     if leftover_error and not outage.has_api_manifest(cluster) and not outage.is_api_ready(cluster):
         raise leftover_error
     if not fault_journals.has_lab(cluster.spec.name):
@@ -206,9 +223,10 @@ def start_and_wait(
         f"wait until {cluster.spec.name} is healthy: its nodes are running already",
         ["if needed, it would restart kubelets, and register nodes again"],
     )
+    # All nodes were running already, yet the API is down. Restart the kubelets.
     if not has_changed and not outage.is_api_ready(cluster):
         has_changed = True
-        # The nodes may have started with this host, a moment ago.
+        # Spare kubelets that have only just started, as after a reboot of the host.
         stuck_nodes = [
             node for node in control_planes if not outage.is_starting(node, cluster.slow)
         ]
@@ -224,8 +242,8 @@ def start_and_wait(
     wait_until_whole(
         cluster,
         console,
-        _names_in_state(old_states, "stopped"),
-        began_at,
+        booted=_names_in_state(old_states, "stopped"),
+        since=began_at,
         resumed=_names_in_state(old_states, "paused"),
         within=within,
         once_responding=register,
@@ -235,9 +253,10 @@ def start_and_wait(
 
 
 def _restart_kubelet(node: Node) -> None:
-    """Let a kubelet start its static pods now.
+    """Restart a kubelet, so that it starts its static pods immediately.
 
-    After several failures it would wait up to five minutes each time.
+    After several crashes of a container, the kubelet's backoff would delay it by up to five
+    minutes.
     """
     node.run(["systemctl", "restart", "kubelet"], timeout=120)
 
@@ -258,7 +277,7 @@ def whole_after_pause(
     cluster.require_finished(ignore=["upgrade", "add-node"])
     certificates.renew(cluster, console)
     resumed = _names_in_state(old_states, "paused")
-    wait_until_whole(cluster, console, [], began_at, resumed=resumed, within=within)
+    wait_until_whole(cluster, console, booted=[], since=began_at, resumed=resumed, within=within)
     return was_paused
 
 
@@ -275,32 +294,36 @@ def wait_until_whole(
 ) -> None:
     """Wait until the API responds, all nodes are Ready, and flannel and CoreDNS work.
 
-    If the network plugin is the user's, its pods count instead of flannel's. Before there is a
-    plugin, nodes only have to be registered.
+    If the user has chosen another network plugin, its pods count instead of flannel's. Before any
+    plugin is installed, nodes only have to be registered.
 
     Right after a start or a resume, the API still reports the state from before: every node is
     Ready and every pod is running. So a node that was off or paused counts only after a new
     heartbeat from its kubelet. The pods of a node that was off count only after they have started
     again.
 
-    A controller manager or scheduler may end after a pause that is longer than its limit for
-    renewing its lease (10 s). Another one takes over when the lease expires. So after a resume,
-    each of the two must have a leader that has renewed its lease since.
+    A controller manager or scheduler may exit after a pause that is longer than its limit for
+    renewing its lease (10 s). Another instance takes over when the lease expires. So after a
+    resume, both must have a leader that has renewed its lease since.
 
     Args:
         booted: names of the nodes that were off.
         since: time of the start or resume by this host's clock, in seconds since 1970.
+        resumed: names of the nodes that were paused.
         within: seconds to wait at most, or several times as long on slow nodes.
-        suspect: returns a reason, known from elsewhere, why the cluster is not healthy.
+        once_responding: called with the API client as soon as the API responds.
+        suspect: returns an error with which to give up early, such as a known fault; or None.
     """
     within = cluster.limit(within)
     control_planes = of_role(cluster.nodes, "control-plane")
     if (booted or resumed) and not cluster.shares_kernel:
+        # The nodes have their own clock, which writes the timestamps. Convert `since` to it.
         since += node_clock.ahead(control_planes[0])
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
     node_names = names(of_role(cluster.nodes, *KUBERNETES))
     flannel = cluster.spec.has_flannel
     is_starting = any(outage.is_starting(node, cluster.slow) for node in control_planes)
+    # Finds out why system pods are missing, for the error message.
     missing_pods = MissingPods(
         api,
         cluster.spec.name,
@@ -370,7 +393,7 @@ def is_whole(
 
 
 def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> None:
-    """Raise if nodes that a task needs are not running."""
+    """Raise unless the given nodes, by default all nodes, are running."""
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
     needed_nodes = cluster.nodes if nodes is None else nodes
     node_states = {node.name: node.state() for node in needed_nodes}
@@ -379,7 +402,8 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
         return
     name = cluster.spec.name
     description = " and ".join(sorted(wrong_states))
-    if set(states(cluster).values()) == wrong_states:
+    is_whole_cluster_affected = set(states(cluster).values()) == wrong_states
+    if is_whole_cluster_affected:
         message = f"the cluster {name} is {description}"
     elif quorum_error := outage.without_majority(cluster):
         message = quorum_error.what
@@ -420,6 +444,9 @@ def _change_role_by_role(
 
     `split` divides the nodes of a role into groups. The nodes of a group change in parallel.
     Return whether there was any such node.
+
+    Args:
+        new_state: the word for progress lines, such as 'stopped'.
     """
     if dry_run.is_on():
         chosen_names = [name for name, state in states(cluster).items() if state in from_states]
@@ -440,11 +467,9 @@ def _change_role_by_role(
 
 
 def _await_etcd(node: Node, within: float) -> None:
-    """Wait until a node's member of etcd serves its peers.
+    """Wait until a node's etcd member serves its peers, but do not raise if time runs out.
 
-    If it does not in time, return all the same.
-
-    The metrics port tells: kubeadm's etcd opens it last.
+    The check requests /metrics, because kubeadm's etcd opens its metrics port last.
     """
     with contextlib.suppress(TimedOut, static_manifest.SettingsClash):
         url = static_manifest.read(node, "etcd").health_url.replace("/readyz", "/metrics")

@@ -1,7 +1,12 @@
 """Add clusters to the user's kubeconfig, and remove them from it.
 
-$KUBECONFIG may list several files. As with kubectl, an entry is changed in the file that has it. A
-new entry and the current context go to the default file.
+To publish a cluster means to give it a context in that kubeconfig, so that plain `kubectl` reaches
+it. `invoke up` publishes a cluster, and `invoke down` removes the entry. In all functions, `name`
+is the cluster's name.
+
+$KUBECONFIG may list several files (`kubeconfig_files.listed()`). As with kubectl, an existing entry
+is changed in the file that has it. A new entry and the current context are written to the default
+file (`kubeconfig.path()`).
 """
 
 from __future__ import annotations
@@ -20,17 +25,19 @@ if TYPE_CHECKING:
 def publisher(
     cluster: Cluster, merge: bool, unwritten: list[KubedrillError]
 ) -> Callable[[str], str]:
-    """Return a function that turns admin.conf into a kubeconfig for this machine.
+    """Return a callback that turns the text of admin.conf into a kubeconfig for this machine.
 
-    If `merge` is set, that function also adds the cluster to the user's kubeconfig. If the file
-    cannot be changed, it adds the error to `unwritten` instead of raising.
+    Args:
+        merge: whether the callback also adds the cluster to the user's kubeconfig.
+        unwritten: if the user's kubeconfig cannot be changed, the callback appends the error to
+            this list instead of raising. The cluster works all the same, so `up` should finish.
     """
 
     def publish(admin_conf: str) -> str:
         if merge:
             try:
                 add(cluster.spec.name, admin_conf, cluster.server, cluster.proxy)
-            except KubedrillError as error:  # no reason to give up the cluster
+            except KubedrillError as error:
                 unwritten.append(error)
         return kubeconfig.standalone(cluster.spec.name, admin_conf, cluster.server, cluster.proxy)
 
@@ -54,6 +61,7 @@ def require_writable(name: str) -> None:
 
     Call this before work that would be in vain.
     """
+    # Check both the file with the cluster's entry, and the default file for the current context.
     for path in dict.fromkeys([_find_file_with(name) or kubeconfig.path(), kubeconfig.path()]):
         kubeconfig.require_writable(path)
 
@@ -63,14 +71,20 @@ def add(name: str, admin: str, server: str, proxy: str = "") -> Path:
 
     Args:
         admin: the text of admin.conf.
+        server: the URL at which this machine reaches the API.
+        proxy: the URL of an HTTP proxy on the way to the API; '' for none.
+
+    Returns:
+        The file that has the entry.
     """
     default = kubeconfig.path()
     path = _find_file_with(name) or default
     if path == default:
         kubeconfig.merge_into(path, name, admin, server, proxy=proxy)
     else:
-        current = kubeconfig.current_context(kubeconfig_files.listed())
-        kubeconfig.merge_into(path, name, admin, server, current, proxy)
+        # Update the entry in its own file, but switch the context in the default file.
+        current_context = kubeconfig.current_context(kubeconfig_files.listed())
+        kubeconfig.merge_into(path, name, admin, server, current_context, proxy)
         kubeconfig.use(default, name)
     return path
 
@@ -91,16 +105,19 @@ def republish(cluster: Cluster, *, renewed: bool = False) -> None:
     path = _find_file_with(name)
     if path is None:
         return
+    # `kubeconfig.server` returns the URL in the file, or '' if the file has none for this cluster.
     if renewed or kubeconfig.server(path, name) not in ("", cluster.server):
-        current = kubeconfig.current_context(kubeconfig_files.listed())
+        current_context = kubeconfig.current_context(kubeconfig_files.listed())
         admin_conf = cluster.admin_conf()
-        kubeconfig.merge_into(path, name, admin_conf, cluster.server, current, cluster.proxy)
+        kubeconfig.merge_into(
+            path, name, admin_conf, cluster.server, current_context, cluster.proxy
+        )
 
 
 def remove(name: str) -> bool:
     """Remove a cluster from the user's kubeconfig.
 
-    The context that was current before the cluster's becomes current.
+    If the cluster's context is current, switch back to the context that was current before it.
 
     Returns:
         Whether the kubeconfig had the cluster.

@@ -1,6 +1,14 @@
-"""Check what a new cluster finds on this host: Docker's settings, routes and name servers.
+"""Check that the host can run a new cluster, and choose subnets that are free on it.
 
-`up` and `doctor` use these checks.
+`invoke up` calls these functions before it creates nodes: `require_*` functions raise if something
+is missing, and `tell_*` functions print a note. `invoke doctor` shows some of the same checks as
+rows of its table (`findings`).
+
+Docker's host may be another machine or a VM. If this machine cannot reach containers at their own
+addresses, Docker is called remote, and the nodes are reached through an HTTP proxy in their
+network. A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on.
+`spec.kind.shares_kernel` is true if the nodes are containers, rather than VMs or pods. `missing` is
+the Linux capabilities that the Docker daemon lacks, and so cannot give to containers.
 """
 
 from __future__ import annotations
@@ -36,7 +44,7 @@ _ALLOW_PRIVILEGED = (
 
 @old_parameters(engine="docker")
 def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
-    """Raise if the nodes are containers, and Docker cannot run them, or runs them out of reach."""
+    """Raise if the nodes are containers, and Docker cannot run them or is out of reach."""
     if spec.kind.shares_kernel:
         docker_check.require_usable(docker.info(), (), daemon_host.locate(docker))
 
@@ -55,7 +63,10 @@ def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
 
 @old_parameters(engine="docker")
 def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
-    """If Docker runs on another host, build the image with which kubedrill examines that host."""
+    """If Docker is remote, build the base image of nodes early, unless a suitable image exists.
+
+    kubedrill inspects a remote host's memory and routes from a container, which needs an image.
+    """
     if (
         spec.kind.shares_kernel
         and daemon_host.is_remote(docker)
@@ -63,12 +74,16 @@ def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     ):
         reason = daemon_host.locate(docker).why
         console.say(f"{reason}: nodes are reached through a proxy in their network")
-        # The build needs the same image next.
+        # No time is wasted: the nodes are built from the same image next.
         build.ensure_base(docker, console.say)
 
 
 def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> None:
-    """Raise if this machine reaches nodes only through a proxy, and the node image lacks it."""
+    """Raise if Docker is remote, and the node image lacks the proxy that leads to the nodes.
+
+    Args:
+        listed: the software that the nodes were built with. Empty if it is unknown.
+    """
     if (
         listed
         and not parts.find(listed, parts.PROXY)
@@ -97,6 +112,8 @@ def tell_open_ports(
     if spec.kind.shares_kernel:
         for line in ports.describe(daemon_host.locate(docker), metadata, spec):
             console.say(line)
+    # Older releases gave clusters in pods a proxy without a password. `is_open_to_all` sends a
+    # request to find out.
     elif record.PROXY in metadata and way.is_open_to_all(metadata[record.PROXY]):
         console.say(
             f"warning: the proxy of {spec.name} has no password, so whoever reaches port "
@@ -106,7 +123,7 @@ def tell_open_ports(
 
 
 def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
-    """Say so if `vm.driver: auto` does not take KVM for a new cluster, and why."""
+    """Print a note if `vm.driver: auto` falls back from KVM to VirtualBox or emulation."""
     if spec.provider != VMS or spec.vm.driver != "auto":
         return
     if vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
@@ -128,9 +145,12 @@ def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
 def require_room(
     docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None
 ) -> None:
-    """Raise if the host of the nodes has no room for a cluster.
+    """Raise if the host of the nodes lacks the memory or disk space for a cluster.
 
-    Arguments as for capacity.preflight.
+    Args:
+        built: whether the node image exists, so that no disk space is needed to build it.
+        beside: the spec of the running cluster, if nodes are added to it. Then only the additional
+            nodes must fit.
     """
     host = read_docker_host(docker, spec)
     capacity.preflight(
@@ -140,12 +160,14 @@ def require_room(
         docker_root=capacity.docker_root(docker.info()),
         memory=host.memory,
         free_disk=host.free_disk(),
+        # As root, the check also raises inotify limits. Never do that for a remote host. None
+        # means: find out whether this process is root.
         root=None if host.is_this_one else False,
     )
 
 
 def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
-    """Raise if Docker cannot enforce the sizes of nodes.
+    """Raise if Docker cannot enforce the memory and CPU limits that the spec sets for nodes.
 
     Print a line for each node that asks for more than Docker's host has.
     """
@@ -180,7 +202,7 @@ def with_free_subnets(
 ) -> ClusterSpec:
     """Return the spec of a new cluster, with subnets for pods and Services that are free.
 
-    They differ from the usual subnets only if the host uses those.
+    The default subnets are replaced only if they clash with the host's routes or name servers.
 
     Args:
         host: the machine on which the nodes will run. None: this one.
@@ -212,10 +234,12 @@ def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Ne
 
 
 def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Network]) -> IPv4Network:
+    """Return a free /24 in the ranges that VirtualBox allows for host-only networks."""
     allowed = virtualbox.allowed_ranges()
     networks = virtualbox.VBox().host_only_networks()
-    # A removed cluster leaves its network with a route, and Vagrant uses that network again. Else 8
-    # clusters in a row would use up the default range.
+    # Treat host-only networks without VMs as free, and ignore their routes. A removed cluster
+    # leaves such a network behind, and Vagrant can reuse it. Otherwise creating and removing 8
+    # clusters would use up VirtualBox's default range.
     attached_networks = [subnet for subnet, is_attached in networks.items() if is_attached]
     other_routes = [route for route in routes if route not in networks]
     free_subnet = subnets.free_subnet_within(allowed, [*taken, *attached_networks], other_routes)
@@ -235,15 +259,20 @@ def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Networ
 def findings(
     provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
 ) -> list[DoctorFinding]:
-    """Return the rows of `invoke doctor` on privileged containers, the API and addresses."""
+    """Return the rows of `invoke doctor` about privileged containers, the API and subnets.
+
+    Each row has a topic, a result, the status 'ok' or 'fail', and optionally a hint.
+    """
     try:
         location = daemon_host.locate(docker)
         refusal = trial.refusal(docker, missing)
     except DaemonUnavailable:
-        return []  # another row says so
+        return []  # another check of `doctor` reports that Docker is down
     rows = [_containers_row(refusal), _api_row(location)]
-    if location.why and not daemon_host.has_image(docker):
-        return rows  # `invoke up` makes the image from which to look at that host
+    is_remote = bool(location.why)
+    if is_remote and not daemon_host.has_image(docker):
+        # A remote host's routes cannot be read until `invoke up` has built an image to do it with.
+        return rows
     return [*rows, _addresses_row(provider, docker, spec)]
 
 
@@ -255,6 +284,11 @@ def _containers_row(refusal: str | None) -> DoctorFinding:
 
 
 def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:
+    """Return the row that says how this machine would reach a cluster's API.
+
+    `location.why` says why Docker is remote, and is empty if it is local. `location.host` is the
+    address at which published ports are reachable, and is empty if there is none.
+    """
     if not location.host:
         return DoctorFinding("API", location.why, "fail", "; ".join(docker_check.HERE))
     if location.why:
@@ -281,7 +315,7 @@ def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> Doc
 
 
 def _find_subnet_clashes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnets.SubnetClash]:
-    if spec.kind.elsewhere:  # the network of another cluster
+    if spec.kind.elsewhere:  # the nodes are pods of another cluster, and do not use this network
         return ()
     return subnets.changes(spec, host.networks(), host.nameservers())
 

@@ -1,4 +1,11 @@
-"""Record whether a build's first cluster comes up. If it fails, suggest another source of nodes."""
+"""Notice when a new build of nodes cannot start a cluster, and suggest another source.
+
+A build is the node image plus the preloaded images of one Kubernetes version. A source is where the
+nodes' software comes from: 'packages' (the official binaries and images), 'conda-forge' (prebuilt
+binaries) or 'modules' (compiled from Go modules). A build can succeed and still be broken, so it is
+unproven until its first cluster has come up. `invoke up` runs that bring-up inside `on_trial`,
+which records the outcome. After a failure, the next `up` prefers another source.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +22,16 @@ from kubedrill.images.selection import failures, first_clusters
 from kubedrill.providers.docker.refusals import Refused
 from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
-# Errors that any other build would get, too.
+# Errors that the host causes, so that no other build would help.
 _HOST_ERRORS = (Refused, MissingPrerequisite, BrokenKubeconfig)
 
 
 def describe_settings(spec: ClusterSpec) -> str:
-    """Return the user's own settings that may keep a cluster from coming up, as one line."""
+    """Return, as JSON, the non-default settings that could keep a cluster from coming up.
+
+    Return '' (`first_clusters.PLAIN`) if there are none. A failure with such settings may be the
+    settings' fault rather than the build's.
+    """
     default_spec = ClusterSpec()
     harmless = {"name", "kubernetes", "pod_subnet", "service_subnet", "load_balancer"}
     if spec.workers < default_spec.workers:
@@ -37,10 +48,12 @@ def on_trial(
 ) -> Iterator[None]:
     """Record whether the bring-up of a new cluster in the `with` block succeeds.
 
+    If the build may have caused a failure, add advice to the error.
+
     Args:
-        built: None if the nodes are not containers of a build.
-        requested_spec: the spec before its Kubernetes version was settled.
-        keep: whether the nodes stay after a failure.
+        built: the build on trial. If None, as for VMs and existing clusters, nothing is recorded.
+        requested_spec: the cluster's settings, before an exact Kubernetes version was chosen.
+        keep: whether the nodes stay after a failure, so that the user must remove them first.
     """
     try:
         yield
@@ -53,7 +66,10 @@ def on_trial(
 
 
 def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
-    if built.store.volume in loaded.names():  # the user chose it, and may have no source
+    # Never blame a build from `invoke build --load`. The user chose it, and may be offline, with no
+    # other source to turn to.
+    """Return whether the build may be to blame for an error."""
+    if built.store.volume in loaded.names():
         return False
     cause: BaseException | None = error
     while isinstance(cause, Exception):
@@ -68,9 +84,11 @@ def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -
     version = requested_spec.wanted_kubernetes()
     user_settings = describe_settings(requested_spec)
     source = build.next_source(built, version)
-    # A typo in a flag must not lead to a long compilation.
+    # If the user's own settings may be the cause, suggest only conda-forge, which is a quick
+    # download. A typo in a flag must not lead to a long compilation.
     if user_settings and source != build.CONDA_FORGE:
         return ()
+    # `note_failure` returns False if this build has started a cluster before.
     if not first_clusters.note_failure(built, user_settings) or source is None:
         return ()
     command = f"invoke up --source {source}"

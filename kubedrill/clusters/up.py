@@ -1,6 +1,21 @@
-"""Create a cluster, or repair one: `invoke up`.
+"""Create a cluster, or repair an existing one: `invoke up`.
 
-Functions import the modules that a bring-up needs late or never, so that `up` starts fast.
+`up_while_locked` is the main function. It finds the nodes that exist, builds the images for the
+missing ones, runs the bring-up (creating nodes and running kubeadm, see `BringUp`), and installs
+add-ons. Running it again is safe: nodes that have joined are kept.
+
+Terms in this file:
+
+- A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on.
+- A cluster's record is the metadata that kubedrill stores with the cluster: its spec, its API
+  address, and any interrupted commands.
+- A provider runs the nodes: as Docker containers, as Vagrant VMs, or as pods of another cluster.
+- The image store is a Docker volume with the unpacked container images and the binaries of one
+  Kubernetes version. Nodes mount it instead of pulling images.
+- `existing` holds the nodes that have joined, and `reset` those on which `kubeadm reset` ran.
+- A twin is a cluster whose settings were imported from production (`spec.imported`).
+
+Modules that are needed late or rarely are imported inside functions, so that `up` starts fast.
 """
 
 from __future__ import annotations
@@ -45,8 +60,8 @@ from kubedrill.terminal.console import Reporter
 if TYPE_CHECKING:
     from kubedrill.clusters.network_plugin.install import PluginInstaller
 
-# Seconds after which a wait blames the faults that a drill has left.
-_SUSPECT_AFTER = 60
+# Seconds of waiting after which `up` gives up and blames the faults that a killed drill has left.
+_BLAME_FAULTS_AFTER_SECONDS = 60
 
 
 @old_parameters(place="platform")
@@ -67,23 +82,23 @@ def up(
     """Create or repair a cluster, and wait until its nodes, pod network and CoreDNS work.
 
     Args:
-        source: what nodes are built from: 'auto', 'modules' or 'packages' (see images/build.py).
+        source: where the nodes' software comes from, such as 'auto' (see images/build.py).
+        keep: keep the nodes of a new cluster after a failure.
         merge: add the cluster to the user's kubeconfig and make it the current context.
         bare: only create the nodes, and leave kubeadm to the user. The cluster must be new.
-        keep: keep the nodes of a new cluster after a failure.
         delete_data: replace nodes whose join is unfinished, even if volumes are on their disks.
         manifests: the user's manifests, to apply as soon as the API serves.
-        once_serving: called at that moment instead, with the control plane, if the cluster is new
-            and has only one.
+        once_serving: called with the control plane as soon as the API serves, instead of applying
+            `manifests` early. Only for a new cluster with one control plane.
         plane_files: returns files that each control plane gets before kubeadm runs, such as
             patches.
 
     Raises:
-        DataInTheWay: users have data on such a node, and nothing was deleted.
+        DataInTheWay: a node that must be replaced has the user's data. Nothing was deleted.
         InvalidSpec: a cluster of that name exists with other settings.
         Busy: another process is changing the cluster.
         KubedrillError: a step failed.
-        dry_run.Stopped: this is a dry run, and all checks have passed. It has the plan.
+        dry_run.Stopped: this is a dry run, and all checks have passed. The exception has the plan.
     """
     build.require_known_source(source)
     platform.provider.check()
@@ -113,7 +128,7 @@ def up(
 
 
 def _require_new(provider: Provider, spec: ClusterSpec) -> None:
-    """Raise if `up --bare` finds the cluster, or settings that kubeadm would not get."""
+    """For `up --bare`, raise if the cluster exists, or if the spec has settings for kubeadm."""
     bare_nodes.require_plain(spec)
     if spec.name in provider.clusters():
         attach(provider, spec.name).require_finished()
@@ -139,19 +154,18 @@ def up_while_locked(
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     leftover_error: Hopeless | None = None,
 ) -> Cluster:
-    """Create or repair a cluster as `up` does.
-
-    The caller must hold the cluster's lock (`only_one`).
+    """Create or repair a cluster as `up` does. The caller must hold the cluster's lock.
 
     Args:
-        leftover_error: the error for faults that a drill has left, in case the cluster does not
-            become ready.
+        leftover_error: if a killed drill has left faults in the cluster, the error that blames
+            them. It is raised if the cluster does not become ready.
     """
     provider = platform.provider
     if merge:
         publishing.require_writable(spec.name)
     surroundings.require_usable_docker(platform.docker, spec)
 
+    # Find out which nodes exist. Raise if a node that must be replaced has the user's data.
     data_guard = functools.partial(_require_no_data, provider, spec, console, delete_data)
     survey = examine(provider, spec, data_guard)
     is_new = survey.is_new
@@ -160,23 +174,30 @@ def up_while_locked(
     spec = _with_stored_version(platform, spec) if existing else _choose_version_for_workers(spec)
     describe_plan = functools.partial(up_plan.describe, spec, survey, merge=merge, bare=bare)
     wanted_version = spec.version() if existing else spec.wanted_kubernetes()
+    # Prepare everything that is needed before nodes are created. A dry run stops here, with its
+    # plan, if something would have to be built or removed.
     with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
         installer = _prepare_plugin(platform, spec, console, existing)
         if installer and is_new:
+            # Store the plugin's replaced values with the spec, so that they can be shown later.
             imported = spec.imported.with_files({}, installer.changes)
             spec = spec.model_copy(update={"imported": imported})
         remove_remains(provider, spec.name, survey, console)
         if not existing:
             spec = _fit_to_host(platform, spec, console)
         requested_spec = spec
-        images = _prepare_images(platform, spec, console, source, {**existing, **reset})
+        images = _ensure_images_for_new_nodes(
+            platform, spec, console, source, {**existing, **reset}
+        )
     if dry_run.is_on():
-        if is_new:  # `_create_network` begins with these two, and each can refuse
+        # Make the two checks with which `_create_network` begins, only for their errors.
+        if is_new:
             _read_provider_settings(provider, spec, images)
             surroundings.node_subnet(provider, platform.docker, spec)
         dry_run.stop_before_change(*describe_plan(version=_version_of(images)))
     prepare_repair(provider, spec, survey, console)
 
+    # Create the missing nodes, and let them join.
     stopwatch = cpu.Stopwatch()
     kubeconfig_errors: list[KubedrillError] = []
     user_manifests = UserManifests(manifests, console)
@@ -191,6 +212,7 @@ def up_while_locked(
                 platform, cluster, existing, reset, console, leftover_error
             )
 
+        # Configure the bring-up with the user's own settings, files and callbacks.
         full_spec = user_settings.add_lines(cluster.spec, spec)
         steps = bring_up(platform, replace(cluster, spec=full_spec), images, console, existing)
         steps.reset = reset
@@ -198,10 +220,14 @@ def up_while_locked(
             *user_settings.list_files(spec, existing),
             *(plane_files(spec) if plane_files else ()),
         ]
-        steps.suspect = fault_journals.suspect(leftover_error, cluster.limit(_SUSPECT_AFTER))
+        steps.suspect = fault_journals.suspect(
+            leftover_error, cluster.limit(_BLAME_FAULTS_AFTER_SECONDS)
+        )
         if installer:
             steps.install_plugin = functools.partial(installer.install, spec)
-        elif spec.control_planes == 1:  # further ones join without their taint
+        elif spec.control_planes == 1:
+            # Apply manifests early only with one control plane. Further control planes join
+            # without their taint, and the user's pods could be scheduled on them.
             steps.once_serving = once_serving or user_manifests.apply_early
         if bare:
             steps.create_bare_nodes()
@@ -209,6 +235,7 @@ def up_while_locked(
             return attach(provider, spec.name)
         with unproven_builds.on_trial(images.built if is_new else None, requested_spec, keep=keep):
             steps.run(publishing.publisher(cluster, merge, kubeconfig_errors))
+        # A twin also gets the settings that were edited by hand on production's nodes.
         if spec.imported.like:
             from kubedrill.clusters import hand_edits
 
@@ -217,14 +244,17 @@ def up_while_locked(
         _clean_up(provider, spec.name, console, error, keep=keep or bool(existing))
         raise
 
+    # The cluster works. A new cluster's time goes into the history; in a repaired cluster, the new
+    # nodes get the volumes, images and settings of the old ones.
     time_taken = stopwatch.taken()
     cluster = attach(provider, spec.name)
     if restore_volumes is None:
-        _record_bring_up(platform, spec, cluster, time_taken)
+        _add_to_history(platform, spec, cluster, time_taken)
     else:
         restore_volumes(cluster)
         _equip_new_nodes(cluster, existing, console)
         cluster = _end_add_node(provider, cluster, kubeconfig_errors)
+    # Warn if the user's pods could change the host's sysctls.
     if existing or spec.network == "none":
         first_node = cluster.node(spec.node_keys()[0])
         for line in host_sysctls.describe_danger(spec, first_node):
@@ -243,6 +273,7 @@ def up_while_locked(
 
 def _version_of(images: NodeImages) -> str:
     """Return the Kubernetes version of the nodes that are made from these images."""
+    # `stores` has a single entry: {Kubernetes version: its image store}.
     return next(iter(images.stores))
 
 
@@ -285,15 +316,17 @@ def _fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> Cl
 
 
 def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
-    """If the spec leaves the version open, choose one that suits workers with their own.
+    """Return the spec with a Kubernetes version that suits workers with pinned kubelet versions.
 
-    Raise if none does.
+    The version is changed only if the user has left it open ('default' or 'previous', the keys of
+    `versions.FIXED`). Raise if no version is within Kubernetes' version skew policy.
     """
     requested_version = spec.wanted_kubernetes()
     if requested_version not in versions.FIXED:
         require_supported_skew(spec, requested_version)
     elif any(node.kubernetes not in ("", versions.PREVIOUS) for node in spec.nodes.values()):
-        # The version differs from source to source, and may not suit these workers.
+        # What 'default' and 'previous' mean differs between sources, and might not suit these
+        # workers. So pick the first definite version that does.
         is_default = requested_version == versions.DEFAULT
         minors = versions.kubernetes_minors() if is_default else versions.previous_minors()
         for version in (versions.FIXED[requested_version], *reversed(minors)):
@@ -316,9 +349,13 @@ def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
 def own_kubelet(
     platform: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str
 ) -> Bundle:
-    """Return the binaries for a worker that has its own version.
+    """Return the binaries for a worker whose kubelet has another version than the cluster.
 
     Build or fetch them if they are missing.
+
+    Args:
+        key: the worker, such as 'worker-2'.
+        prefer: the source to try first.
     """
     bundle = build.binaries(
         platform.docker, kubernetes, platform.missing, console.say, prefer=prefer
@@ -327,7 +364,7 @@ def own_kubelet(
     return bundle
 
 
-def _prepare_images(
+def _ensure_images_for_new_nodes(
     platform: Platform,
     spec: ClusterSpec,
     console: Reporter,
@@ -361,9 +398,9 @@ def _start_existing(
     console: Reporter,
     leftover_error: Hopeless | None,
 ) -> Callable[[Cluster], None]:
-    """Get the API of an existing cluster to respond.
+    """Start an existing cluster if necessary, and make sure that its API can respond.
 
-    Return a function that restores the volumes of replaced nodes.
+    Return a function to call after the repair. It restores the volumes of replaced nodes.
     """
     from kubedrill.clusters import lifecycle
     from kubedrill.clusters.data import lost_volumes
@@ -379,9 +416,11 @@ def _start_existing(
     elif (
         leftover_error and not outage.has_api_manifest(cluster) and not outage.is_api_ready(cluster)
     ):
+        # A drill's fault has removed the API servers' manifests, so waiting is pointless.
         raise leftover_error
     elif are_all_running and all(node.role == "worker" for node in reset.values()):
-        # A reset takes a member out of etcd. `examine` has asked etcd for its quorum then.
+        # Skip this check if a control plane or etcd node was reset. That takes its member out of
+        # etcd, and `examine` has checked the quorum already.
         outage.require_api(cluster)
     old_volumes = lost_volumes.before_replacement(cluster, kept_nodes)
     return lambda repaired_cluster: lost_volumes.after_replacement(
@@ -389,14 +428,16 @@ def _start_existing(
     )
 
 
-def _record_bring_up(
+def _add_to_history(
     platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.Taken
 ) -> None:
-    """Add the bring-up of a new cluster to the history, and note that the cluster was ready."""
+    """Add the duration of a new cluster's bring-up to the history of measurements."""
     from kubedrill.results import history
 
     machine = surroundings.read_docker_host(platform.docker, spec).words()
     history.append(history.of_bring_up(spec, time_taken, machine, made=cluster.made))
+    # Nodes that are pods can vanish with their disks, so note in the record that the cluster was
+    # ready once.
     if spec.kind.elsewhere:
         stored = record.load(platform.provider, spec.name)
         record.save(platform.provider, stored, replace(stored, was_ready=True))
@@ -414,11 +455,14 @@ def _install_add_ons(
 
     new_nodes = [node for node in cluster.nodes if node.name not in existing]
     applications.provide(cluster, platform.docker, new_nodes, console)
-    # On an older cluster with flags, the user may have removed these pods.
+    # Custom settings may forbid the add-ons' pods, so check that they start. Do this for a twin of
+    # a kubeadm cluster, and for a new cluster with custom settings. In an existing cluster, the
+    # user may have removed these pods on purpose.
     if spec.imported.is_kubeadms or (user_settings.has_any(spec) and not existing):
         applications.await_running(cluster, console)
     if spec.load_balancer:
         applications.provide_addresses(cluster, addresses(platform.provider, spec.name), console)
+    # Hollow nodes are Node objects without a machine. The program kwok simulates their kubelets.
     if spec.hollow:
         from kubedrill.clusters.add_ons import hollow_nodes, upstream
         from kubedrill.results import history
@@ -447,7 +491,8 @@ def _require_no_data(
     from kubedrill.clusters.data import node_data
 
     survey = None
-    # There may never have been an API, and a VM may be gone.
+    # Without a survey of the API, only the disks are searched. The API may never have started, or a
+    # VM may be gone.
     with contextlib.suppress(node_data.NoSurvey, NotFound):
         survey = node_data.Survey.of(provider.nodes(spec.name))
     for node in nodes:
@@ -499,7 +544,7 @@ def _end_add_node(
 def ensure_node_images(
     platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto"
 ) -> NodeImages:
-    """Return what the nodes of a cluster are made of. Build the parts that are missing."""
+    """Return the images that a cluster's nodes are created from. Build those that are missing."""
     existing_network = platform.provider.network(spec.name)
     stored_source = existing_network.metadata.get(record.SOURCE, "") if existing_network else ""
     version = versions.exact(spec.kubernetes) if existing_network else spec.wanted_kubernetes()
@@ -557,21 +602,25 @@ def _read_provider_settings(
     spec: ClusterSpec,
     images: NodeImages,
 ) -> Mapping[str, str]:
+    """Return the provider's own metadata for a new cluster. Raise if it cannot host the cluster."""
     return provider.settings(spec, images.image) if isinstance(provider, ProviderHooks) else {}
 
 
 def _create_network(
     platform: Platform, spec: ClusterSpec, images: NodeImages, unfinished: Mapping[Task, str]
 ) -> None:
-    """Create the nodes' network on a free subnet.
+    """Create the nodes' network on a free subnet, and store the cluster's record in its metadata.
 
-    Its metadata hold the cluster's record, with the API's address.
+    Args:
+        unfinished: the commands to record as unfinished, such as an installation by hand.
     """
     provider = platform.provider
     provider_settings = _read_provider_settings(provider, spec, images)
-    # Hold the lock until the network exists: two processes at once would choose the same subnet.
+    # Hold the lock until the network exists. Otherwise two processes could choose the same subnet.
     with in_turn("networks"):
         subnet = surroundings.node_subnet(provider, platform.docker, spec)
+        # This machine reaches the API at a published port of 127.0.0.1 if possible, and otherwise
+        # at the API endpoint's own address.
         if spec.kind.publishes_ports and record.PROXY not in provider_settings:
             api = Endpoint(facts.free_port())
         else:
@@ -586,9 +635,9 @@ def _create_network(
 def _clean_up(
     provider: Provider, name: str, console: Reporter, error: BaseException, *, keep: bool
 ) -> None:
-    """Keep the logs after a failure, and remove the nodes.
+    """After a failure, save the logs, and remove the nodes unless they are to be kept.
 
-    Problems on the way are printed, not raised, so that the user sees the error that led here.
+    Problems during the cleanup are printed, not raised, so that the user sees the original error.
     """
     if isinstance(error, (KeyboardInterrupt, SystemExit)):
         console.say("interrupted")

@@ -1,4 +1,9 @@
-"""Describe what `up` would do, for `--dry`."""
+"""Describe what `invoke up` would do, for a dry run (`--dry`).
+
+The plan is worded from the cluster's spec (the settings that the user asks for) and from a survey
+of the nodes that exist. It has one main change, such as 'create the cluster lab: ...', and further
+lines with details.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +22,13 @@ def describe(
     merge: bool,
     bare: bool,
 ) -> tuple[str, list[str]]:
-    """Return the end of 'this would ...', and the further lines of the plan.
+    """Return the main change, worded to follow 'this would', and the lines with details.
 
     Args:
-        version: the Kubernetes version, as far as it is known. DEFAULT if the build will decide.
+        version: the Kubernetes version. `versions.DEFAULT` if the build has yet to choose one. A
+            leading `versions.ABOUT` ('~') marks an approximate version, and is not shown.
+        merge: whether `up` would add the cluster to the user's kubeconfig.
+        bare: whether `up` would only create the nodes, without running kubeadm.
     """
     verb = "create" if survey.is_new else "repair"
     change = f"{verb} the cluster {spec.name}: {_describe_nodes(spec)}"
@@ -29,10 +37,11 @@ def describe(
     details = [] if survey.is_new else _describe_repairs(spec, survey)
     if survey.is_new and isinstance(spec.network, NetworkPlugin):
         source = f"the chart {spec.network.chart}" if spec.network.chart else "its manifests"
+        # `without_places` shortens the paths of the files of values to their names.
         if values := spec.network.without_places().values:
             source += f" with {' and '.join(values)}"
-        proxy = "" if spec.has_kube_proxy else ", and no kube-proxy"
-        details.append(f"it would install the network plugin from {source}{proxy}")
+        kube_proxy_note = "" if spec.has_kube_proxy else ", and no kube-proxy"
+        details.append(f"it would install the network plugin from {source}{kube_proxy_note}")
     if bare:
         details.append("it would not run kubeadm")
     elif merge:
@@ -41,6 +50,7 @@ def describe(
 
 
 def _describe_nodes(spec: ClusterSpec) -> str:
+    """Return a phrase such as '1 control plane and 2 workers (containers)'."""
     counts = [several(spec.control_planes, "control plane"), several(spec.workers, "worker")]
     if spec.etcd_keys():
         counts.append(several(len(spec.etcd_keys()), "etcd node"))
@@ -52,10 +62,13 @@ def _describe_nodes(spec: ClusterSpec) -> str:
 
 
 def _describe_repairs(spec: ClusterSpec, survey: ExistingNodes) -> list[str]:
+    # A key is a node's name without the cluster's name, such as 'worker-2'.
+    """Return a line for each kind of repair that the nodes of an existing cluster need."""
     keys = [*spec.etcd_keys(), *spec.node_keys()]
     if spec.control_planes > 1:
         keys.insert(0, "load-balancer")
     names = [f"{spec.name}-{key}" for key in keys]
+    # Nodes that have joined stay, and so do nodes on which `kubeadm reset` ran.
     kept_nodes = {**survey.joined, **survey.reset}
     repairs = {
         "create again": [name for name in names if name not in kept_nodes],

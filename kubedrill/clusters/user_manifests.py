@@ -1,4 +1,9 @@
-"""Apply the user's manifests during a bring-up: `invoke up --apply`."""
+"""Apply the user's manifests while a cluster comes up: `invoke up --apply`.
+
+To save time, `up` first tries to apply them as soon as the API serves, while nodes are still
+joining (`apply_early`). If that does not succeed, it tries again once the cluster is up, and
+reports errors (`finish`). kubectl runs on a control plane.
+"""
 
 from __future__ import annotations
 
@@ -18,29 +23,31 @@ from kubedrill.providers.nodes import of_role
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter, several
 
-# Removed after each use, since manifests may hold Secrets.
+# Directory on the control plane for copies of the manifests. It is removed after each use, because
+# manifests may hold Secrets.
 _DIRECTORY = "/var/lib/kubedrill/apply"
 _ADMIN_CONF = "/etc/kubernetes/admin.conf"
-# Refusals that end once other objects exist: a namespace, a service account, a CRD, the pods of a
-# webhook.
+# Matches kubectl's errors that go away once another object exists: a namespace, a service account,
+# a CRD, a PriorityClass, or the pods of a webhook.
 _TOO_EARLY = re.compile(
     r"not found|no matches for kind|could not find the requested resource|no PriorityClass|webhook"
 )
 _WEBHOOK = "failed calling webhook"
-# kubectl keeps a copy of each object in an annotation, for which large CRDs are too large.
+# kubectl's error for an object, usually a CRD, that is too large for the annotation in which
+# client-side apply keeps a copy. Server-side apply has no such limit.
 _TOO_LARGE = "metadata.annotations: Too long"
-# Seconds of attempts while nodes join.
+# Time limits for retries: while nodes join, and once the cluster is up.
 _EARLY_SECONDS = 10
-# Seconds of attempts once the cluster is up.
 _LATE_SECONDS = 10
-# Seconds of further attempts, if a webhook or a CRD of the manifests is still starting.
+# Further time for retries if a webhook or a CRD from the manifests is still starting.
 _STARTING_SECONDS = 180
 
 
 class UserManifests:
-    """The manifests of one `up`.
+    """The manifests of one run of `up`, and whether they have been applied.
 
-    Their order does not matter: kubectl runs again while an object lacks another.
+    Their order does not matter, because kubectl is run again as long as an object fails only for
+    lack of another.
     """
 
     def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
@@ -55,17 +62,15 @@ class UserManifests:
         self._stderr = ""
 
     def apply_early(self, control_plane: Node) -> None:
-        """Apply the manifests while nodes still join.
-
-        `finish` repeats what fails, and reports it.
-        """
+        """Try to apply the manifests while nodes still join. After an error, `finish` retries."""
         with contextlib.suppress(KubedrillError):
-            if not self._is_applied:  # a control plane takes any pod until it is marked
+            # Taint the control plane first. Otherwise the user's pods could be scheduled on it.
+            if not self._is_applied:
                 control_plane.run(init_phases.mark(), timeout=300)
             self._apply(control_plane, init_phases.SUPER_ADMIN_CONF, _EARLY_SECONDS)
 
     def finish(self, cluster: Cluster) -> None:
-        """Apply the manifests unless that has worked."""
+        """Apply the manifests unless `apply_early` has succeeded. Raise if any is refused."""
         if self._is_applied:
             return
         control_plane = of_role(cluster.nodes, "control-plane")[0]
@@ -84,7 +89,10 @@ class UserManifests:
             )
 
     def _describe_awaited(self) -> str:
-        """Name what the manifests have brought, but the API cannot use yet; '' for nothing."""
+        """Name the webhook or CRD that the last attempt failed on because it is still starting.
+
+        Return '' if the attempt failed for another reason.
+        """
         if _WEBHOOK in self._stderr:
             return "a webhook of the manifests"
         for item in objects(list(self._files.values())):
@@ -100,12 +108,13 @@ class UserManifests:
         return ""
 
     def _apply(self, node: Node, kubeconfig: str, within: float) -> None:
+        """Copy the manifests to a node, and retry kubectl for up to `within` seconds."""
         if self._is_applied:
             return
         node.write([File(path, file.text, 0o600) for path, file in self._files.items()])
         attempt = functools.partial(self._attempt, node, kubeconfig)
         try:
-            # On a busy machine the first attempt alone may take longer than the limit.
+            # Do not count the first attempt: on a busy machine it alone may exceed the limit.
             is_over, _ = attempt()
             if not is_over:
                 until(attempt, lambda result: result, within=within, every=0.5, what="kubectl")
@@ -115,12 +124,16 @@ class UserManifests:
             self._console.say(f"applied {several(len(self._files), 'manifest')}")
 
     def _attempt(self, node: Node, kubeconfig: str) -> CheckResult:
-        """Run kubectl once. Return true if it has worked, or if another attempt would not."""
+        """Run kubectl once. Return (whether to stop retrying, kubectl's error output).
+
+        Retrying stops after a success, and after an error that waiting would not fix.
+        """
         apply = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags]
         result = node.run([*apply, "--filename", _DIRECTORY], check=False, timeout=300)
         self._is_applied = result.status == 0
         self._stdout = result.stdout
         self._stderr = result.stderr
+        # In error messages, show the user's file names instead of the copies' paths.
         for path, file in self._files.items():
             self._stderr = self._stderr.replace(path, file.name)
         if _TOO_LARGE in self._stderr and not self._flags:

@@ -1,1 +1,1 @@
-"""What a cluster gets beside Kubernetes: volumes, network policies, metrics and hollow nodes."""
+"""Install add-ons in a cluster: volumes, network policies, metrics, and simulated nodes."""

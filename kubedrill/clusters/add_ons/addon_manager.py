@@ -1,7 +1,11 @@
 """Keep an installed add-on manager working while its cluster grows, restarts or is upgraded.
 
-The package `addons` installs and removes the manager. `pause`, `resume`, `renew` and `spread` do
-nothing in a cluster without one.
+The add-on manager is an optional static pod on each control plane, which `invoke addons` installs.
+It keeps applying the manifests of CoreDNS, kube-proxy and metrics-server from a directory on its
+node, and so reverts changes to these objects. Other commands call this module: `up` copies the
+manager to new control planes, and `upgrade` pauses it while kubeadm changes the add-ons.
+
+`pause`, `resume`, `renew` and `spread` do nothing in a cluster without an add-on manager.
 """
 
 from __future__ import annotations
@@ -29,7 +33,9 @@ from kubedrill.system import dry_run
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
+# Prints a progress line for the user.
 Say = Callable[[str], None]
+# Kubernetes objects, by the name of their file in the manager's directory.
 ObjectsByFile = Mapping[str, list[dict[str, Any]]]
 
 KUBECTL = "kubectl --request-timeout=20s"
@@ -37,7 +43,7 @@ KUBECTL = "kubectl --request-timeout=20s"
 # that start with a dot.
 PAUSED = f"{manifests.DIRECTORY}/.{manifests.NAME}.yaml"
 _PRINT_KUBECONFIG = kubeconfig.script(manifests.USER, group=manifests.GROUP, kubectl=KUBECTL)
-# Creates the manager's kubeconfig on a control plane that lacks it.
+# Shell script that creates the manager's kubeconfig on a control plane that lacks it.
 CREDENTIALS = (
     f"test -e {manifests.KUBECONFIG} || {{ umask 077; "
     f"{_PRINT_KUBECONFIG} >{manifests.KUBECONFIG}.new && "
@@ -53,7 +59,7 @@ def bring_image(cluster: Cluster, say: Say) -> None:
 
 
 def pause(cluster: Cluster) -> None:
-    """Stop the manager on all control planes, so that others may change its add-ons."""
+    """Stop the manager on all control planes, so that it does not revert changes to add-ons."""
     for node in _control_planes(cluster):
         if has_file(node, manifests.STATIC_POD):
             node.run(["mv", "-f", manifests.STATIC_POD, PAUSED])
@@ -68,15 +74,20 @@ def pause(cluster: Cluster) -> None:
 
 
 def resume(cluster: Cluster, say: Say) -> None:
-    """Start the managers that `pause` stopped, with manifests of the add-ons as they are now."""
+    """Start the managers that `pause` stopped.
+
+    First rewrite their manifests from the cluster's current objects. Otherwise the managers would
+    revert the changes that were made during the pause.
+    """
     paused = [node for node in _control_planes(cluster) if has_file(node, PAUSED)]
     if not paused:
         return
     bring_image(cluster, say)
     texts = render_files(survey(cluster))
     for node in paused:
-        present = _list_files(node)  # a user may have removed some
-        names = [name for name in texts if name in present]
+        # Do not bring back files that the user has removed from the directory.
+        existing_files = _list_files(node)
+        names = [name for name in texts if name in existing_files]
         node.write([File(f"{manifests.DIRECTORY}/{name}", texts[name], 0o600) for name in names])
     for node in paused:
         node.run(["mv", "-f", PAUSED, manifests.STATIC_POD])
@@ -85,7 +96,7 @@ def resume(cluster: Cluster, say: Say) -> None:
 
 
 def renew(cluster: Cluster, say: Say) -> None:
-    """Give managers new credentials if theirs have expired, or if the API has a new address."""
+    """Replace a manager's kubeconfig if its certificate has expired or the API address changed."""
     outdated = [node for node in _nodes_with_manager(cluster) if not _has_valid_credentials(node)]
     if not outdated:
         return
@@ -99,8 +110,8 @@ def renew(cluster: Cluster, say: Say) -> None:
 def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
     """Copy the manager to control planes that lack it, and metrics-server's image to all nodes.
 
-    The manager works on the node whose controller manager holds the lease, and this may be any
-    control plane.
+    Every control plane needs a manager, because only the manager beside the leading
+    kube-controller-manager is active, and any control plane may become the leader.
     """
     managed = _nodes_with_manager(cluster)
     if not managed:
@@ -112,9 +123,9 @@ def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
 
 
 def survey(cluster: Cluster) -> ObjectsByFile:
-    """Return the objects that the manager takes over, by file.
+    """Read the CoreDNS and kube-proxy objects that the manager maintains, grouped by file name.
 
-    If an object was deleted from the cluster, the result has the copy in the manager's directory.
+    If an object was deleted from the cluster, use its copy in the manager's directory instead.
     """
     objects: dict[str, list[dict[str, Any]]] = {}
     for file, adopted in manifests.ADOPTED.items():
@@ -126,16 +137,16 @@ def survey(cluster: Cluster) -> ObjectsByFile:
 
 
 def render_files(objects: ObjectsByFile) -> dict[str, str]:
-    """Return the texts of the manager's directory by file name, with that of metrics-server."""
+    """Return {file name: YAML text} for the manager's directory: `objects` and metrics-server."""
     texts = {name: manifests.manifest(items) for name, items in objects.items()}
     texts[metrics_server.FILE] = manifests.manifest(metrics_server.objects())
     return texts
 
 
 def script_to_write(path: str) -> str:
-    """Return the script that writes its input to a file in one step.
+    """Return a shell script that atomically writes its standard input to `path`.
 
-    Readers of the directory ignore names that start with a dot.
+    The temporary file's name starts with a dot, so that the manager and the kubelet ignore it.
     """
     directory, _, name = path.rpartition("/")
     hidden = f"{directory}/.{name}"
@@ -143,11 +154,11 @@ def script_to_write(path: str) -> str:
 
 
 def ask(cluster: Cluster, *arguments: str, check: bool = True) -> Result:
-    """Run kubectl on the first control plane on which it works.
+    """Run kubectl with these arguments, trying each running control plane until it succeeds.
 
     Raises:
-        CommandFailed: with `check`, kubectl failed on all control planes. Without it, kubectl did
-            not end.
+        CommandFailed: with `check`, kubectl failed on all control planes. Without `check`, kubectl
+            timed out.
     """
     command = [*KUBECTL.split(), *arguments]
     return run_on_any(running_control_planes(cluster), command, timeout=_TIMEOUT, check=check)
@@ -166,6 +177,7 @@ def _list_files(node: Node) -> list[str]:
 
 
 def _has_valid_credentials(node: Node) -> bool:
+    """Return whether the manager's kubeconfig is unexpired and names admin.conf's API server."""
     certificate = f"sed -n 's/^ *client-certificate-data: //p' {manifests.KUBECONFIG} | base64 -d"
     server = "sed -n 's/^ *server: //p'"
     script = (
@@ -176,7 +188,10 @@ def _has_valid_credentials(node: Node) -> bool:
 
 
 def _copy_manager(cluster: Cluster, source: Node, target: Node) -> None:
-    """Install the manager on a node. Its static pod comes last: that marks the copy as complete."""
+    """Copy the manager from one control plane to another.
+
+    Write the static pod's manifest last, because its presence marks the copy as complete.
+    """
     timeout = cluster.limit(_TIMEOUT)
 
     def write(path: str, text: str) -> None:

@@ -1,4 +1,9 @@
-"""Build the manifests that the add-on manager reads, from objects of the API. Pure functions."""
+"""Build the manifests of the add-on manager, and of the objects that it maintains.
+
+The add-on manager is an optional static pod on each control plane, which `invoke addons` installs.
+It keeps applying the manifests in DIRECTORY, and so reverts changes to CoreDNS and kube-proxy. This
+module turns objects from the API into such manifests, and back. All functions are pure.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +18,16 @@ NAME = "addon-manager"
 DIRECTORY = "/etc/kubernetes/addons"
 KUBECONFIG = "/etc/kubernetes/addon-manager.conf"
 STATIC_POD = f"/etc/kubernetes/manifests/{NAME}.yaml"
-# The manager has its own user and group. So the audit log and managedFields tell it from people,
-# and deleting one binding removes its permissions: a certificate cannot be revoked, and the group
-# in admin.conf is that of the administrators.
+# The manager has its own user and group, for two reasons. The audit log and managedFields can tell
+# its changes from those of people. And deleting one ClusterRoleBinding removes its permissions,
+# whereas a certificate for the administrators' group could not be revoked.
 USER = "kubedrill:addon-manager"
 GROUP = "kubedrill:addon-managers"
 HEALTHZ_PORT = 10270
+# Seconds between two checks by the manager.
 PERIOD = 5
 
+# Label that tells the manager how to maintain an object. See `mode`.
 MODE = "addonmanager.kubernetes.io/mode"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 # Objects that the manager takes over, by file: (kind, name) as for kubectl. Namespaced objects are
@@ -44,6 +51,7 @@ ADOPTED: Mapping[str, tuple[tuple[str, str], ...]] = {
     ),
 }
 
+# Fields of `metadata` that the API server fills in.
 _FROM_THE_SERVER = (
     "uid",
     "resourceVersion",
@@ -52,6 +60,7 @@ _FROM_THE_SERVER = (
     "managedFields",
     "selfLink",
 )
+# Annotations that controllers add.
 _FROM_CONTROLLERS = (
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
@@ -59,16 +68,19 @@ _FROM_CONTROLLERS = (
 
 
 def mode(kind: str) -> str:
-    """Return how the manager keeps an object of a given kind: the value of its mode label.
+    """Return the value of the MODE label for an object of this kind.
 
-    As in Kubernetes' own add-ons, users decide about configuration, and the manifest about
-    everything else.
+    With EnsureExists the manager only creates a missing object; with Reconcile it also reverts
+    changes. As in Kubernetes' own add-ons, users may edit ConfigMaps, but nothing else.
     """
     return "EnsureExists" if kind == "ConfigMap" else "Reconcile"
 
 
 def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
-    """Return an object as it is without the add-on manager, ready to be created again.
+    """Return a copy of an API object that can be created again in a cluster without the manager.
+
+    The copy lacks the fields that the API server and controllers fill in. If the manager maintains
+    the object, the copy also lacks the MODE label and the annotation of `kubectl apply`.
 
     Args:
         item: object from the API. The result lacks the fields that the server and controllers fill
@@ -86,13 +98,14 @@ def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
     if is_managed:
         _drop(metadata, "annotations", LAST_APPLIED)
     template = plain.get("spec", {}).get("template", {}).get("metadata", {})
+    # The API may return `creationTimestamp: null` in a pod template.
     if template.get("creationTimestamp", "") is None:
         del template["creationTimestamp"]
     return plain
 
 
 def labelled(item: Mapping[str, Any]) -> dict[str, Any]:
-    """Return an object as it is written in the add-on manager's directory."""
+    """Return a copy of an API object with the MODE label, ready for the manager's directory."""
     managed = as_found(item)
     _drop(managed["metadata"], "annotations", LAST_APPLIED)
     managed["metadata"].setdefault("labels", {})[MODE] = mode(managed["kind"])
@@ -185,9 +198,10 @@ def static_pod(period: float = PERIOD) -> str:
     return to_yaml([pod])
 
 
-def _drop(metadata: dict[str, Any], part: str, *names: str) -> None:
-    values = metadata.get(part) or {}
+def _drop(metadata: dict[str, Any], field_name: str, *names: str) -> None:
+    """Remove keys from the labels or annotations in `metadata`, and the map if it becomes empty."""
+    values = metadata.get(field_name) or {}
     for name in names:
         values.pop(name, None)
     if not values:
-        metadata.pop(part, None)
+        metadata.pop(field_name, None)

@@ -1,4 +1,17 @@
-"""Install what applications expect: volumes, network policies and addresses for Services."""
+"""Install the add-ons that applications expect: volumes, network policies and MetalLB.
+
+`invoke up` calls this module after the nodes have joined. Every cluster gets two add-ons, which
+this file calls the essentials: a provisioner of PersistentVolumes, and an enforcer of
+NetworkPolicies. MetalLB, which gives Services of type LoadBalancer an address, is installed only on
+request.
+
+The manifests are not applied directly. They are stored on one control plane as 0.yaml, 1.yaml and
+so on, and a systemd unit applies them in the background (see `deferred_manifests`).
+
+Nodes mount a volume of preloaded images, the image store, which normally has the essentials'
+images. `cluster.parts` lists the software in that store; it is empty if an older release created
+the cluster. `cluster.limit(seconds)` lengthens a time limit for slow nodes, such as emulated VMs.
+"""
 
 from __future__ import annotations
 
@@ -33,22 +46,23 @@ from kubedrill.system import paths
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
-# Directories on the control plane that applies their manifests.
-ALWAYS = "/var/lib/kubedrill/applications"  # volumes and network policies, which each cluster gets
-BALANCER = "/var/lib/kubedrill/load-balancer"  # MetalLB, only if the spec asks for it
+# Directory on a control plane with the manifests of the essentials.
+ALWAYS = "/var/lib/kubedrill/applications"
+# Directory on a control plane with the manifests of MetalLB.
+BALANCER = "/var/lib/kubedrill/load-balancer"
 # Marker file on a control plane: the pods of volumes and network policies have been ready once.
-_HAVE_RUN = "/var/lib/kubedrill/applications-have-run"
+_PODS_WERE_READY_MARKER = "/var/lib/kubedrill/applications-have-run"
 
 
 @old_parameters(engine="docker")
 def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter) -> None:
-    """Give a cluster volumes and network policies, unless it got them before.
+    """Install the volume provisioner and the NetworkPolicy enforcer, unless the cluster has them.
 
-    Their pods start later. If there is no flannel, network policies are left to the user's network
-    plugin.
+    Do not wait for their pods. In a cluster without flannel, the user's network plugin is
+    responsible for NetworkPolicies.
 
     Args:
-        new: the nodes that have just joined. If these are all, their image store has the images.
+        new: the nodes that have just joined. In a new cluster, these are all nodes.
     """
     nodes = of_role(cluster.nodes, *KUBERNETES)
     new_nodes = of_role(new, *KUBERNETES)
@@ -56,29 +70,34 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
     volumes_image, *helper_images = essentials.volumes_images(cluster.parts)
     manifests = _render_manifests(cluster, volumes_image, helper_images)
 
-    if len(new_nodes) == len(nodes):
+    is_new_cluster = len(new_nodes) == len(nodes)
+    if is_new_cluster:
+        # No images need to be sent: the image store of a new cluster has them.
         if manifests:
-            # If the classes came first, the `up` after a killed one would take them for the user's.
+            # Store the manifests before creating the StorageClasses. If `up` is interrupted in
+            # between, the next `up` would otherwise mistake the StorageClasses for the user's own.
             deferred_manifests.store(control_plane, ALWAYS, list(manifests.values()))
-            _create_classes(cluster, manifests.get(volumes_image, ""))
+            _create_storage_classes(cluster, manifests.get(volumes_image, ""))
             deferred_manifests.start(control_plane, ALWAYS)
         return
 
-    _complete_metallb(cluster, new_nodes, console)
+    _finish_metallb_install(cluster, new_nodes, console)
     if not manifests:
         return
-    if holder := _find_control_plane_with(cluster, ALWAYS):
-        _complete_essentials(docker, holder, nodes, new_nodes, manifests, console)
+    if manifest_node := _find_control_plane_with(cluster, ALWAYS):
+        _finish_essentials_install(docker, manifest_node, nodes, new_nodes, manifests, console)
         return
 
-    # The cluster exists, but has never got these manifests.
+    # The cluster exists, but the essentials were never installed in it.
     compiled_images = _select_compiled(manifests)
     _send_essentials(docker, nodes, compiled_images, console)
     if _nodes_without([control_plane], *compiled_images):
-        return
-    classes = control_plane.run(["kubectl", "get", "storageclass", "-o", "name"]).stdout.split()
-    if classes:
-        console.say(f"volumes are left to {', '.join(classes)}")
+        return  # the images could not be built, so their pods would not start
+    list_classes = ["kubectl", "get", "storageclass", "-o", "name"]
+    storage_classes = control_plane.run(list_classes).stdout.split()
+    # Do not add a volume provisioner to a cluster that has StorageClasses of its own.
+    if storage_classes:
+        console.say(f"volumes are left to {', '.join(storage_classes)}")
         manifests.pop(volumes_image, None)
     deferred_manifests.apply(control_plane, ALWAYS, list(manifests.values()))
 
@@ -86,7 +105,7 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
 def _render_manifests(
     cluster: Cluster, volumes_image: str, helper_images: Sequence[str]
 ) -> dict[str, str]:
-    """Return the manifests of network policies and volumes that a cluster gets, by their image."""
+    """Return {image name: manifest} for each of the essentials that this cluster should get."""
     policies_image = essentials.policies_image()
     manifests = {
         policies_image: policies_manifest(policies_image, ",".join(cluster.spec.pod_subnets())),
@@ -95,7 +114,8 @@ def _render_manifests(
     if not cluster.spec.has_flannel:  # the user's network plugin brings its own policies
         del manifests[policies_image]
     for part, image in ((parts.POLICIES, policies_image), (parts.VOLUMES, volumes_image)):
-        if cluster.parts and not parts.find(cluster.parts, part):  # the build has reported that
+        # Skip an add-on that the nodes were built without. The build has already warned the user.
+        if cluster.parts and not parts.find(cluster.parts, part):
             manifests.pop(image, None)
     return manifests
 
@@ -106,78 +126,84 @@ def _select_compiled(images: Iterable[str]) -> list[str]:
     return [image for image in images if image in compiled_images]
 
 
-def _complete_metallb(cluster: Cluster, new_nodes: Sequence[Node], console: Reporter) -> None:
+def _finish_metallb_install(cluster: Cluster, new_nodes: Sequence[Node], console: Reporter) -> None:
     """If the cluster has MetalLB, give new nodes its image, and finish its installation."""
-    holder = _find_control_plane_with(cluster, BALANCER)
-    if not holder:
+    manifest_node = _find_control_plane_with(cluster, BALANCER)
+    if not manifest_node:
         return
-    if not cluster.pulls or _uses_compiled_metallb(holder):
+    if not cluster.pulls or _uses_compiled_metallb(manifest_node):
         _send_metallb(new_nodes, console)
-    deferred_manifests.finish(holder, BALANCER, "MetalLB", console)
+    deferred_manifests.finish(manifest_node, BALANCER, "MetalLB", console)
 
 
-def _uses_compiled_metallb(holder: Node) -> bool:
-    return metallb.image_name() in holder.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout
+def _uses_compiled_metallb(manifest_node: Node) -> bool:
+    return (
+        metallb.image_name() in manifest_node.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout
+    )
 
 
-def _complete_essentials(
+def _finish_essentials_install(
     docker: Docker,
-    holder: Node,
+    manifest_node: Node,
     nodes: Sequence[Node],
     new_nodes: Sequence[Node],
     manifests: Mapping[str, str],
     console: Reporter,
 ) -> None:
-    """Give new nodes the images of volumes and network policies, and finish their installation.
+    """Give new nodes the essentials' images, and finish an interrupted installation.
 
     Args:
-        holder: the control plane that stores the manifests.
+        manifest_node: the control plane that stores the manifests.
+        manifests: {image name: manifest}, as this release would install them.
     """
     compiled_images = _select_compiled(manifests)
     first_image = next(iter(manifests))
     were_sent = _send_essentials(docker, new_nodes, compiled_images, console)
-    if not were_sent or first_image in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
-        deferred_manifests.finish(holder, ALWAYS, "volumes and network policies", console)
+    # Usually the new nodes had the images, or the stored manifests name the current images.
+    if not were_sent or first_image in manifest_node.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
+        deferred_manifests.finish(manifest_node, ALWAYS, "volumes and network policies", console)
         return
-    # An older kubedrill equipped this cluster, with images that nobody can build any more. So all
-    # nodes change to the current images.
+    # An older kubedrill installed the essentials, with images that can no longer be built. Switch
+    # all nodes to the current images.
     _send_essentials(docker, nodes, compiled_images, console)
-    # If volumes were left to the user's storage class, their manifest is missing.
+    # Replace only stored manifests. A cluster with its own StorageClass has none for volumes.
     installed_manifests = [
         text
         for number, text in enumerate(manifests.values())
-        if has_file(holder, f"{ALWAYS}/{number}.yaml")
+        if has_file(manifest_node, f"{ALWAYS}/{number}.yaml")
     ]
-    deferred_manifests.apply(holder, ALWAYS, installed_manifests)
+    deferred_manifests.apply(manifest_node, ALWAYS, installed_manifests)
 
 
 def await_running(cluster: Cluster, console: Reporter) -> None:
-    """Wait for the pods of `provide`, which the user's settings may forbid.
+    """Wait until the pods of the essentials are ready, unless they have been ready before.
 
-    If they do, raise with the reason. Once the pods have run, they are the user's, who may remove
-    them.
+    The user's settings, such as admission plugins, may forbid these pods. In that case, raise an
+    error with the reason. The check is made only once, because the user may remove the pods later.
     """
-    if cluster.spec.has_flannel and not _find_control_plane_with(cluster, _HAVE_RUN):
+    if cluster.spec.has_flannel and not _find_control_plane_with(cluster, _PODS_WERE_READY_MARKER):
         _await_pods(cluster, console)
-        of_role(cluster.nodes, "control-plane")[0].write([File(_HAVE_RUN, "")])
+        of_role(cluster.nodes, "control-plane")[0].write([File(_PODS_WERE_READY_MARKER, "")])
 
 
 def _await_pods(cluster: Cluster, console: Reporter) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     node_names = names(of_role(cluster.nodes, *KUBERNETES))
-    # For each part: its namespace, and the label whose value is the part's name.
+    # For each add-on: its namespace, and the key of the pod label whose value is the add-on's name.
     labels = {parts.VOLUMES: (storage.NAMESPACE, "app"), parts.POLICIES: ("kube-system", "k8s-app")}
 
     def is_ready(name: str, namespace: str, label: str) -> bool:
         return any(pod.ready for pod in api.pods(namespace, f"{label}={name}"))
 
     def list_missing() -> list[str]:
+        """Return the add-ons that the cluster should have, but that have no ready pod."""
         return [
             name
             for name in labels
             if parts.find(cluster.parts, name) and not is_ready(name, *labels[name])
         ]
 
+    # Finds out why pods do not start, for the error message.
     missing_pods = MissingPods(
         api,
         cluster.spec.name,
@@ -199,9 +225,9 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
 
 
 def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter) -> None:
-    """Install MetalLB, unless the cluster has it.
+    """Install MetalLB, so that Services of type LoadBalancer get an address.
 
-    Then Services of type LoadBalancer get an address.
+    Do nothing if kubedrill or the user has installed MetalLB already.
     """
     if _find_control_plane_with(cluster, BALANCER):
         return
@@ -219,9 +245,12 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
 
 
 def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
-    """Return MetalLB's manifest. If the nodes cannot pull its images, load one into them."""
-    if published := upstream.metallb_manifest(cluster, console.say):
-        return metallb_manifest(published, "")
+    """Return MetalLB's manifest, and make its images available to the nodes.
+
+    Use upstream's images if the nodes can pull them. Otherwise compile an image, and load it.
+    """
+    if upstream_manifest := upstream.metallb_manifest(cluster, console.say):
+        return metallb_manifest(upstream_manifest, "")
     _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
     return metallb_manifest(metallb.published_manifest(), metallb.image_name())
 
@@ -233,14 +262,15 @@ def _find_control_plane_with(cluster: Cluster, path: str) -> Node | None:
     return None
 
 
-def _create_classes(cluster: Cluster, manifest: str) -> None:
-    """Create the storage classes of a manifest at once.
+def _create_storage_classes(cluster: Cluster, manifest: str) -> None:
+    """Create the StorageClasses of a manifest immediately, without waiting for the systemd unit.
 
-    A claim that is older than its class waits for the controller manager, which looks at all claims
-    every 15 s.
+    A PersistentVolumeClaim that is created before its StorageClass is delayed by up to 15 s, until
+    the controller manager checks all claims again.
     """
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
-    with contextlib.suppress(ApiUnavailable):  # the manifest creates them, too
+    # A failure is harmless: the systemd unit applies the same StorageClasses later.
+    with contextlib.suppress(ApiUnavailable):
         for document in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
             if document["kind"] == "StorageClass":
                 api.make_class(document)
@@ -263,9 +293,9 @@ def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
 def _send_essentials(
     docker: Docker, nodes: Sequence[Node], images: Sequence[str], console: Reporter
 ) -> bool:
-    """Import the images into nodes whose image store is older.
+    """Build the essentials' images, and load them into the nodes that lack any of `images`.
 
-    Return whether any node needed the images and got them.
+    Return whether any node needed the images and got them. Without Go, print a warning instead.
     """
     lacking = _nodes_without(nodes, *images)
     if not lacking:
@@ -278,13 +308,14 @@ def _send_essentials(
         )
         return False
     volumes, policies = (components.build(part, compiler, console.say) for part in essentials.PARTS)
-    base = build.ensure_base(docker, console.say)
-    firewall = store.collect(docker, base, store.FIREWALL)
+    rootfs_image = build.ensure_base(docker, console.say)
+    # The NetworkPolicy enforcer needs a base layer with iptables.
+    firewall_layer = store.collect(docker, rootfs_image, store.FIREWALL)
     with (
         console.step("images for volumes and network policies"),
         cache.workplace(paths.cache()) as directory,
     ):
-        for image in essentials.images(volumes, policies, firewall):
+        for image in essentials.images(volumes, policies, firewall_layer):
             oci.archive(image, processor.of_nodes(), directory / "image.tar")
             load.archive(directory / "image.tar", lacking)
     return True

@@ -1,4 +1,8 @@
-"""Copy prebuilt tools of conda-forge, such as Helm or Traefik, to nodes."""
+"""Copy prebuilt tools from conda-forge, such as Helm or Traefik, to nodes.
+
+Exercises of `invoke course` and rehearsals need such tools inside a node. Each tool is downloaded
+once into this machine's cache, in the version that images/pinned.toml pins.
+"""
 
 from __future__ import annotations
 
@@ -21,5 +25,6 @@ def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None
             continue
         version = pinned.read_pins(conda_forge.CHANNEL)[tool].version
         directory = conda_forge.binaries(tool, version, console.say)
+        # Copy under a temporary name, so that an interrupted copy does not look like the tool.
         node.send(directory / tool, f"{path}.new")
         node.run(["sh", "-c", f"chmod 755 {path}.new && mv {path}.new {path}"])

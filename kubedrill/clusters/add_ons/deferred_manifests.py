@@ -1,8 +1,10 @@
-"""Let systemd on a control plane apply manifests, so that `up` need not wait for them.
+"""Apply manifests in the background, through a systemd unit on a control plane.
 
-The unit repeats until the API has taken all manifests, also after a reboot. Only then it writes the
-marker APPLIED. From then on the objects are the user's: if the user changes or removes them, they
-stay so.
+`invoke up` installs add-ons this way, so that it need not wait for them. The manifests are stored
+in a directory of the node as 0.yaml, 1.yaml and so on, beside a script that runs kubectl. systemd
+retries the script, also after a reboot, until the API has accepted all manifests. The script then
+creates the marker file APPLIED, and never runs again. So if the user later changes or deletes the
+objects, they are not restored.
 """
 
 from __future__ import annotations
@@ -17,16 +19,18 @@ from kubedrill.clusters.health import logs
 from kubedrill.providers.base import File, Node
 from kubedrill.terminal.console import Reporter
 
+# Names of two files in the manifests' directory: the marker of success, and the script.
 APPLIED = "applied"
 SCRIPT = "apply.sh"
 _KUBECTL = "kubectl --kubeconfig=/etc/kubernetes/admin.conf"
+# Commands for the script. `{}` stands for the path of a manifest.
 _APPLY = f"{_KUBECTL} apply --validate=false -f {{}}"
 # Creates missing objects, and leaves existing ones as they are.
 _CREATE = (
     f"said=$({_KUBECTL} create --save-config --validate=false -f {{}} 2>&1) || "
     """if echo "$said" | grep -v -e ' created$' -e '(AlreadyExists)' -e '^Warning'; then exit 1; fi"""  # noqa: E501
 )
-# Several tries are usual: MetalLB's pool needs kinds that the file before it defines.
+# Retries are normal: MetalLB's address pool needs CRDs that the previous manifest defines.
 _UNIT = """\
 [Unit]
 Description=Apply the manifests in {directory}
@@ -57,11 +61,12 @@ def store(node: Node, directory: str, manifests: Sequence[str]) -> None:
 
 
 def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
-    """Apply the manifests of a directory if that has never succeeded.
+    """Restart the systemd unit of a directory, unless its manifests were already applied.
 
     Args:
-        what: the name of the installation, for the progress line.
+        what: the name of the add-on, for the progress line.
     """
+    # {file name: content} of all files in the node's directory.
     texts = {
         PurePosixPath(path).name: text
         for path, text in logs.texts_of(node.read_tree(directory)).items()
@@ -69,7 +74,9 @@ def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
     manifests = sorted(name for name in texts if re.fullmatch(r"\d\.yaml", name))
     if APPLIED in texts or not manifests:
         return
-    if SCRIPT not in texts:  # of a release that wrote no marker
+    # An older release stored these manifests, without a script or a marker. Find out whether they
+    # were applied. If not, create only the missing objects.
+    if SCRIPT not in texts:
         if _was_applied(node, texts[manifests[-1]]):
             node.write([File(f"{directory}/{APPLIED}", "")])
             return
@@ -82,7 +89,7 @@ def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
 
 def _was_applied(node: Node, manifest: str) -> bool:
     """Return whether the last object of a manifest exists, or existed until the user removed it."""
-    # Storage classes prove nothing: `up` creates them in advance.
+    # Ignore StorageClasses: `up` creates them in advance, so their existence proves nothing.
     documents = [
         document
         for document in yaml.safe_load_all(manifest)
@@ -105,6 +112,7 @@ def _unit_name(directory: str) -> str:
 
 
 def _service_files(directory: str, command: str, paths: Sequence[str]) -> list[File]:
+    """Return the systemd unit, and the script that runs `command` for each manifest in `paths`."""
     lines = ["set -e", *(command.format(path) for path in paths), f"touch {directory}/{APPLIED}"]
     unit = _UNIT.format(directory=directory, applied=APPLIED, script=SCRIPT)
     return [
@@ -115,7 +123,7 @@ def _service_files(directory: str, command: str, paths: Sequence[str]) -> list[F
 
 def start(node: Node, directory: str) -> None:
     """Begin to apply the manifests of a directory."""
-    # The unit's text never changes, so systemd need not read all its units again.
+    # --no-reload saves time. It is safe because the unit's text never changes.
     unit = _unit_name(directory)
     script = (
         f"rm -f {directory}/{APPLIED}; systemctl reset-failed {unit} 2>/dev/null; "

@@ -1,4 +1,9 @@
-"""Add hollow nodes: Node objects without a machine. The program kwok acts as their kubelets."""
+"""Add hollow nodes to a cluster: Node objects without a machine behind them.
+
+Hollow nodes load the control plane like a large cluster, at little cost. The program kwok
+(sigs.k8s.io/kwok) simulates their kubelets. `invoke up` calls `add` if the cluster's settings ask
+for hollow nodes; `spec.hollow` is their number.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +23,10 @@ from kubedrill.terminal.console import Reporter
 
 # Name of kwok's directory in images/components.
 COMPONENT = "kwok"
-# Seconds. A limit, not an expectation: a thousand nodes took 55 s on two busy cores.
+# A generous time limit: creating a thousand nodes took 55 s on two busy cores.
 _LIMIT_SECONDS = 600
-# Nodes in one call of kubectl, which sends a request for each. Several calls show that the work
-# goes on.
+# Nodes per call of kubectl, which sends one request for each node. Smaller batches show the user
+# that the work is progressing.
 _BATCH_SIZE = 500
 
 
@@ -32,15 +37,14 @@ def add(
     console: Reporter,
     kwok: Path | None = None,
 ) -> Taken:
-    """Create the hollow nodes that a spec asks for, and wait until they are Ready.
+    """Create the hollow nodes that are missing, and wait until all of them are Ready.
 
-    Existing ones stay.
-
-    kwok runs on the load balancer, or on the only control plane if there is none. There it runs as
-    long as the API does.
+    kwok is installed on the load balancer, or on the only control plane if there is no load
+    balancer. On that node, kwok runs whenever the API is reachable.
 
     Args:
-        kwok: upstream's binary. None: it is compiled.
+        nodes: the cluster's real nodes.
+        kwok: the path of a prebuilt kwok binary. If None, kwok is compiled.
 
     Returns:
         The time that this took, without the build of kwok.
@@ -48,10 +52,12 @@ def add(
     nodes_by_name = {node.name: node for node in nodes}
     control_plane = nodes_by_name[f"{spec.name}-control-plane-1"]
     kwok_node = nodes_by_name.get(f"{spec.name}-{BALANCER}", control_plane)
+    # `loaded.program` returns a directory of binaries, and compiles them if necessary.
     binary = kwok or loaded.program(COMPONENT, console.say) / "kwok"
     stopwatch = Stopwatch()
     with console.step(f"kwok on {kwok_node.name}"):
         _install_kwok(spec, kwok_node, control_plane, binary)
+    # `api.hollow()` returns {name of a hollow node: whether it is Ready}.
     existing_names = set(api.hollow())
     missing_numbers = [
         number
@@ -87,6 +93,7 @@ def _create_nodes(control_plane: Node, numbers: Sequence[int]) -> None:
 
 
 def _install_kwok(spec: ClusterSpec, kwok_node: Node, control_plane: Node, binary: Path) -> None:
+    """Give kwok its RBAC permissions and a kubeconfig, and start it as a systemd unit."""
     control_plane.run(["kubectl", "apply", "-f", "-"], stdin=hollow_parts.rights())
     print_kubeconfig = ["sh", "-c", kubeconfig.script(hollow_parts.USER)]
     credentials = control_plane.run(print_kubeconfig, show=False).stdout

@@ -1,8 +1,10 @@
-"""Build the manifests of hollow nodes and the configuration of kwok. All functions are pure.
+"""Build the manifests of hollow nodes, and the configuration of kwok.
 
-A hollow node is a Node object without a machine. kwok (sigs.k8s.io/kwok) renews its lease, and
-reports the pods that are bound to it as running. API server, etcd, scheduler and controllers are as
-busy with a hollow node as with a real one, but nothing runs there.
+A hollow node is a Node object without a machine. The program kwok (sigs.k8s.io/kwok) simulates its
+kubelet: kwok renews the node's lease, and reports the node's pods as running. So a hollow node
+loads the API server, etcd, the scheduler and the controllers like a real node, although nothing
+runs there. `invoke up` installs these files if the user asks for hollow nodes. All functions are
+pure.
 """
 
 from __future__ import annotations
@@ -14,17 +16,19 @@ from kubedrill.kube.access import rbac
 from kubedrill.kube.client import HOLLOW as LABEL
 from kubedrill.kube.network import to_yaml
 
-# Label of the nodes whose kubelet kwok plays. Without it, a node falls silent like one whose
-# machine died.
+# Label of the nodes whose kubelet kwok simulates. If the label is removed, the node's heartbeats
+# stop, as if its machine had died. (LABEL marks all hollow nodes.)
 PLAYED = "kubedrill.io/hollow-kubelet"
 # Keeps pods away that are not meant for hollow nodes: they would be reported as running, but would
 # not run.
 TAINT = {"key": LABEL, "value": "true", "effect": "NoSchedule"}
+# The Kubernetes user as which kwok calls the API.
 USER = "kubedrill-hollow"
+# Directory in a node with kwok's configuration and kubeconfig.
 DIRECTORY = "/etc/kubedrill-hollow"
 UNIT = "kubedrill-hollow.service"
 UNIT_PATH = f"/etc/systemd/system/{UNIT}"
-_LEASES = "kube-node-lease"
+_LEASE_NAMESPACE = "kube-node-lease"
 # A thousand nodes renew a hundred leases a second. With kwok's default of 4 renewals at once, kwok
 # falls behind if an answer takes 40 ms. The other values are kwok's defaults, which kwok forgets if
 # any option is set (pkg/apis/config/v1alpha1/zz_generated.defaults.go).
@@ -48,6 +52,9 @@ def nodes(numbers: Iterable[int]) -> str:
 
     They have no label kubernetes.io/os. kube-proxy and flannel select nodes by this label, so they
     get no pods there.
+
+    Args:
+        numbers: the numbers of the hollow nodes, counted from 1.
     """
     items = [
         {
@@ -65,14 +72,17 @@ def nodes(numbers: Iterable[int]) -> str:
 
 
 def stages(version: str) -> str:
-    """Return kwok's configuration, which says how the state of nodes and pods changes.
+    """Return kwok's configuration, whose Stages say how the status of nodes and pods changes.
 
-    A node becomes Ready. A pod runs at once, and ends as soon as it is deleted.
+    A node becomes Ready. A pod runs immediately, and disappears as soon as it is deleted.
 
     If a node's lease was renewed late, the controller manager marks the node's pods as not Ready. A
-    kubelet reports them as Ready again, so kwok does that too.
+    real kubelet would report them as Ready again, so kwok does that too.
 
     https://kwok.sigs.k8s.io/docs/user/stages-configuration/
+
+    Args:
+        version: the kubelet version that the nodes report.
     """
     ready_status = '.status.conditions.[] | select( .type == "Ready" ) | .status'
     not_ready = {"key": ready_status, "operator": "NotIn", "values": ["True"]}
@@ -91,14 +101,19 @@ def stages(version: str) -> str:
                 "node-ready",
                 "Node",
                 [not_ready],
-                {"statusTemplate": _NODE.replace("VERSION", version)},
+                {"statusTemplate": _NODE_STATUS.replace("VERSION", version)},
             ),
-            _stage("pod-runs", "Pod", [not_deleted, no_address], {"statusTemplate": _POD}),
+            _stage(
+                "pod-runs",
+                "Pod",
+                [not_deleted, no_address],
+                {"statusTemplate": _POD_RUNNING_STATUS},
+            ),
             _stage(
                 "pod-is-ready-again",
                 "Pod",
                 [not_deleted, has_address, not_ready],
-                {"statusTemplate": _READY},
+                {"statusTemplate": _POD_READY_STATUS},
             ),
             _stage("pod-ends", "Pod", [deleted], {"finalizers": {"empty": True}, "delete": True}),
         ]
@@ -120,12 +135,15 @@ def rights() -> str:
     leases = [rbac.rule("coordination.k8s.io", "leases", "get list watch create patch update")]
     user = {"kind": "User", "name": USER, "apiGroup": rbac.GROUP}
     return to_yaml(
-        [*rbac.grant(USER, rules, user), *rbac.grant(USER, leases, user, namespace=_LEASES)]
+        [
+            *rbac.grant(USER, rules, user),
+            *rbac.grant(USER, leases, user, namespace=_LEASE_NAMESPACE),
+        ]
     )
 
 
 def unit(path: str) -> str:
-    """Return the systemd unit that runs kwok.
+    """Return the systemd unit that runs the kwok binary at `path`.
 
     The leases of hollow nodes last as long as a kubelet's: 40 s, renewed every 10 s.
     """
@@ -148,6 +166,7 @@ WantedBy=multi-user.target
 def _stage(
     name: str, kind: str, expressions: list[object], next_state: dict[str, object]
 ) -> dict[str, object]:
+    """Return a kwok Stage, which applies `next_state` to objects that match all `expressions`."""
     return {
         "apiVersion": "kwok.x-k8s.io/v1alpha1",
         "kind": "Stage",
@@ -161,6 +180,7 @@ def _stage(
 
 
 def _conditions(conditions: Iterable[tuple[str, str, str]]) -> str:
+    """Return the template of `status.conditions`, given each (type, status, reason)."""
     return "conditions:\n" + "".join(
         f'- {{type: {kind}, status: "{status}", reason: {reason}, lastTransitionTime: {{{{ $now | Quote }}}}}}\n'  # noqa: E501
         for kind, status, reason in conditions
@@ -169,7 +189,8 @@ def _conditions(conditions: Iterable[tuple[str, str, str]]) -> str:
 
 # The size that hollow nodes report: a small machine. 110 pods is the kubelet's own default.
 _SIZE = '{cpu: "4", memory: 8Gi, pods: "110"}'
-_NODE = (
+# The Go templates below are the `status` that kwok writes to nodes and pods.
+_NODE_STATUS = (
     "{{ $now := Now }}\n"
     + _conditions(
         [
@@ -185,15 +206,15 @@ _NODE = (
     + "  kernelVersion: none, osImage: none, operatingSystem: hollow, architecture: none,\n"
     + '  machineID: "", systemUUID: "", bootID: ""}\n'
 )
-_READY = "{{ $now := Now }}\n" + _conditions(
+_POD_READY_STATUS = "{{ $now := Now }}\n" + _conditions(
     [
         ("Initialized", "True", "Hollow"),
         ("ContainersReady", "True", "Hollow"),
         ("Ready", "True", "Hollow"),
     ]
 )
-_POD = (
-    _READY
+_POD_RUNNING_STATUS = (
+    _POD_READY_STATUS
     + """containerStatuses:
 {{ range .spec.containers }}
 - {name: {{ .name | Quote }}, image: {{ .image | Quote }}, imageID: "", ready: true, restartCount: 0,

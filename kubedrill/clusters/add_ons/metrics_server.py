@@ -1,4 +1,8 @@
-"""Manifests of metrics-server (https://github.com/kubernetes-sigs/metrics-server)."""
+"""Build the Kubernetes objects of metrics-server, which serves `kubectl top` and autoscalers.
+
+`invoke addons` writes these objects to FILE in the directory of the add-on manager, a static pod
+that keeps them applied. See https://github.com/kubernetes-sigs/metrics-server.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,7 @@ from kubedrill.kube.access import rbac
 NAME = "metrics-server"
 API_SERVICE = "v1beta1.metrics.k8s.io"
 FILE = "metrics-server.yaml"
+# Seconds between two scrapes of the kubelets.
 RESOLUTION = 10
 _PORT = 10250
 _SUBJECTS = [{"kind": "ServiceAccount", "name": NAME, "namespace": "kube-system"}]
@@ -17,12 +22,15 @@ _SUBJECTS = [{"kind": "ServiceAccount", "name": NAME, "namespace": "kube-system"
 
 def objects() -> list[dict[str, Any]]:
     """Return all objects of metrics-server, in the order in which they can be applied."""
-    readers = {f"{rbac.GROUP}/aggregate-to-{role}": "true" for role in ("view", "edit", "admin")}
+    # With these labels, the built-in roles view, edit and admin may read metrics, too.
+    aggregation_labels = {
+        f"{rbac.GROUP}/aggregate-to-{role}": "true" for role in ("view", "edit", "admin")
+    }
     read_metrics = rbac.rule("metrics.k8s.io", "nodes pods", "get list watch")
     read_objects = rbac.rule("", "nodes pods", "get list watch")
     return [
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _metadata()},
-        _role("system:aggregated-metrics-reader", [read_metrics], readers),
+        _role("system:aggregated-metrics-reader", [read_metrics], aggregation_labels),
         _role("system:metrics-server", [rbac.rule("", "nodes/metrics", "get"), read_objects]),
         _binding(
             "ClusterRoleBinding", "system:metrics-server", "ClusterRole", "system:metrics-server"

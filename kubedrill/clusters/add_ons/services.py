@@ -1,4 +1,7 @@
-"""Run kubedrill's own binaries in nodes, as systemd units."""
+"""Copy a binary into a node, and run it there as a systemd unit.
+
+This is how a cluster gets the services that run outside Kubernetes, such as its image registry.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,14 @@ from pathlib import Path
 
 from kubedrill.providers.base import Node
 
-# Directory in a node. Each program is named after its build there, so another build gets another
-# path.
+# Directory in a node for these binaries.
 PROGRAMS = "/usr/local/lib/kubedrill"
 
 
 def place(node: Node, program: Path) -> str:
     """Copy a program into a node, unless the node has it, and return the program's path there."""
+    # In this machine's cache, a binary's directory is named after the hash of its build. Use that
+    # name in the node, so that a different build gets a different path.
     path = f"{PROGRAMS}/{program.parent.name}"
     if node.run(["test", "-x", path], check=False, show=False).status != 0:
         node.run(["mkdir", "-p", PROGRAMS], show=False)

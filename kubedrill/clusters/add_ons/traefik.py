@@ -1,4 +1,9 @@
-"""Install Traefik as the controller of Ingresses and Gateways, with the Gateway API's CRDs."""
+"""Build the Kubernetes objects that run Traefik as the controller of Ingresses and Gateways.
+
+Exercises of `invoke course` and rehearsals install Traefik when they need to route HTTP traffic.
+The caller copies Traefik's binary to BINARY on one node, and applies the objects. This module also
+downloads the CustomResourceDefinitions of the Gateway API.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +20,8 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.access.rbac import identity, rule
 from kubedrill.system import shell
 
-# Path of the binary, on a single node. An image would take its 200 MB to that node three times: as
-# an archive, a layer and a snapshot.
+# Path of Traefik's binary on one node, which the pod mounts. An image would store these 200 MB
+# three times on that node: as an archive, a layer and a snapshot.
 BINARY = "/var/lib/kubedrill/traefik"
 # Script that creates the GatewayClass, once the API knows that kind.
 GATEWAY_CLASS = """kubectl wait --for=condition=Established --timeout=60s crd/gatewayclasses.gateway.networking.k8s.io
@@ -26,6 +31,7 @@ kind: GatewayClass
 metadata: {name: traefik}
 spec: {controllerName: traefik.io/gateway-controller}
 END"""  # noqa: E501
+# The RBAC rules that Traefik needs to serve Ingresses.
 FOR_INGRESSES = (
     rule("", "configmaps namespaces nodes secrets services", "get list watch"),
     rule("discovery.k8s.io", "endpointslices", "list watch"),
@@ -33,11 +39,12 @@ FOR_INGRESSES = (
 )
 _NAME = "traefik"
 _NAMESPACE = "kube-system"
-# The release that the Traefik in images/pinned.toml implements, with its checksum as in a go.sum.
+# The Go module of the Gateway API, in the release that the pinned Traefik implements (see
+# images/pinned.toml), and the module's checksum in go.sum format.
 _MODULE = "sigs.k8s.io/gateway-api@v1.5.1"
 _SUM = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0="
-# The port and the node port of each entry point. Ingresses and Gateways have separate ports, so
-# that neither can solve the other's lab.
+# {Traefik entry point: (container port, node port)}. Ingresses and Gateways have separate ports, so
+# that a learner cannot pass the Gateway exercise with an Ingress, or the reverse.
 _PORTS = {"ingress": (8000, 30800), "gateway": (8080, 30880)}
 _CRD_NAME = re.compile(
     r"^kind: CustomResourceDefinition$.*?^  name: (\S+)$", re.MULTILINE | re.DOTALL
@@ -45,7 +52,7 @@ _CRD_NAME = re.compile(
 
 
 def gateway_kinds(say: Callable[[str], None]) -> dict[str, str]:
-    """Return upstream's CustomResourceDefinitions of the Gateway API, by name."""
+    """Download the Gateway API, and return {name: YAML text} of its CustomResourceDefinitions."""
     directory = _download_gateway_api(say) / "config/crd/standard"
     definitions = {}
     for file in sorted(directory.glob("*.yaml")):
@@ -74,7 +81,11 @@ def _download_gateway_api(say: Callable[[str], None]) -> Path:
 
 
 def objects(node: str) -> list[dict[str, Any]]:
-    """Return the controller's objects. Its pod runs on the node that has the binary."""
+    """Return Traefik's RBAC objects, IngressClass, Service and Deployment.
+
+    Args:
+        node: the name of the node that has the binary. The pod is pinned to this node.
+    """
     rules = [*FOR_INGRESSES, rule("gateway.networking.k8s.io", "*", "get list watch update")]
     arguments = [f"--entryPoints.{name}.address=:{port}" for name, (port, _) in _PORTS.items()]
     arguments += [
@@ -85,11 +96,14 @@ def objects(node: str) -> list[dict[str, Any]]:
         "--providers.providersThrottleDuration=200ms",
         "--log.level=WARN",
     ]
+    ingress_port, _ = _PORTS["ingress"]
+    # The image only provides a file system, since the binary is mounted from the node. HELLO, the
+    # image of kubedrill's sample application, is on every node already.
     container = {
         "name": _NAME,
         "image": HELLO,
         "command": ["/traefik", *arguments],
-        "readinessProbe": {"tcpSocket": {"port": _PORTS["ingress"][0]}, "periodSeconds": 1},
+        "readinessProbe": {"tcpSocket": {"port": ingress_port}, "periodSeconds": 1},
         "volumeMounts": [{"name": "binary", "mountPath": "/traefik", "readOnly": True}],
     }
     pod = {

@@ -1,7 +1,11 @@
-"""Take MetalLB, kwok and the registry from upstream's images, if a cluster's nodes can pull.
+"""Get optional add-ons from their upstream images, so that they need not be compiled.
 
-If an image is not available, a line says why, and the caller compiles the part as for any other
-cluster.
+The add-ons are MetalLB, kwok (which simulates nodes) and the image registry. A control plane pulls
+the image, which requires that the nodes reach public registries (`cluster.pulls`). If the pull
+fails, a progress line says why, and the caller compiles the add-on from its Go modules instead.
+
+Nothing is pulled if the user has installed the add-on's binaries with `invoke build --load`
+(`loaded.programs_of`).
 """
 
 from __future__ import annotations
@@ -23,7 +27,8 @@ from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths
 
-# Image of each component, with the version as 1.2.3, and the path of the static binary in it.
+# {add-on: (image, path of the static binary in the image)}. `{}` stands for a version such as
+# 1.2.3.
 _IMAGES = {
     "kwok": ("registry.k8s.io/kwok/kwok:v{}", "usr/local/bin/kwok"),
     "registry": ("ghcr.io/distribution/distribution:{}", "bin/registry"),
@@ -31,6 +36,8 @@ _IMAGES = {
 _FAILURES = (BuildFailed, CommandFailed, NotFound, TimedOut)
 # Seconds for one image.
 _PULL_SECONDS = 300
+# Shell script that copies a file out of an image. Arguments: the image, the file's path in the
+# image, and the target path in the node.
 _COPY = """
 set -eu
 at=$(mktemp -d /run/kubedrill-image.XXXXXX)
@@ -47,9 +54,10 @@ def image_of(component: str) -> tuple[str, str]:
 
 
 def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
-    """Return upstream's binary of 'kwok' or 'registry', which a node takes out of its image.
+    """Return the path of upstream's 'kwok' or 'registry' binary in this machine's cache.
 
-    Return None if the caller has to compile the binary.
+    If the cache lacks the binary, a control plane pulls the image and extracts the binary. Return
+    None if the caller has to provide the binary itself.
     """
     if not cluster.pulls or loaded.programs_of(component):
         return None
@@ -60,10 +68,12 @@ def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path
     def extract(directory: Path) -> None:
         _pull(node, image)
         node.run(["sh", "-c", _COPY, "sh", image, path, copy_in_node], show=False)
+        # `read_tree` returns the node's file as a tar, which is unpacked on this machine.
         logs.unpack(node.read_tree(copy_in_node), directory)
         node.run(["rm", copy_in_node], show=False)
         (directory / Path(copy_in_node).name).rename(directory / component)
 
+    # The key is a hash of the image's name and the nodes' CPU architecture.
     cache_key = digest.content_address(image, *processor.mark())
     target = paths.cache() / "packages" / f"official-{component}-{cache_key}"
     try:
@@ -104,7 +114,10 @@ def _pull(node: Node, image: str) -> None:
 
 
 def _point_at_mirror(node: Node, image: str) -> None:
-    """Let a node pull an image from KUBEDRILL_MIRROR, as images/pull.sh does for the store."""
+    """If KUBEDRILL_MIRROR is set, make a node's containerd pull this image from that mirror.
+
+    images/pull.sh does the same for the images that are preloaded into nodes.
+    """
     registry = image.partition("/")[0]
     path = f"/etc/containerd/certs.d/{registry}/hosts.toml"
     if (mirror := official_downloads.mirror()) and not has_file(node, path):

@@ -1,4 +1,14 @@
-"""Load an image into every node: `invoke load`."""
+"""Load an image into the containerd of every node: `invoke load`.
+
+The image comes from Docker or from a file. `open_archive` converts it to an OCI archive, and
+`distribute` gives that archive to the nodes in one of two ways:
+
+- Linking: if the nodes share a volume for layers, one node unpacks the layers there, and all nodes
+  link to them (see `shared_images`). This is faster.
+- Importing: otherwise each node imports the archive with `ctr`.
+
+Pods find an image by its tag, or by a pinned name of the form REPOSITORY@DIGEST.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +33,11 @@ from kubedrill.system import paths
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import several
 
-# Seconds until the kubelet sees an image that containerd has. containerd tells it in an event.
+# Seconds to wait until the kubelet sees a new image. The CRI plugin learns of the image from an
+# event of containerd, so there is a short delay.
 _KUBELET_SECONDS = 30
-# Label in containerd of each name that `distribute` gives. Its value is how the user named it.
+# containerd label that marks an image name as loaded by the user. Its value, BY_TAG or BY_DIGEST,
+# says how the user named the image. Parameters called `named_by` hold this value.
 LABEL = "kubedrill.loaded"
 BY_TAG = "tag"
 BY_DIGEST = "digest"
@@ -49,7 +61,8 @@ def load(
     Args:
         image: an archive, a directory with an OCI layout, or the name or ID of an image in Docker.
         nodes: load balancers and nodes of an external etcd are skipped.
-        into: gets the nodes and the archive's file instead, to push the image to a registry.
+        into: if given, it is called with the nodes and the archive's path instead of the import.
+            Callers use it to push the image to a registry.
 
     Raises:
         NotFound: no such file or image exists.
@@ -65,7 +78,7 @@ class Archive:
     """OCI archive whose images all have their full names, such as docker.io/library/nginx:latest.
 
     Args:
-        digests: for a name, the digests by which a pod may name its image, too.
+        digests: {image name: the digests by which a pod may also refer to that image}.
     """
 
     file: Path
@@ -73,12 +86,12 @@ class Archive:
     digests: Mapping[str, Sequence[str]] = field(default_factory=dict, compare=False)
 
     def pinned_names(self, name: str) -> list[str]:
-        """Return the further names REPOSITORY@DIGEST of an image."""
+        """Return an image's REPOSITORY@DIGEST names, except those that are in `names` already."""
         pinned = [archives.pinned_name(name, digest) for digest in self.digests.get(name, ())]
         return [other for other in dict.fromkeys(pinned) if other not in self.names]
 
     def unproven_names(self) -> list[str]:
-        """Return the names with a digest that neither the archive nor Docker has for that image."""
+        """Return the REPOSITORY@DIGEST names whose digest is not a known digest of their image."""
         pinned = [name for name in self.names if "@" in name]
         return [name for name in pinned if name.partition("@")[2] not in self.digests.get(name, ())]
 
@@ -99,7 +112,8 @@ def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive
         name: the image's new name; '' keeps the one that it has.
     """
     file = Path(image)
-    # A directory is often called like the image that is built in it.
+    # Accept a directory only if it is an OCI layout. An ordinary directory often has the same name
+    # as the image that is built in it.
     if file.is_file() or (file / "index.json").is_file():
         with _converted(file, name) as archive:
             yield archive
@@ -132,7 +146,7 @@ def _exported(docker: Docker, image: str, new_name: str) -> Iterator[Archive]:
             f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"]
         )
     if not new_name:
-        # A user who types an ID gets the image's first name.
+        # Use the name that the user typed. If the user typed an ID, use the image's first name.
         typed_name = archives.full_name(image)
         new_name = typed_name if typed_name in names else names[0]
     with cache.workplace(paths.cache()) as directory:
@@ -141,7 +155,9 @@ def _exported(docker: Docker, image: str, new_name: str) -> Iterator[Archive]:
             for piece in docker.export_image(image):
                 sink.write(piece)
         with _converted(export, new_name, trusted=True) as archive:
-            export.unlink()  # before the kernel writes it to the disk, on which etcd waits
+            # Delete the export early. Otherwise the kernel flushes it to disk, which delays etcd's
+            # writes.
+            export.unlink()
             (only_name,) = archive.names
             docker_digests = [name.partition("@")[2] for name in pinned_names]
             digests = [*archive.digests[only_name], *docker_digests]
@@ -166,6 +182,12 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
 
 @contextlib.contextmanager
 def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterator[Archive]:
+    """Yield a temporary OCI archive with the images of `source`, for the nodes' platform.
+
+    Args:
+        name: the image's new name; '' keeps its names.
+        trusted: Docker has just written the source, so its layers need not be hashed again.
+    """
     with cache.workplace(paths.cache()) as directory:
         target = directory / "image.tar"
         digests = archives.convert_with_digests(source, target, platform(), name, trusted=trusted)
@@ -191,10 +213,11 @@ def distribute(
 
     Args:
         nodes: load balancers and nodes of an external etcd are skipped.
-        into: gets the nodes and the archive's file instead, to push the image to a registry.
+        into: as for `load`.
 
     Returns:
-        A line on why nodes that can share layers did not; '' if they did.
+        A note for the user if linking was tried and failed, so that the slower import was used; ''
+            otherwise.
 
     Raises:
         InvalidSpec: `into` is given, and the archive has several names.
@@ -206,35 +229,36 @@ def distribute(
         return ""
 
     targets = of_role(nodes, *KUBERNETES)
-    images = []
-    reasons: list[str] = []
+    unpacked_images = []
+    fallback_reasons: list[str] = []
     if targets and shared_images.are_sharing(targets):
         try:
-            images = shared_images.unpack(archive.file, targets[0])
+            unpacked_images = shared_images.unpack(archive.file, targets[0])
         except shared_images.NotShared as error:
-            reasons.append(error.what)
+            fallback_reasons.append(error.what)
     named_by = BY_DIGEST if any("@" in name for name in archive.names) else BY_TAG
 
     def give(node: Node) -> None:
-        problem = _try_links(node, images, named_by)
+        problem = _try_links(node, unpacked_images, named_by)
         if problem:
-            reasons.append(problem)
-        if problem or not images:
+            fallback_reasons.append(problem)
+        if problem or not unpacked_images:
             _import(node, archive.file, named_by)
+        # Add the REPOSITORY@DIGEST names, so that pods can also refer to the image by digest.
         for name in archive.names:
             if pinned := archive.pinned_names(name):
                 node.run([*CTR_IMAGES, "tag", "--local", "--force", name, *pinned], show=False)
 
     _give_to_each(targets, give, archive.all_names())
-    if not reasons:
+    if not fallback_reasons:
         return ""
-    return f"containerd unpacked {archive.names[0]} itself, which is slower: {reasons[0]}"
+    return f"containerd unpacked {archive.names[0]} itself, which is slower: {fallback_reasons[0]}"
 
 
 def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> str:
-    """Return why a node did not take unpacked images, or ''.
+    """Link unpacked images into a node's containerd. Return why that failed, or '' on success.
 
-    A pull of the same layer may be in the way.
+    Linking can fail if the node is pulling the same layer at that moment.
     """
     try:
         for image in images:
@@ -253,7 +277,7 @@ def link_into_each(image: shared_images.LayeredImage, nodes: Sequence[Node], nam
 
 
 def import_into_each(archive: Archive, nodes: Sequence[Node], named_by: str = "") -> None:
-    """Let the containerd of each node unpack an archive. Its images get LABEL if it has a value."""
+    """Import an archive on each node. Unless `named_by` is '', mark its images with LABEL."""
     _give_to_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
 
 
@@ -272,7 +296,7 @@ def _import(node: Node, file: Path, named_by: str) -> None:
 def _give_to_each(
     nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]
 ) -> None:
-    """Give images to all nodes at once, and wait until their kubelets see them."""
+    """Call `give` for all nodes in parallel, and wait until each kubelet sees the image `names`."""
 
     def find_problem(node: Node) -> str | None:
         try:

@@ -1,8 +1,14 @@
-"""Keep the images of `invoke load` on nodes that come later, and remove those that were replaced.
+"""Copy the images of `invoke load` to new nodes, and remove images that a later load replaced.
 
-The record is in the nodes: each loaded name has a label in containerd. So it is part of a
-checkpoint, and `crictl rmi` on all nodes ends it. Images of older releases and of add-ons have no
-label. They count as loaded if a control plane has them without having pulled them.
+`invoke up` and `invoke add-node` call `spread`; `invoke load` calls `remove_replaced`.
+
+There is no separate list of loaded images. Instead, each loaded name has a label in the nodes'
+containerd. So checkpoints include this information, and `crictl rmi` on all nodes erases it. Images
+that add-ons or older releases loaded have no label. They count as loaded if a control plane has
+them without having pulled them.
+
+In this file, an image is the list of its names in containerd. Nodes that are containers keep the
+unpacked layers of loaded images in one shared volume, and link to them (see `shared_images`).
 """
 
 from __future__ import annotations
@@ -28,24 +34,28 @@ from kubedrill.system import paths
 from kubedrill.terminal.console import Reporter
 
 _T = TypeVar("_T")
-# Seconds by which a layer may seem younger than a checkpoint that has it: two clocks are compared.
+# Safety margin in seconds when a layer's age is compared with a checkpoint's age, because the two
+# times come from different clocks.
 _CLOCK_ERROR = 5
-# Images of image stores. After an upgrade, nodes have different ones, and need no others.
-_STORE_IMAGE = re.compile(
+# Matches the images that nodes are created with. These are never copied: after an upgrade, nodes
+# have different versions of them, and each node needs only its own.
+_PRELOADED_IMAGE = re.compile(
     r"(registry\.k8s\.io/(kube-(apiserver|controller-manager|scheduler|proxy)|etcd|pause|coredns/coredns)"
     r"|ghcr\.io/flannel-io/[a-z-]+|kubedrill\.local/(hello|addon-manager|local-path-provisioner|network-policies)):"
 )
-# A node's file is read into memory, so a large archive travels in pieces.
+# Reading a file from a node holds it in memory, so a large archive is split into pieces.
 _PIECE_SIZE = "128M"
 
 
 @dataclass(frozen=True)
 class _ImageName:
-    """A name in a node's containerd.
+    """One name of an image in a node's containerd.
 
     Args:
-        digest: that of the image's manifest.
-        named_by: the value of load.LABEL; '' without one.
+        text: the name itself: REPOSITORY:TAG, REPOSITORY@DIGEST or an image ID.
+        digest: the digest of the image's manifest.
+        named_by: whether the user loaded the image by tag or by digest (load.BY_TAG or
+            load.BY_DIGEST); '' if the name has no such label.
     """
 
     text: str
@@ -57,28 +67,32 @@ class _ImageName:
         return "@" not in self.text and not self.text.startswith("sha256:")
 
 
+# All image names of one node, by their text.
 _ImageNames = Mapping[str, _ImageName]
 
 
 def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Reporter) -> None:
     """Copy loaded images to the nodes that lack them.
 
-    If that fails, say how to load the image again.
+    If a copy fails, tell the user how to load the image again, and go on.
 
     Args:
-        new: the nodes that have just joined. Only these get an image whose name they have with
-            other content.
+        cluster: the cluster's name.
+        new: the nodes that have just joined. If a node has the same name for a different image,
+            that name is overwritten only on a new node.
     """
-    members = [*of_role(nodes, "control-plane"), *of_role(nodes, "worker")]
-    names_by_node = dict(zip(names(members), _map_in_parallel(members, _list_names), strict=True))
+    kubernetes_nodes = [*of_role(nodes, "control-plane"), *of_role(nodes, "worker")]
+    names_by_node = dict(
+        zip(names(kubernetes_nodes), _map_in_parallel(kubernetes_nodes, _list_names), strict=True)
+    )
 
     def lacks(node: Node, name: _ImageName) -> bool:
         present = names_by_node[node.name].get(name.text)
         return present is None or (node in new and present.digest != name.digest)
 
-    old_nodes_first = sorted(members, key=lambda node: node in new)
+    old_nodes_first = sorted(kubernetes_nodes, key=lambda node: node in new)
     for source, image in _list_loaded(old_nodes_first, names_by_node):
-        targets = [node for node in members if any(lacks(node, name) for name in image)]
+        targets = [node for node in kubernetes_nodes if any(lacks(node, name) for name in image)]
         if not targets:
             continue
         target_names = ", ".join(names(targets))
@@ -97,34 +111,39 @@ def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> 
 
     An image stays while any node has a container of it. The caller must hold the cluster's lock.
     """
-    members = of_role(cluster.nodes, *KUBERNETES)
+    kubernetes_nodes = of_role(cluster.nodes, *KUBERNETES)
     try:
-        replaced = _map_in_parallel(members, _list_replaced)
-        if any(replaced):
-            containers = "".join(_map_in_parallel(members, _describe_containers))
-            by_node = dict(zip(names(members), replaced, strict=True))
+        replaced_per_node = _map_in_parallel(kubernetes_nodes, _list_replaced)
+        if any(replaced_per_node):
+            containers_json = "".join(_map_in_parallel(kubernetes_nodes, _describe_containers))
+            by_node = dict(zip(names(kubernetes_nodes), replaced_per_node, strict=True))
             _map_in_parallel(
-                members, lambda node: _remove_unused(node, by_node[node.name], containers)
+                kubernetes_nodes,
+                lambda node: _remove_unused(node, by_node[node.name], containers_json),
             )
-        # The disk of a missing node may have links to any layer.
-        has_all_nodes = len(members) == cluster.spec.control_planes + cluster.spec.workers
-        if has_all_nodes and shared_images.are_sharing(members[:1]):
-            linked = set[str]().union(*_map_in_parallel(members, shared_images.list_linked))
+        # Remove shared layers only if all nodes can be asked. The disk that a missing node has left
+        # may link to any layer.
+        has_all_nodes = len(kubernetes_nodes) == cluster.spec.control_planes + cluster.spec.workers
+        if has_all_nodes and shared_images.are_sharing(kubernetes_nodes[:1]):
+            linked = set[str]().union(
+                *_map_in_parallel(kubernetes_nodes, shared_images.list_linked)
+            )
+            # Keep the layers from before the last checkpoint, which may link to them.
             age = _seconds_since_checkpoint(provider, cluster.spec.name)
-            shared_images.remove_layers(members[0], but=linked, younger_than=age)
+            shared_images.remove_layers(kubernetes_nodes[0], but=linked, younger_than=age)
     except KubedrillError as error:
         console.say(f"replaced images stay in the nodes for now: {error.what}")
 
 
 def _seconds_since_checkpoint(provider: Provider, cluster: str) -> float:
-    """Return the age of the last checkpoint. It may have links to any layer that is older."""
+    """Return the age of the newest checkpoint in seconds; the time since 1970 if there is none."""
     checkpoints = provider.saved(cluster) if isinstance(provider, CheckpointStore) else ()
     taken_at = max((checkpoint.taken for checkpoint in checkpoints), default=0)
     return max(0, time.time() - taken_at - _CLOCK_ERROR)
 
 
 def _list_replaced(node: Node) -> list[list[str]]:
-    """Return the names of each image that was loaded by a tag, and has none now."""
+    """Return the images that were loaded by tag, but whose tag was removed or has moved on."""
     replaced = []
     for image in _group_by_image(list(_list_names(node).values())):
         labels = {name.named_by for name in image} - {""}
@@ -138,6 +157,7 @@ def _describe_containers(node: Node) -> str:
 
 
 def _remove_unused(node: Node, images: Sequence[Sequence[str]], containers: str) -> None:
+    """Delete the images none of whose names occurs in `containers`, the JSON of `crictl ps`."""
     unused = [image for image in images if not any(name in containers for name in image)]
     if unused:
         all_names = [name for image in unused for name in image]
@@ -153,6 +173,7 @@ def _list_names(node: Node) -> _ImageNames:
     image_names = {}
     output = node.run([*load.CTR_IMAGES, "list"], show=False, timeout=60).stdout
     for line in output.splitlines():
+        # The columns of `ctr images list` begin with the name, the media type and the digest.
         if row := re.match(r"(\S+) +\S+ +(sha256:\w+)", line):
             text, digest = row.groups()
             label = re.search(rf"\b{re.escape(load.LABEL)}=(\w+)", line)
@@ -167,6 +188,7 @@ def _list_loaded(
     seen: set[str] = set()
     for node in nodes:
         image_names = names_by_node[node.name]
+        # Images without a label are considered only on the first node, if it is a control plane.
         counts_unlabelled = node is nodes[0] and node.role == "control-plane"
         loaded = []
         for name in image_names.values():
@@ -179,12 +201,12 @@ def _list_loaded(
 
 
 def _is_imported(name: _ImageName, all_names: _ImageNames) -> bool:
-    """Return whether a tag came from no registry and no store.
+    """Return whether a name is a tag that was neither pulled nor preloaded into the node.
 
-    A pull also stores REPOSITORY@DIGEST.
+    A pulled image can be recognized, because a pull also stores the name REPOSITORY@DIGEST.
     """
     was_pulled = f"{name.text.rpartition(':')[0]}@{name.digest}" in all_names
-    return name.is_tag and not was_pulled and not _STORE_IMAGE.match(name.text)
+    return name.is_tag and not was_pulled and not _PRELOADED_IMAGE.match(name.text)
 
 
 def _group_by_image(all_names: Sequence[_ImageName]) -> list[list[_ImageName]]:
@@ -207,6 +229,7 @@ def _give(image: Sequence[_ImageName], source: Node, targets: Sequence[Node]) ->
 
 
 def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by: str) -> None:
+    """Export an image from one node in pieces, join them on this machine, and import the result."""
     pieces = f"/var/lib/kubedrill/export-{uuid.uuid4().hex}"
     export = f'{" ".join(load.CTR_IMAGES)} export --local --platform {load.platform()} - "$@"'
     script = (
@@ -219,6 +242,7 @@ def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by:
             archive = directory / "image.tar"
             with archive.open("wb") as sink:
                 for name in result.stdout.split():
+                    # `read_tree` returns the node's file as a tar.
                     logs.unpack(source.read_tree(f"{pieces}/{name}"), directory)
                     sink.write((directory / name).read_bytes())
                     (directory / name).unlink()

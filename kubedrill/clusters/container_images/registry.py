@@ -1,8 +1,15 @@
-"""Run registries inside the cluster: `invoke registry`.
+"""Run image registries inside the cluster: `invoke registry`.
+
+There are two kinds of registry:
+
+- The lab registry (named LAB) receives the images that the user pushes.
+- A mirror is a pull-through cache of one public registry. That registry's name as it appears in
+  image names, such as 'docker.io', is called the `source`.
 
 Each registry is a systemd unit on one node: the load balancer, or the first control plane if there
-is none. It only listens on that node's address in the cluster's network. containerd reads in
-/etc/containerd/certs.d which registry to ask (docs/hosts.md of containerd).
+is none. It only listens on that node's address in the cluster's network. To point a node at a
+registry means to add the registry to a hosts.toml in /etc/containerd/certs.d, so that containerd
+tries it first (see docs/hosts.md of containerd).
 """
 
 from __future__ import annotations
@@ -24,12 +31,14 @@ from kubedrill.providers.nodes import of_role
 from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 
+# Paths in a node: the registries' configuration files, their images, their systemd unit template,
+# and containerd's directory of hosts.toml files.
 FOLDER = "/etc/kubedrill/registry"
 DATA = "/var/lib/kubedrill/registry"
 UNIT = "/etc/systemd/system/kubedrill-registry@.service"
 CERTS = "/etc/containerd/certs.d"
-# The registry that users push images to. Caches have the name of their upstream registry, and the
-# ports after this one.
+# Name and port of the registry that users push images to. A mirror is named after its source, and
+# gets the next free port.
 LAB = "lab"
 PORT = 5000
 # Registries whose URL differs from the name that image names begin with.
@@ -92,7 +101,7 @@ def config(registry: Registry) -> str:
 
 
 def unit(path: str) -> str:
-    """Return the systemd unit template of all registries."""
+    """Return the systemd unit template of all registries. `path` is that of the binary."""
     return f"""\
 [Unit]
 Description=Registry %i of the lab
@@ -111,12 +120,13 @@ WantedBy=multi-user.target
 
 
 def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
-    """Return the hosts.toml with which containerd tries registries in the cluster first.
+    """Return the hosts.toml entries that make containerd try the cluster's registries first.
 
     Args:
-        source: the original registry, as image names begin: 'docker.io'.
-        lab: the registry that users push images to. It stores them below the name of their original
-            registry, so that images of two registries are not mixed up.
+        source: the original registry, such as 'docker.io'.
+        lab: the registry that users push images to, if there is one. It stores each image below the
+            name of its source, so that images from different sources do not collide.
+        mirror: the pull-through cache of the source, if there is one.
     """
     blocks = []
     if lab:
@@ -156,7 +166,7 @@ def serve(
     """Run a registry on a node, and wait until it responds. Repeating the call is harmless.
 
     Args:
-        binary: upstream's binary. None: it is compiled.
+        binary: the path of a prebuilt registry binary. If None, the registry is compiled.
     """
     binary = binary or push.program("registry", say)
     dry_run.stop_before_change(details=[f"it would run on {node.name}, at {registry.url}"])
@@ -203,6 +213,7 @@ def _suggest_diagnosis(node: Node, registry: Registry) -> str:
 
 def require_valid_mirror(source: str, upstream: str) -> None:
     """Raise if `mirror` would refuse the name or the URL of a registry."""
+    # The constructor validates the name and the URL; the object itself is not needed.
     Registry(source, "", PORT, upstream)
     _require_registry_name(source)
 
@@ -217,9 +228,9 @@ def _require_registry_name(source: str) -> None:
 def point(
     nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None
 ) -> None:
-    """Make nodes ask registries in the cluster for images first.
+    """Make nodes try the registries `lab` and `mirror` first for all images from `source`.
 
-    containerd reads this setting at each pull.
+    containerd reads this setting at each pull, so it needs no restart.
     """
     _require_registry_name(source)
     dry_run.stop_before_change(f"point the nodes at the cache of {source}")
@@ -231,9 +242,10 @@ def point(
 
 
 def _with_hosts(text: str, new_entries: str, addresses: Sequence[str]) -> str:
-    """Return a hosts.toml with new entries for the registries at some addresses, before all others.
+    """Return a hosts.toml in which `new_entries` replace the entries for the IP `addresses`.
 
-    The rest stays. It may be the user's, with mirrors, certificates and logins.
+    The new entries come first. All other content stays, because it may hold the user's own mirrors,
+    certificates and logins.
     """
     for address in addresses:
         entry = (
@@ -258,7 +270,7 @@ def point_like(node: Node, others: Sequence[Node]) -> None:
 
 
 def forget(nodes: Sequence[Node], address: str) -> None:
-    """Make nodes ask the original registries again, since the node with this address is gone."""
+    """Remove the registries at `address`, whose node is going away, from all hosts.toml files."""
     for node in of_role(nodes, *KUBERNETES):
         new_texts = {
             f"{PurePosixPath(CERTS).parent}/{path}": _with_hosts(text, "", [address])
@@ -312,7 +324,12 @@ def mirror(
 def bring(
     nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: str = ""
 ) -> push.Reference:
-    """Push an image to the cluster's registry, and make all nodes look for the image there."""
+    """Push an image to the cluster's registry, and make all nodes look for the image there.
+
+    Args:
+        file: an archive with one image.
+        proxy: URL of the HTTP proxy through which this machine reaches the nodes, if any.
+    """
     image = push.name_of(file)
     registry = lab_registry(nodes, say)
     push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)
@@ -337,7 +354,10 @@ def _is_enabled(node: Node, registry: Registry) -> bool:
 
 
 def _read_texts(node: Node, directory: str) -> dict[str, str]:
-    """Return the files in a directory of a node, running or not; none if it is missing."""
+    """Return {path: text} of the files in a node's directory; empty if the directory is missing.
+
+    The paths begin with the directory's own name. The node need not be running.
+    """
     try:
         return logs.texts_of(node.read_tree(directory))
     except NotFound:

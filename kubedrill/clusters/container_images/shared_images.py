@@ -1,11 +1,16 @@
-"""Unpack a loaded image once, in a volume that all nodes of a cluster mount.
+"""Speed up `invoke load`: unpack an image once, in a volume that all nodes of a cluster mount.
 
-containerd would copy, hash and unpack each layer on each node. Instead, one node unpacks the
-layers as overlayfs wants them. Each node then gets snapshots that are links to these directories,
-and imports only the manifest and the configuration.
+Normally containerd would copy, hash and unpack each layer on each node. Instead, `unpack` lets one
+node extract the layers with tar, in the form that overlayfs expects. `link` then gives each node
+containerd snapshots that are symbolic links to these directories, and imports only the image's
+manifest and configuration. This works only for plain layers: those that tar extracts exactly as
+containerd would (see `plain_layers`).
 
-Links do not work for a pod with `hostUsers: false`. A node that gets one copies the layers first:
-see images/files/usr/local/sbin/kubedrill-own-layers.
+Each layer's directory is named after its chain ID, the OCI hash of the layer together with all
+layers below it.
+
+Links do not work for a pod with `hostUsers: false`. A node that gets such a pod first copies the
+layers to its own disk: see images/files/usr/local/sbin/kubedrill-own-layers.
 """
 
 from __future__ import annotations
@@ -26,12 +31,15 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.images.formats import oci, plain_layers
 from kubedrill.providers.base import Node
 
-_TIMEOUT = 600
+_TIMEOUT_SECONDS = 600
 _LAYERS = f"{LOADED_IMAGES}/layers"
+# Script in a node that replaces links by copies, if the node needs that.
 _OWN_LAYERS = "/usr/local/sbin/kubedrill-own-layers"
 _SNAPSHOTS = "/var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots"
-# Arguments: the archive, then CHAIN_ID:READER:BLOB for each layer.
-# A layer marks deleted files by their names, overlayfs by devices and attributes:
+# Shell script that extracts layers into the shared volume. Arguments: the archive, then
+# CHAIN_ID:READER:BLOB for each layer (see `Layer`).
+# The script converts whiteouts: a layer marks a deleted file with a `.wh.` name, whereas overlayfs
+# expects a character device or an extended attribute.
 # https://github.com/opencontainers/image-spec/blob/main/layer.md#whiteouts
 UNPACK = r"""
 set -euo pipefail
@@ -68,7 +76,9 @@ for layer; do
     cd /; mv -T "$target.part" "$target"
 done
 """
-# Arguments: the platform, the label, then the chain IDs. The input is the archive without layers.
+# Shell script that creates a snapshot for each layer, replaces the snapshot's directory by a link
+# into the shared volume, and imports the image. Arguments: the platform, the image's label, then
+# the chain IDs. Standard input: the image's archive without layers, in base64.
 _LINK = rf"""
 set -euo pipefail
 platform=$1 label=$2; shift 2
@@ -96,15 +106,17 @@ base64 --decode | ctr images import --local --platform "$platform" --label "$lab
 # ctr has exempted these from garbage collection. Now the image holds them.
 for snapshot in "${{made[@]}}"; do ctr snapshots label "$snapshot" containerd.io/gc.root=; done
 """
-# containerd removes snapshots at any time. `find` fails then, even with -ignore_readdir_race.
+# Shell script that prints the targets of the links in the snapshot directory $1. It avoids `find`,
+# which fails if containerd removes a snapshot meanwhile, even with -ignore_readdir_race.
 _LIST_LINKS = """
 cd "$1"
 for link in */fs; do
     if [ -L "$link" ]; then readlink "$link" || [ ! -L "$link" ]; fi
 done
 """
-# Arguments: the age in seconds from which on all layers stay, then the others that stay.
-# Under the cluster's lock no image is being loaded, so other files are the remains of a killed run.
+# Shell script that deletes the layers that are younger than $1 seconds, except the chain IDs in the
+# further arguments. It also deletes archives and half-unpacked layers. These must be the remains of
+# a killed run, because the caller holds the cluster's lock.
 _SWEEP = rf"""
 set -euo pipefail
 cd {LOADED_IMAGES}
@@ -132,11 +144,13 @@ class NotShared(KubedrillError):
 
 @dataclass(frozen=True)
 class Layer:
-    """A layer of an image.
+    """A layer of an image. Its string form is an argument for the script UNPACK.
 
     Args:
-        chain: the chain ID without its algorithm. It names a layer together with all below it.
-        reader: one of _READERS.
+        chain: the chain ID without 'sha256:'.
+        diff_id: the digest of the uncompressed layer.
+        digest: the digest of the layer's blob in the archive, which may be compressed.
+        reader: the program that decompresses the blob: 'cat' or 'zcat'.
     """
 
     chain: str
@@ -153,8 +167,8 @@ class LayeredImage:
     """An image whose layers tar can read.
 
     Args:
-        descriptor: that of its manifest.
-        blobs: its manifest and its configuration.
+        descriptor: the OCI descriptor of the image's manifest.
+        blobs: the image's manifest and its configuration.
     """
 
     names: tuple[str, ...]
@@ -164,36 +178,39 @@ class LayeredImage:
 
 
 def are_sharing(nodes: Sequence[Node]) -> bool:
-    """Return whether all nodes can use the volume. VMs and nodes of older releases cannot."""
+    """Return whether all nodes mount the shared volume. VMs and nodes of older releases do not."""
     command = ["sh", "-c", f"mountpoint --quiet {LOADED_IMAGES} && test -x {_OWN_LAYERS}"]
     try:
         return all(node.run(command, check=False, show=False).status == 0 for node in nodes)
-    except KubedrillError:  # the import tells of a node that is down
+    except KubedrillError:
+        # A node is down. The caller falls back to an ordinary import, which reports that error.
         return False
 
 
 def unpack(archive: Path, node: Node) -> list[LayeredImage]:
-    """Unpack the images of an OCI archive, and return them.
+    """Let a node unpack an OCI archive's layers into the shared volume, and return its images.
 
     Raises:
-        NotShared: only containerd unpacks the images correctly. It also has the better message for
-            a broken layer.
+        NotShared: a layer is not plain, or tar failed. The caller must then let containerd import
+            the archive, which also gives the better error message for a broken layer.
     """
     unpacked = _list_unpacked(node)
     images = read_images(archive, unpacked)
     if not images:
         raise NotShared("a layer is not in the form that Docker writes")
-    layers: dict[str, str] = {}
+    arguments_by_chain: dict[str, str] = {}
     for image in images:
-        layers |= {layer.chain: str(layer) for layer in image.layers}
-    missing = [layer for chain, layer in layers.items() if chain not in unpacked]
-    if not missing:
+        arguments_by_chain |= {layer.chain: str(layer) for layer in image.layers}
+    missing_arguments = [
+        layer for chain, layer in arguments_by_chain.items() if chain not in unpacked
+    ]
+    if not missing_arguments:
         return images
     path_in_node = f"{LOADED_IMAGES}/load-{uuid.uuid4().hex}.tar"
     try:
         node.send(archive, path_in_node)
-        command = ["bash", "-c", UNPACK, "bash", path_in_node, *missing]
-        node.run(command, timeout=_TIMEOUT, show=False)
+        command = ["bash", "-c", UNPACK, "bash", path_in_node, *missing_arguments]
+        node.run(command, timeout=_TIMEOUT_SECONDS, show=False)
     except CommandFailed as error:
         raise NotShared.after("unpacking it once for all nodes", error) from error
     finally:
@@ -220,11 +237,16 @@ def find(node: Node, names: Sequence[str], digest: str) -> LayeredImage | None:
 
 
 def link(node: Node, image: LayeredImage, platform: str, label: str) -> None:
-    """Give a node's containerd an image that is unpacked."""
+    """Add an image whose layers are in the shared volume to a node's containerd.
+
+    Args:
+        platform: the nodes' platform, such as 'linux/amd64'.
+        label: the containerd label for the image's names, as KEY=VALUE.
+    """
     chains = [layer.chain for layer in image.layers]
     description = base64.b64encode(_pack_without_layers(image)).decode()
     command = ["bash", "-c", _LINK, "bash", platform, label, *chains]
-    node.run(command, stdin=description, timeout=_TIMEOUT, show=False)
+    node.run(command, stdin=description, timeout=_TIMEOUT_SECONDS, show=False)
 
 
 def list_linked(node: Node) -> set[str]:
@@ -236,14 +258,14 @@ def list_linked(node: Node) -> set[str]:
 def remove_layers(node: Node, *, but: Collection[str], younger_than: float) -> None:
     """Remove the layers that are younger than some seconds, except the chain IDs in `but`."""
     command = ["bash", "-c", _SWEEP, "bash", str(int(younger_than)), *but]
-    node.run(command, timeout=_TIMEOUT, show=False)
+    node.run(command, timeout=_TIMEOUT_SECONDS, show=False)
 
 
 def read_images(archive: Path, unpacked: Collection[str] = ()) -> list[LayeredImage]:
-    """Return the images of an archive of `archives.convert`; none if a layer is not plain.
+    """Return the images of an OCI archive, or an empty list if any layer is not plain.
 
     Args:
-        unpacked: chain IDs of layers that need not be examined.
+        unpacked: chain IDs of layers that are in the shared volume already, and need no check.
     """
     with tarfile.open(archive) as tar:
 
@@ -288,6 +310,7 @@ def _list_unpacked(node: Node) -> set[str]:
 def _read_image(
     names: Sequence[str], digest: str, read_blob: Callable[[str], bytes]
 ) -> LayeredImage | None:
+    """Return the image whose manifest has `digest`, or None if its layers cannot be shared."""
     manifest = read_blob(digest)
     fields = json.loads(manifest)
     if "config" not in fields:  # an index of platforms
@@ -308,9 +331,12 @@ def _list_layers(
     layers = []
     chain = ""
     for descriptor, diff_id in zip(descriptors, diff_ids, strict=True):
-        reader = _READERS.get(str(descriptor.get("mediaType"))[-4:])
+        media_type_ending = str(descriptor.get("mediaType"))[-4:]  # '.tar' or 'gzip'
+        reader = _READERS.get(media_type_ending)
+        # The digest of an uncompressed layer must equal its diff ID.
         if reader is None or (reader == "cat" and descriptor["digest"] != diff_id):
             return ()
+        # This is the OCI definition of a chain ID.
         chain = oci.digest(f"{chain} {diff_id}".encode()) if chain else diff_id
         layers.append(Layer(chain.removeprefix("sha256:"), diff_id, descriptor["digest"], reader))
     return tuple(layers)

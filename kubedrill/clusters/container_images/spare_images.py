@@ -1,4 +1,11 @@
-"""Build and load images that a new cluster lacks, when somebody first needs them."""
+"""Build and load optional images on first use: metrics-server and agnhost.
+
+These two are called spare images, because nodes are created without them. agnhost is the test image
+of Kubernetes' end-to-end tests. Both are compiled from Go modules, and get the names of their
+upstream images, so that ordinary manifests work without a registry.
+
+In all functions, `spare` is METRICS_SERVER or AGNHOST, and `kubernetes` is the cluster's version.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +35,10 @@ AGNHOST = "agnhost"
 
 @old_parameters(engine="docker")
 def named(image: str, kubernetes: str, docker: Docker) -> str | None:
-    """Return the spare image that a user means by a name: METRICS_SERVER, AGNHOST or None.
+    """Return the spare image that the argument of `invoke load` refers to, or None.
 
-    A file or an image in Docker with that name takes precedence, and the result is None.
+    The user may type the short name, such as 'agnhost', or the exact full name. If a file or an
+    image in Docker has that name, it takes precedence, and the result is None.
     """
     for spare in (METRICS_SERVER, AGNHOST):
         if image != spare and f"/{spare}:" not in image:
@@ -43,7 +51,9 @@ def named(image: str, kubernetes: str, docker: Docker) -> str | None:
 
 @contextlib.contextmanager
 def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[Path]:
-    """Build a spare image, and remove its archive at the end of the `with` block."""
+    """Build a spare image, and yield its archive, which is removed when the `with` block ends."""
+    # agnhost is part of Kubernetes' own sources. `loaded.program` returns a directory with the
+    # binary, and compiles the binary if necessary.
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
     binary = loaded.program(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": binary}, [f"/{spare}"])
@@ -53,7 +63,10 @@ def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[P
 
 
 def full_name(spare: str, kubernetes: str) -> str:
-    """Return the name that manifests use for a spare image."""
+    """Return the upstream name of a spare image, with its tag.
+
+    The tag of agnhost is read from the sources of Kubernetes, which may need a download.
+    """
     if spare == METRICS_SERVER:
         return store.metrics_server()
     change = f"look up {spare} in the sources of Kubernetes, and download them if needed"
@@ -69,10 +82,9 @@ def full_name(spare: str, kubernetes: str) -> str:
 
 
 def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
-    """Load a spare image into the nodes that lack it.
-
-    Nodes from official packages pull it themselves.
-    """
+    """Load a spare image into the nodes that lack it, unless they can pull it themselves."""
+    # Nodes that reach public registries pull the image. But if the user has supplied the binary
+    # with `invoke build --load`, the nodes may be offline, so load the image anyway.
     if cluster.pulls and not loaded.programs_of(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)

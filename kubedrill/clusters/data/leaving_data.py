@@ -1,4 +1,9 @@
-"""The checks by which `invoke remove-node` deletes no data unasked."""
+"""Keep `invoke remove-node` from deleting the user's data without permission.
+
+A node's disk is removed with the node. The disk may hold PersistentVolumes, hostPath volumes and
+emptyDir volumes. If it does, the removal stops with the error DataInTheWay, unless the user has
+passed `--delete-data`. Directories that the node mounts from the host survive, and do not count.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,11 @@ from kubedrill.terminal.console import Reporter
 class LeavingData:
     """The data on a node that is about to be removed.
 
-    Each method raises DataInTheWay, unless `allowed`.
+    Both public methods raise DataInTheWay if they find data and `allowed` is False.
 
     Args:
-        name: the node's host name. The node may be missing already.
-        allowed: whether the user has allowed the deletion of data.
+        name: the node's host name. The node's container or VM may be missing already.
+        allowed: whether the user has passed `--delete-data`.
     """
 
     cluster: Cluster
@@ -36,17 +41,22 @@ class LeavingData:
         return f"{self._command} {node_data.FLAG}" if self.allowed else self._command
 
     def check_if_api_is_down(self) -> None:
-        """If the API is down, check the node's disk. Call this before etcd is changed."""
+        """If the API is down, look for volumes directly on the node's disk.
+
+        Call this before etcd is changed. `find` needs the API, which may only come back after that
+        change.
+        """
         if self._node and not self.allowed and not outage.is_api_ready(self.cluster):
-            data = node_data.on_disk(self.cluster.spec, self._node, None)
+            data = node_data.on_disk(self.cluster.spec, self._node, survey=None)
             self._require_allowed(data, node_data.how_to_copy(self.cluster.spec.name, self._node))
 
     def find(self, provider: Provider) -> list[Data]:
-        """Check the node, and return the data that goes with it.
+        """Return the data that is affected by the removal, and raise if the user must allow that.
 
-        The result includes bound volumes whose data stays on the host.
+        The result also includes bound volumes whose data stays on the host.
         """
         spec = self.cluster.spec
+        # Read all volumes, nodes and pods from the API.
         survey = Survey.of(self.cluster.nodes, self.cluster.slow, [self.name])
         used_volumes = [volume for volume in survey.volumes_on(self.name) if volume.in_use]
         if self._node:
@@ -55,8 +65,8 @@ class LeavingData:
             volumes_on_host = [volume for volume in used_volumes if self._is_on_host(volume)]
             return [*data_on_disk, *volumes_on_host]
         if disk := losses.lost_disks(provider, spec.name).get(self.name):
-            # The container is gone, so nothing can look at the disk. What pods use there counts as
-            # data.
+            # The container is gone, but its disk (a Docker volume) remains. The disk cannot be
+            # inspected, so assume that every volume that a pod uses there holds data.
             candidates = [*used_volumes, *survey.host_paths(self.name)]
             data_on_disk = [
                 data for data in candidates if data.in_use and not self._is_on_host(data)

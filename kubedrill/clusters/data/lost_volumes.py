@@ -1,7 +1,16 @@
-"""Handle volumes whose node lost its disk: copy them back, or mark them and name their claims.
+"""Detect and report PersistentVolumes whose data was lost with a node's disk.
 
-A missing node or a missing directory shows most losses. An annotation shows the others: on a new
-node of the same name, the kubelet creates an empty directory for a hostPath volume.
+`invoke status` lists the affected PersistentVolumeClaims (`lost_claims`). When `invoke up` replaces
+a missing node, it copies volumes back from the old disk if Docker still has that disk
+(`before_replacement`, `after_replacement`).
+
+Most losses are visible as a missing node or a missing directory. But on a new node of the same
+name, the kubelet creates an empty directory for a hostPath volume, which hides the loss. So volumes
+get an annotation when their node's disk goes away: LOST names the node, and KEPT names the
+directory on the host in which the data has survived.
+
+A `Survey` is a snapshot of the cluster's volumes, nodes and pods. `Volume.terms` is a volume's node
+affinity, and `Volume.local` says that its type is `local` rather than hostPath.
 """
 
 from __future__ import annotations
@@ -36,7 +45,10 @@ _NODE_SECONDS = 5
 class LostClaim:
     """A PersistentVolumeClaim whose data is gone.
 
-    `claim` is NAMESPACE/NAME, and `todo` has the steps to recover.
+    Args:
+        claim: NAMESPACE/NAME.
+        why: the reason, as a phrase for the user.
+        todo: the steps to recover.
     """
 
     claim: str
@@ -60,33 +72,35 @@ def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     if not bound_volumes:
         return ()
     node_names = [node_name(cluster.spec, key) for key in cluster.spec.node_keys()]
+    # Leave out hollow nodes, which are simulated and have no disk.
     node_objects = api.items("/api/v1/nodes", labelSelector=f"!{HOLLOW}")
     node_labels = volumes.labels_of(node_objects, node_names)
     # For each volume with a directory and a node affinity: the nodes that can use it.
-    homes = {
+    nodes_by_volume = {
         volume.name: volume.nodes(node_labels)
         for volume in bound_volumes
         if volume.terms and volume.path
     }
+    # Inspect the directory of each `local` volume that is pinned to exactly one node.
     contents: dict[str, str] = {}
     for node in cluster.nodes:
         local_volumes = [
             volume
             for volume in bound_volumes
-            if volume.local and homes.get(volume.name) == [node.name]
+            if volume.local and nodes_by_volume.get(volume.name) == [node.name]
         ]
         contents |= _read_contents(node, local_volumes, cluster.limit(_NODE_SECONDS))
     claims = []
     for volume in bound_volumes:
         content = contents.get(volume.name, "")
-        if claim := _find_loss(cluster, api, volume, homes.get(volume.name), content):
+        if claim := _find_loss(cluster, api, volume, nodes_by_volume.get(volume.name), content):
             claims.append(claim)
     return tuple(sorted(claims, key=lambda claim: claim.claim))
 
 
 def _read_contents(node: Node, local_volumes: Sequence[Volume], timeout: float) -> dict[str, str]:
     """Return by name whether each volume's directory is MISSING, EMPTY, or has FILES."""
-    # A node that does not respond has lost nothing by that.
+    # If the node does not respond, report nothing: that is no evidence of lost data.
     with contextlib.suppress(KubedrillError):
         if local_volumes and node.state() == "running":
             by_path = node_files.contents(node, [volume.path for volume in local_volumes], timeout)
@@ -95,12 +109,13 @@ def _read_contents(node: Node, local_volumes: Sequence[Volume], timeout: float) 
 
 
 def _find_loss(
-    cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | None, content: str
+    cluster: Cluster, api: Kube, volume: Volume, usable_nodes: Sequence[str] | None, content: str
 ) -> LostClaim | None:
-    """Return the claim of a bound volume if its data is gone.
+    """Return the claim of a bound volume if its data is gone, and None otherwise.
 
     Args:
-        homes: the nodes that can use the volume; None if it has no node affinity, or no directory.
+        usable_nodes: the nodes that match the volume's node affinity; None if the volume has no
+            node affinity, or no directory.
         content: MISSING, EMPTY or FILES for its directory; '' if that was not examined.
     """
     if content == node_files.FILES:
@@ -108,43 +123,52 @@ def _find_loss(
     if volume.annotation(KEPT) and content != node_files.MISSING:
         return None
     cluster_name = cluster.spec.name
-    is_stranded = homes == []
+    has_no_usable_node = usable_nodes == []
 
     def report(node: str, reason: str) -> LostClaim:
-        steps = _list_recovery_steps(cluster_name, api, volume, stranded=is_stranded)
+        steps = _list_recovery_steps(cluster_name, api, volume, stranded=has_no_usable_node)
         return LostClaim(volume.claim, volume.name, node, reason, steps)
 
     if marked_node := volume.annotation(LOST):
         node = printable(marked_node)
         return report(node, f"the volume {volume.name} was on the former disk of {node}")
-    if is_stranded:
+    if has_no_usable_node:
+        # The node was removed. Only the volume's node affinity still has its name.
         match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.terms))
         if match:
             node = match[1]
             reason = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
             return report(node, reason)
-    if not homes:
+    if not usable_nodes:
         return None
-    home = homes[0]
+    first_node = usable_nodes[0]
     if content == node_files.MISSING:
-        reason = f"{printable(volume.path)} of the volume {volume.name} is missing on {home}"
-        return report(home, reason)
-    has_node = any(node.name in homes for node in cluster.nodes)
-    if has_node or node_data.on_host(cluster.spec, home, volume.path):
+        reason = f"{printable(volume.path)} of the volume {volume.name} is missing on {first_node}"
+        return report(first_node, reason)
+    # The data is safe if the node's container or VM exists, or if the directory is on the host.
+    has_node = any(node.name in usable_nodes for node in cluster.nodes)
+    if has_node or node_data.on_host(cluster.spec, first_node, volume.path):
         return None
     advice = (
         "replace the node, which restores the volume if Docker still has the disk: "
         f"invoke up --name {cluster_name}"
     )
-    return LostClaim(volume.claim, volume.name, home, f"the node {home} is missing", (advice,))
+    return LostClaim(
+        volume.claim, volume.name, first_node, f"the node {first_node} is missing", (advice,)
+    )
 
 
 def _list_recovery_steps(
     cluster: str, api: Kube, volume: Volume, *, stranded: bool
 ) -> tuple[str, ...]:
+    """Return the lines that tell the user how to recover from the loss of a volume.
+
+    `stranded` means that no node matches the volume's node affinity any more.
+    """
     namespace, _, claim = volume.claim.partition("/")
     kubectl = f"kubectl --context {kubeconfig.PREFIX}{cluster}"
-    # The pod of a hostPath volume runs on with an empty directory, and may have new data by now.
+    # The pod of a hostPath volume keeps running with an empty directory, and may have written new
+    # data since. So do not suggest deleting the volume.
     if volume.path and not volume.local and not stranded:
         return (
             "once you have restored the data or given it up: "
@@ -167,9 +191,9 @@ def _list_recovery_steps(
 def annotate_volumes(
     control_plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter
 ) -> bool:
-    """Annotate the PersistentVolumes of a node whose disk is gone.
+    """Annotate the PersistentVolumes of a node whose disk is gone, as LOST or KEPT.
 
-    Return whether one has lost its data.
+    Return whether any volume has lost its data.
     """
     has_lost_data = False
     for volume in [item.volume for item in data if item.volume]:
@@ -197,9 +221,12 @@ def report_lost_claims(cluster: Cluster, console: Reporter) -> None:
 
 
 def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey | None:
-    """Return the survey of a cluster that has lost nodes, while their pods still exist.
+    """Survey the cluster before `up` replaces missing nodes, while the API still has their pods.
 
     Those pods tell which volumes were in use.
+
+    Args:
+        joined: the nodes that still exist, by name.
 
     Returns:
         None if no node is missing, or if the API does not respond.
@@ -246,6 +273,7 @@ def after_replacement(
         lost_data = [item for item in data if item.in_use and item not in copied]
         for item in lost_data:
             line = f"the new {name} lacks the data of: {item}"
+            # Only /var of a node is in the Docker volume.
             if old_disk and volumes.is_below(item.path, "/var"):
                 line += f"; look for it in the Docker volume {old_disk}"
             console.say(line)
@@ -261,7 +289,7 @@ def _copy_back(
 ) -> list[Data]:
     """Copy `local` volumes from an old disk to a node, and return those that were copied.
 
-    No pod starts without the directory of such a volume, so none of them has new data.
+    This overwrites nothing: no pod can start while the directory of a `local` volume is missing.
     """
     local_volumes = [
         item
@@ -280,9 +308,9 @@ def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:
 
 
 def _list_replaced(cluster: Cluster, joined: Mapping[str, Node]) -> list[str]:
-    """Return the names of the nodes that `up` creates again.
+    """Return the names of the nodes that `up` has to create again.
 
-    The node of an `add-node` had no predecessor.
+    A node that `add-node` is adding is left out, because it replaces nothing.
     """
     keys = [key for key in cluster.spec.node_keys() if key != cluster.adding]
     names = [node_name(cluster.spec, key) for key in keys]

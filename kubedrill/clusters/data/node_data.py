@@ -1,4 +1,14 @@
-"""Find users' data on a node, and stop a command that would delete it."""
+"""Find the user's data on a node, and stop a command that would delete that data.
+
+`invoke remove-node`, `invoke upgrade` and `invoke up` delete disks or drain nodes. Before that,
+they look for data in three steps:
+
+1. `Survey` reads volumes, pods and workloads from the API, and lists where data may be.
+2. `select_existing` looks at the node's disk, and keeps the places that really have files.
+3. `require_allowed` raises, unless the user has passed `--delete-data`.
+
+In the methods of `Survey`, `name` is a node's name, and `but` lists namespaces to ignore.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +32,9 @@ from kubedrill.providers.nodes import of_role
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
 
+# The flag with which the user allows the deletion.
 FLAG = "--delete-data"
+# The kinds of objects that a survey reads, as an argument of `kubectl get`.
 KINDS = "persistentvolumes,nodes,pods,deployments,statefulsets,cronjobs"
 
 
@@ -32,14 +44,17 @@ class DataInTheWay(KubedrillError):
 
 @dataclass(frozen=True)
 class Data:
-    """A user's data on a node: a volume, a directory, or a pod that nobody creates again.
+    """A user's data on a node: a volume, a directory, or a pod that no controller would recreate.
 
     Args:
-        description: the data in words.
+        description: a phrase that names the data for the user.
         path: the directory on the node; '' if it is unknown, or there is none.
-        stops: whether the data stops a command that would delete it. If not, the command names it.
-        in_use: whether the data counts without a look at the disk, if the node is not running.
-        pod: NAMESPACE/NAME of the pod whose eviction deletes it; '' if no eviction does.
+        volume: the PersistentVolume, if the data is one.
+        stops: whether deleting the data needs the user's permission. If False, the command only
+            mentions the data.
+        in_use: whether the volume is bound to this node or mounted by a pod there. On a stopped
+            node, such data is assumed to exist without a look at the disk.
+        pod: NAMESPACE/NAME of the pod whose eviction deletes the data; '' if no eviction does.
     """
 
     description: str
@@ -55,10 +70,10 @@ class Data:
 
 @dataclass(frozen=True)
 class Survey:
-    """The objects of a cluster that say where data is.
+    """A snapshot of the API objects that tell where data is: volumes, nodes, pods and workloads.
 
     Args:
-        names: of the cluster's nodes. The API may not know all of them.
+        names: the names of all nodes, including those that the API does not know.
     """
 
     items: Sequence[Item]
@@ -66,10 +81,15 @@ class Survey:
 
     @classmethod
     def of(cls, nodes: Sequence[Node], slow: float = 1, missing: Sequence[str] = ()) -> Survey:
-        """Request the objects from the first control plane whose API responds.
+        """Read the objects through the first control plane whose API responds.
 
         Args:
+            slow: how many times slower than real hardware the nodes are. Time limits are scaled
+                accordingly.
             missing: names of nodes that no longer exist.
+
+        Raises:
+            NoSurvey: no API server responds.
         """
         timeout = f"--request-timeout={speed.limit(30, slow):g}s"
         command = ["kubectl", "get", KINDS, "--all-namespaces", timeout, "-o", "json"]
@@ -102,9 +122,10 @@ class Survey:
         pods = self._pods_on(name)
         for volume in self.volumes():
             possible_nodes = volume.nodes(node_labels)
+            # `terms` is the volume's node affinity.
             is_pinned = bool(volume.terms) and possible_nodes == [name]
             has_user_path = volume.path and not pod_volumes.is_system_path(volume.path)
-            # The user has deleted the claim of such a volume, and with it the data.
+            # The user has deleted this volume's claim, so its data is about to be deleted anyway.
             is_given_up = volume.phase == "Released" and volume.policy == "Delete"
             if name not in possible_nodes or not (is_pinned or has_user_path) or is_given_up:
                 continue
@@ -116,9 +137,9 @@ class Survey:
             yield Data(description, volume.path, volume, in_use=in_use)
 
     def host_paths(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
-        """Yield the hostPath volumes that may have data on a node, also read-only ones.
+        """Yield the hostPath volumes that may have data on a node, including read-only ones.
 
-        A pod that runs elsewhere now may have left data here. Namespaces in `but` do not count.
+        All pods and workloads count, because a pod that runs elsewhere may have left data here.
         """
         pods_on_node = self._pods_on(name)
         seen_paths = set()
@@ -176,19 +197,22 @@ class NoSurvey(KubedrillError):
 
 
 def select_existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
-    """Return the candidates that really are on a node.
+    """Return the candidates that really exist on a node.
 
-    These are directories with files, and bound volumes, even empty ones.
+    A candidate exists if its directory has files. A PersistentVolume that is in use counts even if
+    its directory is empty.
     """
     is_running = node.state() == "running"
 
     def can_examine(data: Data) -> bool:
+        # Reading from a stopped node is slow, so data that is in use there is assumed to exist.
         return bool(data.path) and (is_running or not data.in_use)
 
     paths = [candidate.path for candidate in candidates if can_examine(candidate)]
     contents = node_files.contents(node, list(dict.fromkeys(paths)))
 
     def exists(data: Data) -> bool:
+        # Without a directory to look at, assume that the data exists unless it is marked as lost.
         if not data.path:
             return not (data.volume and data.volume.annotation(volumes.LOST))
         if not can_examine(data):
@@ -200,7 +224,10 @@ def select_existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
 
 
 def on_host(spec: ClusterSpec, node: str, path: str) -> str:
-    """Return the host's directory that a node has mounted at a path; '' for the node's own disk."""
+    """Return the host directory behind `path` in a node; '' if `path` is on the node's own disk.
+
+    The user can mount directories of the host into nodes. Data in them survives the node.
+    """
     mounts = spec.settings(node.removeprefix(f"{spec.name}-")).mounts
     enclosing_mounts = [
         mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))
@@ -215,13 +242,13 @@ def on_host(spec: ClusterSpec, node: str, path: str) -> str:
 def on_disk(
     spec: ClusterSpec, node: Node, survey: Survey | None, but: Collection[str] = ()
 ) -> list[Data]:
-    """Return what users lose with a node's disk.
+    """Return the user's data that would be lost with a node's disk.
 
-    Directories that are mounted from the host survive.
+    Directories that are mounted from the host survive, and are left out.
 
     Args:
-        survey: None if the API does not respond. Then only the volumes of the default classes are
-            found.
+        survey: None if the API does not respond. Then only the volumes of kubedrill's default
+            StorageClasses are found, which are the subdirectories of `storage.FOLDER`.
         but: namespaces whose pods do not count.
     """
     if node.role not in KUBERNETES:
@@ -239,7 +266,8 @@ def on_disk(
     ]
     candidates = [candidate for candidate in candidates if not on_host(spec, name, candidate.path)]
     data = select_existing(node, candidates)
-    # Reading all volumes of a node that is not running would take long.
+    # Also mention directories whose PersistentVolume no longer exists. Skip this on a stopped node,
+    # where reading all volumes would take long.
     if node.state() == "running" and not are_volumes_on_host:
         volume_paths = {volume.path for volume in survey.volumes()}
         for path in node_files.list_filled(node, storage.FOLDER):
@@ -260,9 +288,10 @@ def require_allowed(
     """Name the data that a command deletes, and raise unless the user has allowed that.
 
     Args:
-        doing: the subject of a sentence: 'removing lab-worker-2'.
-        command: the command that allows it, without the flag.
-        todo: how to keep the data.
+        doing: the action, as the subject of a sentence: 'removing lab-worker-2'.
+        command: the command line to which the user can add FLAG.
+        allowed: whether the user has passed FLAG.
+        todo: advice on how to keep the data.
 
     Raises:
         DataInTheWay: there is data, and no permission.

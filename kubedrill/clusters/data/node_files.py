@@ -1,4 +1,9 @@
-"""Look at directories of a node, running or not."""
+"""Find out whether directories on a node contain files, even if the node is stopped.
+
+Commands use this before they delete a node, to tell whether the user would lose data. On a running
+node, a shell script looks at the directories. From a stopped node, each directory is streamed as a
+tar, whose entries are inspected on this machine.
+"""
 
 from __future__ import annotations
 
@@ -11,21 +16,23 @@ from kubedrill.errors import KubedrillError, NoAnswer, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
 
-# What a directory holds.
+# The three states of a directory: it does not exist, it has no files at any depth, or it has some.
 MISSING = "missing"
 EMPTY = "empty"
 FILES = "files"
-# A block device counts, too: a `local` volume may be one.
+# Shell script that prints the state of each argument. A block device counts as a file, because a
+# `local` PersistentVolume may be one.
 _CLASSIFY = f"""for path; do
     if [ ! -e "$path" ]; then echo {MISSING}
     elif [ -n "$(find -H "$path" '(' -type f -o -type b ')' -print -quit)" ]; then echo {FILES}
     else echo {EMPTY}; fi
 done"""
+# Shell script that lists the direct children of a directory, if the directory exists.
 _LIST = '[ ! -d "$1" ] || find "$1" -mindepth 1 -maxdepth 1'
-_SECONDS = 60
+_TIMEOUT_SECONDS = 60
 
 
-def contents(node: Node, paths: Sequence[str], timeout: float = _SECONDS) -> dict[str, str]:
+def contents(node: Node, paths: Sequence[str], timeout: float = _TIMEOUT_SECONDS) -> dict[str, str]:
     """Return for each absolute path whether it is MISSING, EMPTY, or has FILES at any depth."""
     if not paths:
         return {}
@@ -40,13 +47,16 @@ def contents(node: Node, paths: Sequence[str], timeout: float = _SECONDS) -> dic
 
 
 def list_filled(node: Node, directory: str) -> list[str]:
-    """Return the paths of a directory's entries that have files."""
+    """Return the paths of a directory's direct children that are files or contain files."""
     if node.state() == "running":
-        output = node.run(["sh", "-c", _LIST, "sh", directory], show=False, timeout=_SECONDS).stdout
+        output = node.run(
+            ["sh", "-c", _LIST, "sh", directory], show=False, timeout=_TIMEOUT_SECONDS
+        ).stdout
         by_path = contents(node, output.splitlines())
         return sorted(path for path, content in by_path.items() if content == FILES)
     paths = set()
     for entry in _read_entries(node, directory):
+        # The tar's names begin with the directory itself, so `parts[1]` is its direct child.
         parts = PurePosixPath(entry.name).parts
         if _holds_data(entry) and len(parts) > 1:
             paths.add(f"{directory}/{parts[1]}")
@@ -57,7 +67,8 @@ def _classify(entries: Iterable[tarfile.TarInfo]) -> str:
     """Return MISSING, EMPTY or FILES for the entries of a tar. Read no more of them than needed."""
     content = MISSING
     for entry in entries:
-        # If the path itself is a link, the tar lacks its target, which may have files.
+        # The first entry is the path itself. If it is a symbolic link, the tar lacks the target, so
+        # assume that the target has files.
         is_link_to_unknown = content == MISSING and entry.issym()
         if _holds_data(entry) or is_link_to_unknown:
             return FILES
@@ -74,6 +85,7 @@ def _read_entries(node: Node, path: str) -> Generator[tarfile.TarInfo]:
     try:
         yield from files.list_entries(node.stream_tree(path))
     except NoAnswer:
+        # NoAnswer is a kind of NotFound, but a node that does not respond may well have the path.
         raise
     except NotFound:
         return

@@ -1,4 +1,11 @@
-"""Name the data that a restart of the nodes loses, and the data that a checkpoint lacks."""
+"""Warn about data that is lost when nodes stop, and about data that a checkpoint lacks.
+
+Commands that stop a cluster, such as `invoke checkpoint`, call this module first. Data in memory
+(tmpfs, or an emptyDir with medium Memory) does not survive a stop. Directories that nodes mount
+from the host do survive, but a checkpoint, which copies the nodes' disks, does not include them.
+
+The owner of a path is a phrase for the warning, such as 'volume cache of pod default/web'.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +25,14 @@ if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
 _TMP = "/tmp"
-# Paths that are examined even if no pod mounts them now: the pod that wrote there may be gone.
+# {path: owner} of paths that are examined even if no pod mounts them, because the pod that wrote
+# there may be gone.
 _ALWAYS_EXAMINED = {_TMP: "files", "/dev/shm": "files"}
-# flannel writes its files again.
-_REWRITTEN = "/run/flannel"
-# Prints the number of each argument that has data which a boot removes: it is in memory, or below a
-# /tmp that systemd empties, as in nodes of released versions. A mount of the host may be in memory
-# too, but is not the node's.
+# Losing this directory is harmless: flannel writes its files again at each start.
+_FLANNEL_DIRECTORY = "/run/flannel"
+# Shell script that takes paths as arguments, and prints the index (from 0) of each path with data
+# that a reboot would erase. Such a path is on a tmpfs, or below a /tmp that systemd empties at
+# boot, as it does in nodes of older releases.
 LOOK = """
 number=0
 for path; do
@@ -36,15 +44,19 @@ for path; do
     number=$((number + 1))
 done
 """  # noqa: E501
-_SECONDS = 20
+_TIMEOUT_SECONDS = 20
 
 
 def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
-    """Name the data that stopping the nodes loses. A cluster that does not respond is no error."""
+    """Print a line for each piece of data that stopping the nodes will lose.
+
+    If the API or a node does not respond, print a general warning instead of raising.
+    """
     states = {node.name: node.state() for node in of_role(cluster.nodes, *KUBERNETES)}
     if set(states.values()) <= {"stopped"}:
         return
     running = [node for node in cluster.nodes if states.get(node.name) == "running"]
+    # Do not call the API if a node is paused, because the request might hang.
     api_objects = None if "paused" in states.values() else _read_pods_and_volumes(cluster)
     pods, volumes = api_objects or ((), ())
     with ThreadPoolExecutor(max_workers=16) as pool:
@@ -54,6 +66,7 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
     for report in reports:
         for line in report or ():
             say(line)
+    # While a learner installs Kubernetes by hand (`installing`), no API is expected.
     is_api_down = api_objects is None and not cluster.installing
     if is_api_down or None in reports:
         say(
@@ -63,9 +76,9 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
 
 
 def describe_host_mounts(spec: ClusterSpec) -> list[str]:
-    """Return a line for each writable mount of a directory of the host.
+    """Return a line for each directory of the host that nodes mount writable.
 
-    A checkpoint does not contain it, and a restore does not change it.
+    A checkpoint does not contain these directories, and a restore does not change them.
     """
     paths_by_host_path: dict[str, list[str]] = {}
     for key in spec.node_keys():
@@ -85,7 +98,7 @@ def describe_host_mounts(spec: ClusterSpec) -> list[str]:
 def paths_of(
     node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]
 ) -> dict[str, str]:
-    """Return the paths of a node where pods may have data in memory, each with its owner."""
+    """Return {path: owner} for the paths on a node in which pods may have data in memory."""
     owners = dict(_ALWAYS_EXAMINED)
     for volume in volumes:
         if source := volume["spec"].get("hostPath") or volume["spec"].get("local"):
@@ -93,12 +106,17 @@ def paths_of(
     for pod in pods:
         if pod["spec"].get("nodeName") == node:
             owners |= dict(_list_pod_paths(pod))
-    return {path: owner for path, owner in owners.items() if node_paths.normal(path) != _REWRITTEN}
+    return {
+        path: owner
+        for path, owner in owners.items()
+        if node_paths.normal(path) != _FLANNEL_DIRECTORY
+    }
 
 
 def _list_pod_paths(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield (path on the node, owner) for a pod's writable hostPaths and in-memory emptyDirs."""
     metadata = pod["metadata"]
-    # A read-only hostPath in memory belongs to a service of the node, which writes it again.
+    # Skip read-only hostPaths. If one is in memory, a service of the node writes it again.
     written = pod_volumes.written(pod["spec"])
     for volume in pod_volumes.declared(pod["spec"]):
         owner = f"volume {volume.name} of pod {metadata['namespace']}/{metadata['name']}"
@@ -131,6 +149,7 @@ def _describe_losses(
     """
     mounts = cluster.spec.settings(node.name.removeprefix(f"{cluster.spec.name}-")).mounts
     owners = paths_of(node.name, pods, volumes)
+    # Skip directories that are mounted from the host. They outlive the node, even on a tmpfs.
     paths = [
         path
         for path in owners
@@ -138,14 +157,15 @@ def _describe_losses(
     ]
     command = ["sh", "-c", LOOK, "sh", *paths]
     try:
-        result = node.run(command, show=False, timeout=cluster.limit(_SECONDS))
+        result = node.run(command, show=False, timeout=cluster.limit(_TIMEOUT_SECONDS))
     except KubedrillError:
         return None
     lost_paths = [paths[int(number)] for number in result.stdout.split()]
     volume_paths = [path for path in lost_paths if owners[path] != _ALWAYS_EXAMINED.get(path)]
     lines = []
     for path in lost_paths:
-        # A volume below /tmp says more than /tmp itself.
+        # If a lost volume lies below /tmp or /dev/shm, name only the volume, which is more
+        # specific.
         holds_volume = any(node_paths.is_within(volume_path, path) for volume_path in volume_paths)
         if path in volume_paths or not holds_volume:
             lines.append(f"lost when {node.name} stops: {owners[path]} ({_explain_loss(path)})")

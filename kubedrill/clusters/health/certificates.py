@@ -1,7 +1,8 @@
 """Find expired certificates of a cluster, and renew them.
 
-kubeadm's certificates are valid for a year. A kubelet renews its own while it runs, but nobody
-renews the certificates of a cluster that is off:
+kubeadm's certificates are valid for a year. A running kubelet renews its own certificate, but
+nothing renews the certificates of a stopped cluster. So `invoke start` and `invoke resume` call
+`renew`, and `invoke status` uses `expired` to explain why the API is down. See
 https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
 """
 
@@ -27,11 +28,11 @@ if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
     from kubedrill.terminal.console import Steps
 
-_HOME = "/etc/kubernetes"
-# Prints the paths of a node's certificates and kubeconfigs, each with a colon, and then the last
-# moment of each one. A single openssl reads all of them, because a starting cluster has no core to
-# spare.
-LOOK = f"""cd {_HOME}
+_KUBERNETES_DIRECTORY = "/etc/kubernetes"
+# Shell script that prints a line 'PATH:' for each certificate and kubeconfig of a node, and then
+# their expiry times in the same order. One openssl process reads all certificates, because a
+# starting cluster has no CPU to spare.
+LOOK = f"""cd {_KUBERNETES_DIRECTORY}
 for f in pki/*.crt pki/etcd/*.crt {kubeadm_config.KUBELET_CERTIFICATE}; do [ -e "$f" ] && files="$files $f"; done
 for f in admin.conf super-admin.conf controller-manager.conf scheduler.conf; do [ -e $f ] && configs="$configs $f"; done
 printf '%s:\\n' $files $configs
@@ -39,23 +40,25 @@ printf '%s:\\n' $files $configs
     sed -n '/BEGIN CERT/,/END CERT/p' $files
     for f in $configs; do sed -n 's/^ *client-certificate-data: //p' $f | base64 -d; done
 }} | openssl storeutl -certs -noout -text /dev/stdin | sed -n 's/^ *Not After : //p'"""  # noqa: E501
-# A node for etcd has only some of these certificates.
-_RENEW_MEMBER = f"""set -e
+# Shell script for a node of an external etcd. It renews certificates by name, because such a node
+# has only some of kubeadm's certificates.
+_RENEW_ON_ETCD_NODE = f"""set -e
 for c in {" ".join(external_etcd.CERTIFICATES)} apiserver-etcd-client; do
     kubeadm certs renew $c --config {external_etcd.CONFIG}
 done"""
-# The kubelet may wait for minutes with the next start of a container that ended again and again.
+# Shell script that restarts the static pods, and also the kubelet. Otherwise the kubelet's
+# crash-loop backoff could delay the containers by minutes.
 _RESTART = f"{static_pods.restart()}; systemctl restart kubelet"
-_KUBELET_RENEWED = "/var/lib/kubelet/pki/kubelet-client-renewed.pem"
-_SECONDS = 120
+_RENEWED_KUBELET_PEM = "/var/lib/kubelet/pki/kubelet-client-renewed.pem"
+_TIMEOUT_SECONDS = 120
 
 
 def expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
-    """Return the expired certificates of the nodes that run: {node: {path: its last moment}}."""
+    """Return the expired certificates of the running nodes: {node name: {path: expiry time}}."""
     running = [node for node in nodes if node.role != "load-balancer" and node.state() == "running"]
 
     def find_expired(node: Node) -> dict[str, str]:
-        result = node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_SECONDS)
+        result = node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_TIMEOUT_SECONDS)
         return ended(result.stdout, time.time())
 
     with ThreadPoolExecutor(max_workers=8) as pool:
@@ -66,11 +69,11 @@ def expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
 
 
 def ended(said: str, now: float) -> dict[str, str]:
-    """Return the certificates that have expired at a moment: {path: last moment}.
+    """Return {path: expiry time} of the expired certificates in the output of the script LOOK.
 
     Args:
-        said: the output of the script LOOK.
-        now: in seconds since 1970.
+        said: the script's output.
+        now: the current time, in seconds since 1970.
     """
     lines = said.splitlines()
     paths = [line.removesuffix(":") for line in lines if line.endswith(":")]
@@ -93,8 +96,9 @@ def describe_expired(found: Mapping[str, Mapping[str, str]]) -> list[str]:
 def renew(cluster: Cluster, console: Steps) -> bool:
     """Renew a cluster's certificates if any has expired.
 
-    Control planes and etcd nodes get all certificates anew, and a kubelet only an expired one.
-    Their static pods and kubelets are restarted, and the user's kubeconfig is updated.
+    On control planes and etcd nodes, all of kubeadm's certificates are renewed. A kubelet's client
+    certificate is renewed only if it has expired. Then static pods and kubelets are restarted, and
+    the user's kubeconfig is updated.
 
     Returns:
         Whether any certificate had expired.
@@ -116,14 +120,14 @@ def renew(cluster: Cluster, console: Steps) -> bool:
     counts = ", ".join(f"{len(paths)} on {node}" for node, paths in expired_by_node.items())
     with console.step(f"renewed certificates, since some had expired: {counts}"):
         for node in etcd_nodes:
-            node.run(["sh", "-c", _RENEW_MEMBER], timeout=_SECONDS)
+            node.run(["sh", "-c", _RENEW_ON_ETCD_NODE], timeout=_TIMEOUT_SECONDS)
         for node in control_planes:
             if etcd_nodes:
                 external_etcd.copy_client_certificate(etcd_nodes[0], node)
             node.run(
                 ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
                 stdin=_render_kubeadm_config(cluster, node),
-                timeout=_SECONDS,
+                timeout=_TIMEOUT_SECONDS,
             )
         for node in running:
             if kubeadm_config.KUBELET_CERTIFICATE in expired_by_node.get(node.name, {}):
@@ -145,7 +149,7 @@ def _require_valid_cas(name: str, expired_by_node: Mapping[str, Mapping[str, str
 
 
 def _restart(node: Node) -> None:
-    node.run(["sh", "-c", _RESTART], timeout=_SECONDS)
+    node.run(["sh", "-c", _RESTART], timeout=_TIMEOUT_SECONDS)
 
 
 def _renew_kubelet(cluster: Cluster, control_plane: Node, node: Node) -> None:
@@ -157,17 +161,17 @@ def _renew_kubelet(cluster: Cluster, control_plane: Node, node: Node) -> None:
     result = control_plane.run(
         ["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", *user],
         stdin=_render_kubeadm_config(cluster, control_plane),
-        timeout=_SECONDS,
+        timeout=_TIMEOUT_SECONDS,
         show=False,
     )
-    node.write([File(_KUBELET_RENEWED, pem_of(result.stdout), 0o600)])
-    node.run(["ln", "-sfn", _KUBELET_RENEWED, kubeadm_config.KUBELET_CERTIFICATE])
+    node.write([File(_RENEWED_KUBELET_PEM, pem_of(result.stdout), 0o600)])
+    node.run(["ln", "-sfn", _RENEWED_KUBELET_PEM, kubeadm_config.KUBELET_CERTIFICATE])
 
 
 def _render_kubeadm_config(cluster: Cluster, node: Node) -> str:
-    """Return kubeadm's configuration for new certificates.
+    """Return the kubeadm configuration with which a node renews certificates.
 
-    Their names and addresses are those of the old ones.
+    It needs no host names or addresses, because a renewal copies them from the old certificates.
     """
     settings: dict[str, object] = {
         "apiVersion": kubeadm_config.API,
@@ -176,6 +180,7 @@ def _render_kubeadm_config(cluster: Cluster, node: Node) -> str:
         "encryptionAlgorithm": "ECDSA-P256",
     }
     if cluster.spec.etcd == "external":
+        # These settings only tell kubeadm that etcd is external; the endpoint is a placeholder.
         certificate, key = kubeadm_config.ETCD_CLIENT
         external = {
             "endpoints": [etcd_client("127.0.0.1")],

@@ -1,4 +1,10 @@
-"""Find out whether pods can change the host's kernel through their node's /proc/sys."""
+"""Check whether pods can change the host's kernel settings through their node's /proc/sys.
+
+Nodes that are containers share the host's kernel. Network plugins such as Cilium mount the node's
+/proc/sys and write sysctls there, which would affect the host. Current nodes prevent this with a
+read-only /proc/sys. `invoke up` warns about nodes without this protection, and refuses to install a
+network plugin on them.
+"""
 
 from __future__ import annotations
 
@@ -10,22 +16,25 @@ _DANGER = "a pod that mounts its node's /proc/sys can change the kernel settings
 
 
 def is_protected(mountinfo: str) -> bool:
-    """Return whether the file system of /proc/sys is read-only, and not only its mount.
+    """Return whether the text of a mountinfo file shows a read-only file system at /proc/sys.
 
-    runc makes a read-only mount writable again (images/files, kubedrill-sysctls).
+    A read-only mount is not enough, because runc makes it writable again for a pod. See the script
+    kubedrill-sysctls in images/files.
     """
     file_system_options = ""
     for line in mountinfo.splitlines():
         fields = line.split()
+        # The fifth field is the mount point, and the last has the file system's options. If there
+        # are several mounts at /proc/sys, the last one is in effect.
         if fields[4:5] == ["/proc/sys"]:
             file_system_options = fields[-1]
     return "ro" in file_system_options.split(",")
 
 
 def describe_danger(spec: ClusterSpec, node: Node) -> list[str]:
-    """Return a warning and its cure if a running node does not protect the host; else nothing."""
+    """Return a warning and advice if a running node does not protect the host; otherwise []."""
     if spec.kind.virtual:
-        return []
+        return []  # a VM has its own kernel
     mountinfo = node.run(["cat", "/proc/1/mountinfo"], show=False).stdout
     if is_protected(mountinfo):
         return []

@@ -1,4 +1,9 @@
-"""Collect the logs of all nodes, running or not: `invoke logs`."""
+"""Collect the logs of all nodes, running or not: `invoke logs`.
+
+`invoke up` also collects them after a failure. A tree is a file or a directory of a node, with
+everything below it. `Node.read_tree` returns a tree as the bytes of a tar, even from a stopped
+node. Other modules use the last three functions of this file to read such tars.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from kubedrill.providers import files
 from kubedrill.providers.base import Node
 from kubedrill.system import dry_run, writable
 
-# Copied unchanged. /etc/kubernetes/pki and the kubeconfigs hold keys, so they are left out.
+# The trees to copy. /etc/kubernetes/pki and the kubeconfigs are left out, because they hold keys.
 _TREES = (
     "/var/log/pods",
     "/var/log/kubedrill",
@@ -30,6 +35,7 @@ for tree; do
     echo
 done
 """
+# (output file, command) for the commands that record the state of a running node.
 _STATE_COMMANDS = (
     ("crictl-ps.txt", ["crictl", "ps", "--all"]),
     ("addresses.txt", ["ip", "address"]),
@@ -62,6 +68,7 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
 
 
 def _collect(node: Node, directory: Path) -> list[str]:
+    """Write one node's logs to a directory, and return a line for each log that was unreadable."""
     # Logs of pods and command lines of processes may contain secrets.
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     problems = []
@@ -72,6 +79,7 @@ def _collect(node: Node, directory: Path) -> list[str]:
             problems.append(f"{node.name}: {name}: {error.what}")
         except OSError as error:
             problems.append(f"{node.name}: {name}: {error}")
+    # Read all trees with one command if possible. Otherwise read them one by one.
     packed = _pack_trees(node)
     for tree in _TREES:
         try:
@@ -94,11 +102,12 @@ def _collect(node: Node, directory: Path) -> list[str]:
 
 
 def _pack_trees(node: Node) -> dict[str, bytes]:
-    """Return the tar of each tree, empty for a missing one. Only a running node can pack them.
+    """Return {tree: its tar}, read with a single command. A missing tree has an empty tar.
 
-    One command takes less time than `read_tree` takes for one tree.
+    This is faster than a single `read_tree`, but needs a running node. Return {} on any failure.
     """
-    with contextlib.suppress(KubedrillError, ValueError):  # `read_tree` tries again, and says why
+    # Ignore errors here: the caller falls back to `read_tree`, which reports them.
+    with contextlib.suppress(KubedrillError, ValueError):
         if node.state() == "running":
             result = node.run(["sh", "-c", _PACK, "sh", *_TREES], show=False, timeout=60)
             tars = [base64.b64decode(line, validate=True) for line in result.stdout.splitlines()]

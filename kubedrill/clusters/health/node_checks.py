@@ -1,4 +1,8 @@
-"""Ask running nodes what the API does not tell, or tells late: a reset, and a dead etcd."""
+"""Check running nodes directly for two problems that the API shows late or not at all.
+
+The problems are that somebody ran `kubeadm reset` on the node, and that the node's etcd member is
+not running. `invoke status` calls `ask` for each node, and sums up the results in `NodeProblems`.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +14,13 @@ from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import JOINED
 
+# The words that SCRIPT prints for the two problems.
 RESET = "reset"
 NO_ETCD = "no-etcd"
-# Only the process of etcd is looked at. A request to it could time out on a busy host. A process
-# that was stopped by a signal, or is a zombie, does not count.
+# Shell script whose argument is 'member' if the node should run etcd. A node was reset if it has
+# kubedrill's marker file JOINED, but none of kubeadm's files.
+# For etcd, only the process is checked, because a request could time out on a busy host. A stopped
+# or zombie process does not count as running. pgrep's status 1 means that no process matched.
 SCRIPT = f"""[ -e {JOINED} ] || exit 0
 for path in {" ".join(reset_nodes.KUBEADM_FILES)}; do [ ! -e $path ] || found=yes; done
 [ -n "$found" ] || {{ echo {RESET}; exit 0; }}
@@ -40,7 +47,11 @@ class NodeProblems:
 
 
 def ask(node: Node, *, is_member: bool, timeout: float) -> str:
-    """Return RESET, NO_ETCD or ''. A node that does not respond in time proves neither."""
+    """Return a node's problem: RESET, NO_ETCD, or '' if it has none or does not respond in time.
+
+    Args:
+        is_member: whether the node should run a member of etcd.
+    """
     command = ["sh", "-c", SCRIPT, "sh", "member" if is_member else "other"]
     try:
         return node.run(command, check=False, show=False, timeout=timeout).stdout.strip()

@@ -1,4 +1,9 @@
-"""Find out why a cluster's API is down: etcd has no quorum, or certificates have expired."""
+"""Find out why a cluster's API is down: etcd has no quorum, or certificates have expired.
+
+`invoke status` shows the cause. Commands that wait for the API use it to give up early. A cause is
+returned as a `Hopeless` error, which means that waiting will not help. `slow` is how many times
+slower than real hardware the nodes are. Time limits are scaled accordingly.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +23,18 @@ from kubedrill.providers.metadata import has_file
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
-# The second is that of a self-hosted control plane (kubedrill-selfhosted).
+# Files from which a kubelet starts the API server: kubeadm's static pod manifest, and the saved pod
+# of a self-hosted control plane (see the script kubedrill-selfhosted).
 _API_MANIFESTS = (
     "/etc/kubernetes/manifests/kube-apiserver.yaml",
     "/etc/kubernetes/selfhosted/checkpoint/kube-apiserver.json",
 )
 # Seconds for one response of the API.
 _RESPONSE_SECONDS = 5
-# Seconds that a node may take for its static pods after its kubelet was started; several times as
-# long if it is slow.
+# Seconds after a kubelet's start during which its static pods may still be missing.
 STARTING = 60
-# Prints how often systemd had to start a kubelet again, and for how many seconds it has been
-# running: 0 if it has not started yet.
+# Prints two numbers: how often systemd has restarted the kubelet, and for how many seconds the
+# kubelet has been running (0 if it has not started yet).
 _READ_KUBELET_AGE = [
     "sh",
     "-c",
@@ -63,7 +68,7 @@ def require_api(cluster: Cluster) -> None:
 
 
 def has_api_manifest(cluster: Cluster) -> bool:
-    """Return whether any control plane has an API server's static pod, or a checkpoint of one."""
+    """Return whether any control plane has a file from which its kubelet starts an API server."""
     control_planes = [node for node in cluster.nodes if node.role == "control-plane"]
     return any(has_file(node, path) for node in control_planes for path in _API_MANIFESTS)
 
@@ -82,7 +87,8 @@ def find_cause(cluster: Cluster) -> Hopeless | None:
     try:
         if error := expired(cluster):
             return error
-        # While a control plane comes or goes, etcd may have a member less than the settings say.
+        # Skip the quorum check while a control plane is being added or removed, because etcd may
+        # then have one member fewer than the cluster's settings say.
         if "control-plane" in cluster.adding or "control-plane" in cluster.removing:
             return None
         return without_majority(cluster)
@@ -110,6 +116,7 @@ def without_majority(cluster: Cluster) -> Hopeless | None:
     """
     name = cluster.spec.name
     members = etcd.etcd_nodes(cluster.nodes)
+    # Count the nodes of an external etcd, or else the control planes, including missing ones.
     member_count = len(cluster.spec.etcd_keys()) or cluster.spec.control_planes
     with ThreadPoolExecutor(max_workers=len(members) or 1) as pool:
         descriptions = pool.map(lambda node: _describe_member(node, cluster.slow), members)
@@ -133,11 +140,12 @@ def is_starting(node: Node, slow: float) -> bool:
     if len(words) < 2:
         return False
     restarts, seconds = words[:2]
+    # A kubelet that systemd had to restart is crashing, not starting.
     return restarts == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
 
 
 def _describe_member(node: Node, slow: float) -> str:
-    """Return whether the node's member of etcd runs, or why not."""
+    """Return a phrase that says that the node's etcd member runs, or why it does not."""
     if (state := node.state()) != "running":
         return state
     if node.run(["pgrep", "-x", "etcd"], check=False, show=False, timeout=30).status == 0:
@@ -145,12 +153,14 @@ def _describe_member(node: Node, slow: float) -> str:
     if is_starting(node, slow):
         return _MEMBER_STARTS
     crash = next((crash for crash in crash_loops.find_crashes(node) if crash.part == "etcd"), None)
+    # `words` holds the last lines of the crashed container's log.
     if crash and crash.words:
         return f"etcd does not run; it said: {crash.words[-1]}"
     return "etcd does not run"
 
 
 def _suggest_remedies(name: str, states: Mapping[str, str], member_count: int) -> list[str]:
+    """Return advice for a lost quorum. `states` maps each etcd node to its member's state."""
     if len(states) < member_count:
         return [f"replace the missing nodes, or see what is left: invoke up --name {name}"]
     if {"stopped", "paused"} & set(states.values()):

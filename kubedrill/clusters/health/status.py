@@ -1,4 +1,13 @@
-"""Report the state of a cluster, as its provider and Kubernetes see it: `invoke status`."""
+"""Report the state of a cluster: `invoke status`.
+
+`cluster_status` combines three views: the state of each container or VM, what the Kubernetes API
+reports, and direct checks on the nodes. The result is printed as a table or as JSON.
+
+A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on. Hollow
+nodes are Node objects without a machine, whose kubelets the program kwok simulates. A lab is an
+exercise of `invoke course`, in which a learner has to repair a broken cluster. While a lab is open,
+the status does not reveal the cause.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +33,9 @@ from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
 from kubedrill.providers.record import describe, resume_command
 
-# Seconds that the API may take to respond. If nodes are slow, up to six times as long.
-_SECONDS = 5
+# Time limit for one response of the API or a node. `cluster.limit` allows slow nodes up to six
+# times as long.
+_RESPONSE_SECONDS = 5
 # The value of `ClusterStatus.api` if the API responds.
 ANSWERS = "answers"
 
@@ -35,8 +45,10 @@ class NodeStatus:
     """State of one node.
 
     Args:
-        state: that of the container or VM.
-        kubernetes: that of the Node object, with the kubelet's version.
+        state: the state of the container or VM, such as 'running'.
+        kubernetes: the state of the Node object with the kubelet's version, such as 'Ready
+            v1.34.3'. It is 'unknown' if the API lacks the node, and '-' for a load balancer or an
+            etcd node.
         cordoned: whether the node takes no new pods, as after a drain that failed.
     """
 
@@ -120,7 +132,7 @@ class ClusterStatus:
 
     @property
     def api_in_words(self) -> str:
-        """`api` for a person. JSON keeps the released word."""
+        """The value of `api` for display. JSON output keeps 'answers', which scripts rely on."""
         return "responds" if self.api == ANSWERS else self.api
 
 
@@ -147,22 +159,26 @@ def cluster_status(
     If the API or a node does not respond, report that instead of raising.
 
     Args:
-        also: reads more from the API, if that responds.
+        also: called with the API client if the API responds, so that the caller can read more.
     """
     states = {node.name: _read_state(node) for node in cluster.nodes}
     nodes_to_check = _list_nodes_to_ask(cluster, states)
     etcd_nodes = etcd.etcd_nodes(cluster.nodes)
 
     def check_node(node: Node) -> str:
-        return node_checks.ask(node, is_member=node in etcd_nodes, timeout=cluster.limit(_SECONDS))
+        return node_checks.ask(
+            node, is_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
+        )
 
     with ThreadPoolExecutor(max_workers=16) as pool:
+        # The nodes are checked in the background while this thread reads the API.
         responses = pool.map(check_node, nodes_to_check)
         status = _build_status(cluster, states, _read_api(cluster, states, also))
         problems = NodeProblems.of(nodes_to_check, list(responses))
+    has_node_problems = problems != NodeProblems()
     return replace(
         status,
-        healthy=status.healthy and problems == NodeProblems(),
+        healthy=status.healthy and not has_node_problems,
         left_faults=fault_journals.find_left(cluster.spec.name),
         reset=problems.reset,
         without_etcd=problems.without_etcd,
@@ -195,19 +211,25 @@ class _ApiReport:
 def _read_api(
     cluster: Cluster, states: Mapping[str, str], read_more: Callable[[Kube], object]
 ) -> _ApiReport:
+    """Read nodes, the network plugin and lost claims from the API, or find out why it is down.
+
+    Args:
+        states: the state of each container or VM, by node name.
+    """
     if cluster.restoring:
         return _ApiReport(state=half_restored(cluster.spec.name, cluster.restoring))
     if reason := _explain_stopped_endpoint(cluster, states):
         return _ApiReport(state=reason)
     report = _ApiReport()
     try:
-        api = Kube(cluster.admin_conf(), timeout=cluster.limit(_SECONDS))
+        api = Kube(cluster.admin_conf(), timeout=cluster.limit(_RESPONSE_SECONDS))
         report.nodes = {node.name: node for node in api.nodes()}
         if cluster.spec.hollow:
             report.hollow_ready = sum(api.hollow().values())
         if not cluster.spec.has_flannel:
             report.plugin = api.plugin()
-        with contextlib.suppress(client.ApiUnavailable):  # the nodes are known all the same
+        # A failure of these extra requests does not make the API count as down.
+        with contextlib.suppress(client.ApiUnavailable):
             report.lost_claims = lost_claims(cluster, api)
             read_more(api)
     except NotFound as error:
@@ -218,7 +240,7 @@ def _read_api(
 
 
 def _explain_outage(cluster: Cluster, error: client.ApiUnavailable) -> str:
-    # Learners find the cause themselves.
+    # During a lab, do not reveal the cause: the learner has to find it.
     reason = None if fault_journals.has_lab(cluster.spec.name) else outage.find_cause(cluster)
     if reason:
         return "; ".join([reason.what, *reason.todo])
@@ -246,6 +268,7 @@ def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiRepor
         and not cluster.unfinished
         and len(nodes) == spec.count_nodes()
         and all(node.state == "running" for node in nodes)
+        # NotReady nodes are expected as long as the user has yet to install a network plugin.
         and (are_nodes_ready or bool(plugin_advice))
         and len(report.nodes) == len(spec.node_keys())
         and report.hollow_ready >= spec.hollow
@@ -294,7 +317,7 @@ def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
 
 
 def _describe_version(cluster: Cluster) -> str:
-    """Return the Kubernetes version, and what an interrupted task left."""
+    """Return the Kubernetes version, followed by a note on each interrupted command."""
     name = cluster.spec.name
     version = cluster.spec.version()
     for task, subject in cluster.unfinished.items():
@@ -318,6 +341,7 @@ def _explain_stopped_endpoint(cluster: Cluster, states: Mapping[str, str]) -> st
 
     Return '' otherwise.
     """
+    # The first node is the load balancer, or the only control plane.
     endpoint_node = cluster.nodes[0].name if cluster.nodes else ""
     state = states.get(endpoint_node, "running")
     if state not in ("stopped", "paused"):

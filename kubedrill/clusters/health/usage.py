@@ -1,4 +1,7 @@
-"""Measure the memory and disk that nodes use, in MiB."""
+"""Measure the memory and disk space that a node uses, in MiB.
+
+Benchmarks record these numbers. Each function runs one command inside the running node.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,8 @@ from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.etcd import DataDirectory
 from kubedrill.providers.base import Node
 
-# Prints the MiB that a node's cgroup is charged for, without file cache that the kernel can drop.
+# Command that prints the MiB of memory that a node's cgroup is charged for, without the file cache
+# that the kernel can drop. It handles cgroup v2 first, and then v1.
 MEMORY = (
     "sh",
     "-c",
@@ -17,8 +21,8 @@ MEMORY = (
 )
 # Prints the MiB on a node's own disk (/var), without file systems that are mounted below /var.
 DISK = ("sh", "-c", "du -xsm /var | cut -f1")
-# Seconds. A limit, not an expectation.
-_TIMEOUT = 60
+# A generous time limit for one command.
+_TIMEOUT_SECONDS = 60
 
 
 def memory(node: Node) -> float:
@@ -33,7 +37,7 @@ def disk(node: Node) -> float:
 
 def program(node: Node, name: str) -> float | None:
     """Return the resident MiB of a program's processes in a node; None if none is running."""
-    result = node.run(["ps", "-C", name, "-o", "rss="], check=False, timeout=_TIMEOUT)
+    result = node.run(["ps", "-C", name, "-o", "rss="], check=False, timeout=_TIMEOUT_SECONDS)
     kibibytes = [int(word) for word in result.stdout.split()]
     return sum(kibibytes) / 1024 if kibibytes else None
 
@@ -43,7 +47,8 @@ def etcd_data(node: Node) -> float | None:
     try:
         data = DataDirectory.of(static_manifest.read(node, "etcd"))
     except static_manifest.SettingsClash:
+        # The node has no usable etcd manifest, for example because etcd is external.
         return None
     database = f"{data.on_node}/member/snap/db"
-    words = node.run(["du", "-sm", database], check=False, timeout=_TIMEOUT).stdout.split()
+    words = node.run(["du", "-sm", database], check=False, timeout=_TIMEOUT_SECONDS).stdout.split()
     return float(words[0]) if words else None

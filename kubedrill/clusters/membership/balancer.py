@@ -1,6 +1,12 @@
-"""Create, configure and bypass the load balancer.
+"""Create, configure and bypass the load balancer in front of a cluster's API servers.
 
-A cluster gets a load balancer with its second control plane, and loses it with that node.
+The load balancer is an extra node that runs HAProxy. `invoke add-node` creates it when a cluster
+gets its second control plane, and `invoke remove-node` removes it with that control plane. Each
+time, the cluster's API endpoint moves to another address.
+
+A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on. A
+cluster's record is the metadata that kubedrill stores with the cluster: its spec, its API address,
+and any interrupted commands.
 """
 
 from __future__ import annotations
@@ -51,6 +57,8 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
         port = old_record.api.port
     if old_record.balancer_port:  # an interrupted run has chosen the port already
         port = old_record.balancer_port
+    # Save the record before changing anything. It keeps the old API address (`first_api`) for a
+    # later removal of the load balancer, and marks the addition as unfinished.
     new_record = replace(
         old_record,
         first_api=old_record.first_api or old_record.api,
@@ -63,7 +71,7 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     future_cluster = Cluster(new_spec, cluster.nodes, port, host, proxy=cluster.proxy)
     images = up.ensure_node_images(platform, new_spec, console)
     balancer = up.bring_up(platform, future_cluster, images, console, existing).start_balancer()
-    # The second control plane does not exist yet.
+    # Configure only the first control plane as a backend: the second does not exist yet.
     first_name = kubeadm_config.node_name(new_spec, "control-plane-1")
     _reload(balancer, {first_name: addresses.node("control-plane-1")})
 
@@ -84,10 +92,10 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
 
 @old_parameters(known="stored")
 def record_without(stored: ClusterRecord) -> ClusterRecord:
-    """Return the record of a cluster as it is without its load balancer.
+    """Return a cluster's record with the API address that it had before it got a load balancer.
 
     Raises:
-        InvalidSpec: the cluster has had a load balancer from the beginning.
+        InvalidSpec: the cluster was created with a load balancer, so it has no such address.
     """
     if stored.first_api is None:
         name = stored.spec.name
@@ -103,7 +111,10 @@ def record_without(stored: ClusterRecord) -> ClusterRecord:
 
 
 def require_no_registry(node: Node, name: str) -> None:
-    """Raise if a registry is on the load balancer, which is about to be removed with its disk."""
+    """Raise if the load balancer `node` of the cluster `name` runs an image registry.
+
+    The registry's images would be deleted with the node.
+    """
     if registries := registry.registries_on(node):
         raise KubedrillError(
             f"the load balancer of {name} has registries with images, and would be removed; "
@@ -143,26 +154,32 @@ def bypass(
 
 
 def configure(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:
-    """Configure the load balancer for all control planes of a spec, joined or not."""
+    """Make all control planes of a spec backends of the load balancer, joined or not.
+
+    A control plane that has not joined yet starts as a closed backend, and is admitted after the
+    reload. That way it gets no requests before its API server is healthy.
+    """
     addresses = clusters.addresses(provider, spec.name)
     keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
     control_planes = {kubeadm_config.node_name(spec, key): addresses.node(key) for key in keys}
     balancer = cluster.node("load-balancer")
     unjoined_names = control_planes.keys() - find_joined(cluster.nodes).keys()
+    # Note which HAProxy process is running, to recognize the new process after the reload.
     old_process = loadbalancer.process(balancer.run(loadbalancer.ask()).stdout)
     _reload(balancer, control_planes, unjoined_names)
     for name in unjoined_names:
         _admit(balancer, name, old_process)
-    if unjoined_names:  # for the next start of HAProxy
+    # Write the configuration without closed backends, for the next start of HAProxy.
+    if unjoined_names:
         config = loadbalancer.haproxy_config(control_planes)
         balancer.write([File(loadbalancer.CONFIG_PATH, config)])
 
 
 def _admit(balancer: Node, name: str, old_process: str) -> None:
-    """Let the load balancer use a control plane as soon as that is running.
+    """Tell HAProxy to use the closed backend `name` as soon as its API server is healthy.
 
-    The command must reach the HAProxy process that the reload starts, because the process before it
-    ends.
+    Repeat the command until the HAProxy process that the reload has started responds. A command
+    that reaches `old_process` is lost when that process exits.
     """
 
     def is_from_new_process(result: Result) -> CheckResult:
@@ -181,9 +198,11 @@ def _admit(balancer: Node, name: str, old_process: str) -> None:
 def _reload(
     balancer: Node, control_planes: Mapping[str, str], closed_servers: Collection[str] = ()
 ) -> None:
-    """Give HAProxy these servers, each a name and an address, and reload it.
+    """Write HAProxy's configuration, and reload HAProxy.
 
-    Closed servers get no requests yet.
+    Args:
+        control_planes: {name: address} of the backends.
+        closed_servers: the names of the backends that must not get requests yet.
     """
     config = loadbalancer.haproxy_config(control_planes, closed_servers)
     balancer.write([File(loadbalancer.CONFIG_PATH, config)])

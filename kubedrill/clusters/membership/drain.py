@@ -1,7 +1,15 @@
-"""Drain a node. If PodDisruptionBudgets keep pods there, the error names them.
+"""Drain a node with `kubectl drain`, and explain a failure, such as a blocking budget.
 
-In all functions, `leader` is the control plane on which kubectl runs, and `name` is the name of the
-drained node, unless a docstring says otherwise.
+`invoke upgrade`, `invoke remove-node` and drills drain nodes through this module. A budget is a
+PodDisruptionBudget. A budget is called hopeless if it can never allow an eviction, as with
+`maxUnavailable: 0`. Such a budget is reported before the drain begins.
+
+Unless a docstring says otherwise, the parameters mean:
+
+- `leader`: the control plane on which kubectl runs. It need not be an elected leader.
+- `name`: the name of the drained node.
+- `flags`: further flags of `kubectl drain`, which choose the pods to evict.
+- `retry_command`: the command that an error tells the user to run after the fix.
 """
 
 from __future__ import annotations
@@ -22,8 +30,8 @@ from kubedrill.kube.objects import Object
 from kubedrill.providers.base import Node
 from kubedrill.system import dry_run
 
-_DNS = "k8s-app=kube-dns"
-# kubectl ends with its reasons, one line each.
+_DNS_LABEL = "k8s-app=kube-dns"
+# Matches the end of a failed `kubectl drain`, which lists the reasons, one per line.
 _REASONS = re.compile(r"pending nodes to be drained:\n \S+\n(.+)", re.DOTALL)
 
 
@@ -54,9 +62,10 @@ def list_budgets(leader: Node) -> list[Budget]:
 
 @old_parameters(first="leader", again="retry_command")
 def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
-    """Raise if the API server refuses new pods in kube-system until somebody changes a setting.
+    """Raise if the API server refuses new pods in kube-system, and waiting would not help.
 
-    Nothing is changed.
+    A drain would then evict pods that cannot be replaced. The check is a server-side dry run, so
+    nothing is changed.
 
     Args:
         retry_command: the command that the error tells the user to run after the fix.
@@ -71,8 +80,10 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
         "--dry-run=server",
     ]
     result = leader.run(command, check=False, show=False, timeout=60)
+    # The pod was accepted, or an admission webhook cannot tell because it refuses dry runs.
     if not result.status or "does not support dry run" in result.output:
         return
+    # There is advice only for known refusals that do not end by themselves. Ignore all others.
     if todo := refusals.todo(api, result.output, "kube-system"):
         last_line = result.output.strip().splitlines()[-1]
         reason = re.sub(r"^Error from server( \(\w+\))?: ", "", last_line)
@@ -83,7 +94,9 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
 
 @old_parameters(first="leader", again="retry_command")
 def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_command: str) -> None:
-    """Raise if a node can never be drained. Nothing is changed.
+    """Raise if a hopeless budget, or kubectl's own checks, would block the drain of a node.
+
+    Nothing is changed.
 
     Args:
         flags: further flags of `kubectl drain`, which choose the pods to evict.
@@ -104,7 +117,8 @@ def drain(
     """Cordon a node and evict its pods.
 
     Args:
-        within: seconds to wait at least. Pods that need longer to stop or to start get that time.
+        within: the time limit in seconds. It is raised if the pods' grace periods and probes need
+            longer.
 
     Raises:
         KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict
@@ -127,20 +141,21 @@ def drain(
 def protect_dns(leader: Node, name: str) -> None:
     """Keep one pod of CoreDNS running while nodes are drained, with a budget called `name`.
 
-    Without a disruption budget, both pods go at once if they share a node. If the user has a budget
+    Without a budget, both pods are evicted together if they share a node. If the user has a budget
     for CoreDNS already, none is added, because a pod with two budgets cannot be evicted.
     """
-    pods = _get_items(leader, "pods", "--namespace=kube-system", f"--selector={_DNS}")
+    pods = _get_items(leader, "pods", "--namespace=kube-system", f"--selector={_DNS_LABEL}")
     users_budgets = [
         budget for budget in list_budgets(leader) if str(budget) != f"kube-system/{name}"
     ]
     if any(budget.selects(pod) for budget in users_budgets for pod in pods):
         unprotect_dns(leader, name)
         return
-    # Not --min-available: a budget with it would never let an only pod go.
+    # Use --max-unavailable: with --min-available, a single replica could never be evicted.
     create = (
-        f"kubectl --namespace kube-system create poddisruptionbudget {name} --selector {_DNS} "
-        "--max-unavailable 1 --dry-run=client -o yaml | kubectl apply -f -"
+        f"kubectl --namespace kube-system create poddisruptionbudget {name} "
+        f"--selector {_DNS_LABEL} --max-unavailable 1 --dry-run=client -o yaml | "
+        "kubectl apply -f -"
     )
     leader.run(["sh", "-c", create], timeout=60)
 
@@ -156,11 +171,11 @@ def unprotect_dns(leader: Node, name: str) -> None:
 def select_blocked_pods(
     pods: Iterable[Mapping[str, Any]], all_budgets: Sequence[Budget], *, hopeless: bool
 ) -> dict[str, list[Budget]]:
-    """Return the pods that disruption budgets keep from being evicted.
+    """Return {NAMESPACE/NAME: its budgets} for each pod whose eviction is blocked.
 
     Args:
-        hopeless: count only budgets that never allow an eviction, not those that only block one
-            now.
+        hopeless: count only budgets that never allow an eviction, and not those that block it only
+            at the moment.
     """
     blocked_pods = {}
     for pod in pods:
@@ -230,9 +245,9 @@ def _build_budget_error(
     *,
     is_hopeless: bool,
 ) -> DrainFailed:
-    """Return the error for a drain that disruption budgets block.
+    """Return the error for a drain that budgets block.
 
-    It names them, and how to remove the first.
+    The error names all blocking budgets, and shows the command that deletes the first.
     """
     namespace, _, budget = _name_budgets(blocked_pods)[0].partition("/")
     todo = (
@@ -257,8 +272,9 @@ def _build_kubectl_error(
         reasons = match[1].strip().splitlines()
     else:
         reasons = [error.what, *error.evidence]
-    todo = refusals.todo(None, reasons[0], "")
-    return _build_error(leader, name, reasons[0], reasons[1:], todo, retry_command)
+    main_reason = reasons[0]
+    todo = refusals.todo(None, main_reason, "")  # advice for a known refusal of the API server
+    return _build_error(leader, name, main_reason, reasons[1:], todo, retry_command)
 
 
 def _build_error(

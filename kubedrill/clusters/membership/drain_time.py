@@ -1,4 +1,7 @@
-"""Estimate how long a drain may take, from the specs of its pods. All functions are pure."""
+"""Estimate the time limit for draining a node, from the specs of the node's pods.
+
+A fixed limit would fail for pods with a long grace period or a slow start. All functions are pure.
+"""
 
 from __future__ import annotations
 
@@ -10,18 +13,19 @@ from kubedrill.application.metadata import named
 from kubedrill.application.pods import grace_period
 from kubedrill.kube.objects import Object
 
-# Seconds that a drain gets beyond the needs of its pods, and at most. docs/faults.md states both.
-_MARGIN = 120
-_LONGEST = 900
+# The seconds that are added to the estimate, and the highest limit. docs/faults.md states both.
+_MARGIN_SECONDS = 120
+_MAX_SECONDS = 900
 # Seconds for a new pod to be scheduled and started, before its probes begin.
-_POD_START = 60
+_POD_START_SECONDS = 60
 
 
 def estimate_seconds(pods: Sequence[Object], budgets: Sequence[Budget]) -> float:
-    """Return for how long a drain of these pods is awaited.
+    """Return how many seconds to wait for the eviction of these pods.
 
-    Pods stop side by side. Those of one PodDisruptionBudget may have to go in turn, each after the
-    replacement of the one before is ready.
+    Pods without a PodDisruptionBudget stop in parallel, so each forms a group of its own. Pods that
+    share a budget may have to be evicted one by one, each after the previous pod's replacement is
+    ready, so their times add up. The slowest group decides.
     """
     seconds_by_group: Counter[str] = Counter()
     for pod in pods:
@@ -30,7 +34,7 @@ def estimate_seconds(pods: Sequence[Object], budgets: Sequence[Budget]) -> float
             seconds_by_group[f"pod {named(pod)}"] = grace_period(pod["spec"])
         else:
             seconds_by_group[f"budget {budget}"] += grace_period(pod["spec"]) + _start_seconds(pod)
-    return min(_MARGIN + max(seconds_by_group.values(), default=0), _LONGEST)
+    return min(_MARGIN_SECONDS + max(seconds_by_group.values(), default=0), _MAX_SECONDS)
 
 
 def _start_seconds(pod: Object) -> int:
@@ -41,4 +45,4 @@ def _start_seconds(pod: Object) -> int:
         readiness = container.get("readinessProbe", {})
         delay = startup.get("initialDelaySeconds", 0) + readiness.get("initialDelaySeconds", 0)
         delays.append(delay + startup.get("failureThreshold", 0) * startup.get("periodSeconds", 0))
-    return _POD_START + max(delays)
+    return _POD_START_SECONDS + max(delays)

@@ -1,12 +1,14 @@
-"""Move the API endpoint from the only control plane to a load balancer, and back.
+"""Move a cluster's API endpoint from the only control plane to a load balancer, and back.
 
-kubeadm expects a controlPlaneEndpoint that never changes. A cluster that began with one control
-plane has to move it before a second one can join. The old address is in kubeadm's own
-configuration, the API server's certificate, the kubelets of workers, kubeconfigs, kube-proxy,
-cluster-info and flannel.
+`invoke add-node` does this before a second control plane joins, and `invoke remove-node` reverses
+it. kubeadm assumes that controlPlaneEndpoint never changes, so this module replaces the address
+everywhere: in kubeadm's configuration, the API server's certificate, the workers' kubelets, the
+administrators' kubeconfigs, kube-proxy, the ConfigMap cluster-info and flannel.
 
-Some flags depend on whether there is only one control plane. They change together with the endpoint
-(bootstrap/control_plane_flags.py).
+Some flags of the control plane's components depend on whether there is one control plane or
+several. They change together with the endpoint (see bootstrap/control_plane_flags.py).
+
+`leader` is the first control plane, on which kubectl and kubeadm run.
 """
 
 from __future__ import annotations
@@ -24,17 +26,18 @@ from kubedrill.providers.base import File, Node
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Steps
 
+# Path on a control plane of the kubeadm configuration with the new endpoint.
 CONFIG = "/etc/kubernetes/kubeadm-entrance.yaml"
 # Seconds. The API server reloads its certificate as soon as the file changes; the rest is a margin
 # for slow machines.
 _SERVE_SECONDS = 90
 # Seconds. Nodes restart their pod one after another, each in a second or two.
 _ROLLOUT_SECONDS = 180
-# READ prints the cluster's ClusterConfiguration.
 _GET_CONFIG_MAP = ["kubectl", "--namespace", "kube-system", "get", "configmap", "kubeadm-config"]
+# Command that prints the cluster's ClusterConfiguration.
 READ = [*_GET_CONFIG_MAP, "-o", "jsonpath={.data.ClusterConfiguration}"]
-_FLANNEL = "kube-flannel-ds"
-_UPLOAD = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG]
+_FLANNEL_DAEMONSET = "kube-flannel-ds"
+_UPLOAD_CONFIG = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG]
 
 
 @old_parameters(planes="control_planes", old="old_address", new="new_address")
@@ -50,31 +53,33 @@ def move(
 ) -> None:
     """Move a cluster's API endpoint to another address. Repeating the move is harmless.
 
-    If the new address is a load balancer, the first control plane also gets the flags for several
-    control planes, before a second one copies its configuration. On the way back,
-    `finish_move_back` changes the flags at the end, because until then there are two control
-    planes.
+    When moving to a load balancer, also give the first control plane the flags for several control
+    planes, so that the second one copies them when it joins. When moving back, the flags stay,
+    because there are still two control planes. `finish_move_back` changes them later.
 
     Args:
-        old_address: the address until now, which must serve during the move.
+        old_address: the current endpoint, which must keep serving during the move.
         flannel: False if the user installs the network plugin, which is left alone.
         proxy: whether the cluster has kube-proxy.
     """
     leader = control_planes[0]
-    slow = control_plane_flags.slowness_of(leader)
+    # How many times slower than real hardware the node is. Flags and time limits depend on it.
+    slowness = control_plane_flags.slowness_of(leader)
     is_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
         configuration = with_endpoint(leader.run(READ).stdout, new_address)
         if is_balancer:
-            configuration = control_plane_flags.replace_flags(configuration, slow, is_single=False)
+            configuration = control_plane_flags.replace_flags(
+                configuration, slowness, is_single=False
+            )
         for node in control_planes:
             _renew_api_certificate(node, configuration)
-        leader.run(_UPLOAD, timeout=60)
+        leader.run(_UPLOAD_CONFIG, timeout=60)
     if is_balancer:
         with console.step(f"{leader.name}: flags for several control planes"):
-            control_plane_flags.apply(leader, configuration, slow)
+            control_plane_flags.apply(leader, configuration, slowness)
     with console.step(f"API responding at {new_address}"):
-        _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slow))
+        _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slowness))
 
     daemons = _list_daemons(flannel=flannel, proxy=proxy)
     *clients, last_client = ["kubelets", "kubeconfigs", *daemons]
@@ -82,17 +87,17 @@ def move(
         _point_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
-            set_variable = ["set", "env", "daemonset", _FLANNEL, variable]
+            set_variable = ["set", "env", "daemonset", _FLANNEL_DAEMONSET, variable]
             leader.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, *set_variable])
 
 
 def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
-    """Return the DaemonSets that know the API's address, each with its namespace and name."""
+    """Return {display name: (namespace, name)} of the DaemonSets that store the API's address."""
     daemons = {}
     if proxy:
         daemons["kube-proxy"] = ("kube-system", "kube-proxy")
     if flannel:
-        daemons["flannel"] = (FLANNEL_NAMESPACE, _FLANNEL)
+        daemons["flannel"] = (FLANNEL_NAMESPACE, _FLANNEL_DAEMONSET)
     return daemons
 
 
@@ -129,9 +134,9 @@ def _point_clients(
     *,
     proxy: bool,
 ) -> None:
-    """Replace the API's address in kubeconfigs: of administrators, workers and kube-proxy.
+    """Replace the API's address in the kubeconfigs of administrators, workers and kube-proxy.
 
-    The ConfigMap cluster-info has one, too.
+    Also replace it in the kubeconfig inside the ConfigMap cluster-info, which joining nodes read.
     """
     edit = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
     admin_files = "$(ls admin.conf super-admin.conf 2>/dev/null)"
@@ -156,11 +161,11 @@ def _point_clients(
 def finish_move_back(
     leader: Node, console: Steps, *, flannel: bool = True, proxy: bool = True
 ) -> None:
-    """Finish the move back to a single control plane, after the second one is gone.
+    """Finish the move back to a single control plane, after the second control plane is gone.
 
-    Wait until kube-proxy and flannel have restarted on every node, so that none of them needs the
-    old address. One that still uses it hangs for minutes, and does nothing for a new Service. Then
-    give the remaining control plane the flags for a single one.
+    Wait until kube-proxy and flannel have restarted on every node, so that the load balancer can be
+    removed. A pod that still used the old address would hang for minutes, and ignore new Services.
+    Then give the remaining control plane the flags for a single control plane.
 
     Args:
         flannel: False if the user installs the network plugin.
@@ -175,17 +180,19 @@ def finish_move_back(
                     ["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30
                 )
     with console.step(f"{leader.name}: flags for a single control plane"):
-        slow = control_plane_flags.slowness_of(leader)
+        slowness = control_plane_flags.slowness_of(leader)
         old_configuration = leader.run(READ).stdout
-        configuration = control_plane_flags.replace_flags(old_configuration, slow, is_single=True)
+        configuration = control_plane_flags.replace_flags(
+            old_configuration, slowness, is_single=True
+        )
         config_file = phase_config(configuration, leader.name, leader.address)
         leader.write([File(CONFIG, config_file, 0o600)])
-        leader.run(_UPLOAD, timeout=60)
-        control_plane_flags.apply(leader, configuration, slow)
+        leader.run(_UPLOAD_CONFIG, timeout=60)
+        control_plane_flags.apply(leader, configuration, slowness)
 
 
 def with_endpoint(configuration: str, address: str) -> str:
-    """Return a ClusterConfiguration with another endpoint, which its certificate names, too."""
+    """Return a ClusterConfiguration with `address` as its endpoint and among its certSANs."""
     cluster = yaml.safe_load(configuration)
     server = cluster.setdefault("apiServer", None) or {}
     cluster["controlPlaneEndpoint"] = f"{address}:{API_PORT}"

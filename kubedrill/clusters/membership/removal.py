@@ -1,4 +1,15 @@
-"""The steps that take one node out of a cluster. Each of them can be repeated after a failure."""
+"""Take one node out of a cluster: the steps of `invoke remove-node`.
+
+The node is checked for the user's data, drained and deleted. A control plane is first taken out of
+the load balancer and out of etcd. Removing the second of two control planes is a special case: the
+load balancer is removed too, and the API endpoint moves back to the remaining control plane. Each
+step can be repeated after a failure.
+
+A node's key is its name without the cluster's name, such as 'worker-2'. A cluster's record is the
+metadata that kubedrill stores with the cluster: its spec, its API address, and any interrupted
+commands. `leader` is the first control plane, on which kubectl runs. `cluster.limit(seconds)`
+lengthens a time limit for slow nodes, such as emulated VMs.
+"""
 
 from __future__ import annotations
 
@@ -29,14 +40,16 @@ _DRAIN_SECONDS = 120
 _SHUTDOWN_SECONDS = 90
 # An etcd that has just started, or has lost its leader, serves within a few seconds.
 _ELECTION_SECONDS = 15
-# An API server restarts once etcd is back.
+# Time limit for an API server to restart once etcd is back.
 _API_SECONDS = 180
 
 
 class NodeRemoval:
-    """The removal of the node with a key, such as worker-2.
+    """The removal of one node.
 
-    `new_spec` is the cluster's spec without that node.
+    Args:
+        key: the key of the node to remove.
+        new_spec: the cluster's settings without that node.
     """
 
     def __init__(
@@ -56,10 +69,12 @@ class NodeRemoval:
         self._record = record.load(provider, new_spec.name)
         self._is_control_plane = key.startswith("control-plane")
         self._has_etcd_member = self._is_control_plane and new_spec.etcd == "stacked"
-        # The load balancer goes with the second control plane. The API is then at this address
-        # again.
-        is_second = self._is_control_plane and new_spec.control_planes == 1
-        self._direct_api = balancer.record_without(self._record).api if is_second else None
+        # If the load balancer is removed too, `_direct_api` is the address at which this machine
+        # will reach the API afterwards. In all other cases it is None.
+        leaves_one_control_plane = self._is_control_plane and new_spec.control_planes == 1
+        self._direct_api = (
+            balancer.record_without(self._record).api if leaves_one_control_plane else None
+        )
         self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
         # None if an interrupted removal has deleted the node already.
         self._node = next((node for node in cluster.nodes if node.name == self._name), None)
@@ -68,7 +83,10 @@ class NodeRemoval:
     def run(self, *, drained: bool, unbalanced: Callable[[], None], delete_data: bool) -> Cluster:
         """Remove the node, and return the smaller cluster once it is healthy.
 
-        See `scaling.remove` for the arguments.
+        Args:
+            drained: whether to drain the node first.
+            unbalanced: called just before the load balancer is removed, if it is removed.
+            delete_data: remove the node even if volumes or registries are on its disk.
         """
         name = self._name
         console = self._console
@@ -78,10 +96,12 @@ class NodeRemoval:
         lifecycle.require_running(self._cluster, self._other_nodes)
         running_node = self._node if self._node and self._node.state() == "running" else None
 
+        # With one of two etcd members dead, there is no quorum. Restore it before using the API.
         if self._has_etcd_member and self._direct_api and not running_node:
             data.check_if_api_is_down()
             self._regain_quorum(leader)
         self._await_api(leader)
+        # This raises if the node holds data that the user has not agreed to delete.
         volumes = data.find(self._provider)
         if running_node and drained and _has_node_object(leader, name):
             with console.step(f"{name}: drained"):
@@ -92,6 +112,7 @@ class NodeRemoval:
                     within=_DRAIN_SECONDS,
                     retry_command=data.retry_command,
                 )
+        # A dry run ends here, unless it has ended before the drain.
         dry_run.stop_before_change(f"remove {name} with its disk, without a drain")
         if self._is_control_plane:
             self._leave_control_plane(leader, running_node)
@@ -108,27 +129,26 @@ class NodeRemoval:
         self._save_record()  # last, because a repeated removal needs the old record
 
         smaller_cluster = clusters.attach(self._provider, self._new_spec.name)
-        lifecycle.wait_until_whole(smaller_cluster, console, [], 0)
+        lifecycle.wait_until_whole(smaller_cluster, console, booted=[], since=0)
         if has_lost_volumes:
             lost_volumes.report_lost_claims(smaller_cluster, console)
         return smaller_cluster
 
     def _require_preconditions(self, delete_data: bool) -> None:
-        """Raise if the removal would lose a registry, or could not end.
-
-        Nothing has been changed yet.
-        """
+        """Raise, before any change, if the removal would delete a registry or could not finish."""
         cluster_name = self._new_spec.name
         api = self._direct_api
         if api and self._balancer and not delete_data:
             balancer.require_no_registry(self._balancer, cluster_name)
-        elif api and not self._balancer:  # an interrupted removal has removed it
+        elif api and not self._balancer:
+            # An interrupted run has removed the load balancer, so use the API's direct address.
             self._cluster = replace(self._cluster, api_port=api.port, api_host=api.host)
         if not dry_run.is_on():
-            # This write fails now if the record cannot be changed.
+            # Save the unchanged record, to fail early if the provider cannot change records.
             record.save(self._provider, self._record, self._record)
+        # The user's kubeconfig must be writable, because the API's address will change.
         if api and cluster_name in publishing.published():
-            publishing.require_writable(cluster_name)  # the API's address will change
+            publishing.require_writable(cluster_name)
         if self._has_etcd_member:
             _require_other_control_planes(self._cluster, self._new_spec)
 
@@ -136,8 +156,8 @@ class NodeRemoval:
         """Make etcd and the API serve again when the second of two control planes is dead.
 
         One of two members is no quorum: etcd allows no read and no write, and no member can be
-        removed. If the dead member was removed earlier, etcd serves, and this function does
-        nothing.
+        removed. So force the surviving member to form a new cluster. If an earlier run has removed
+        the dead member, etcd still serves, and nothing is done.
         """
         try:
             etcd.wait_until_serving(leader, self._cluster.limit(_ELECTION_SECONDS))
@@ -158,7 +178,7 @@ class NodeRemoval:
         if not self._cluster.removing:
             outage.require_api(self._cluster)
             return
-        # etcd may have a single member by now, whose node has just started.
+        # The interrupted run may have left etcd with a single member, whose node has just started.
         with self._console.step(f"the API of {leader.name} responds"):
             until_api_serves(leader, self._cluster.limit(_API_SECONDS))
 
@@ -167,11 +187,14 @@ class NodeRemoval:
         provider = self._provider
         console = self._console
         if self._direct_api:
+            # Mark the removal as unfinished, so that other commands refuse to run until it ends.
             unfinished = {**self._record.unfinished, "remove-node": self._key}
             new_record = replace(self._record, unfinished=unfinished)
             self._record = record.save(provider, self._record, new_record)
             balancer.bypass(provider, self._cluster, self._other_nodes, console)
-        if self._balancer:  # even if it is removed soon: users' kubeconfigs still name it
+        # Update the load balancer even if it is about to be removed, because the user's kubeconfig
+        # still points at it.
+        if self._balancer:
             balancer.configure(self._cluster, self._new_spec, provider)
         if running_node:
             _stop_api_server(leader, running_node, console)
@@ -198,6 +221,7 @@ class NodeRemoval:
         direct_cluster = replace(
             self._cluster, nodes=(leader,), api_port=api.port, api_host=api.host
         )
+        # Write the API's new address to the user's kubeconfig.
         publishing.republish(direct_cluster)
 
     def _save_record(self) -> None:

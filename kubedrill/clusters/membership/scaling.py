@@ -1,7 +1,12 @@
 """Add and remove nodes: `invoke add-node`, `invoke remove-node`.
 
-Nodes are numbered without gaps, so only the last node of a role can be removed. Each step can be
+To add a node, raise the count in the cluster's spec (its settings), store the spec, and let `up`
+create what is missing. Nodes are numbered without gaps, so only the last node of a role can be
+removed. A node's key is its name without the cluster's name, such as 'worker-2'. Each step can be
 repeated after a failure.
+
+In a dry run (`--dry`), `dry_run.stop_before_change` ends the command and reports the planned
+change. In a real run it does nothing.
 """
 
 from __future__ import annotations
@@ -56,9 +61,12 @@ def add(
     cluster.require_finished(ignore=["add-node"])
     lifecycle.require_running(cluster)
     outage.require_api(cluster)
+    # Fail early if the cluster is in the user's kubeconfig and that file cannot be updated.
     if spec.name in publishing.published():
         publishing.require_writable(spec.name)
 
+    # If an earlier `add-node` or `up` was interrupted, finish its nodes instead of adding one.
+    # `cluster.adding` is the key of the node whose addition was interrupted, or ''.
     if cluster.adding or len(find_joined(cluster.nodes)) < spec.count_nodes():
         change = f"complete the nodes of {spec.name} that an interrupted command left"
         dry_run.stop_before_change(change)
@@ -66,15 +74,19 @@ def add(
             f"completing nodes of {spec.name} that an interrupted command left, "
             "instead of adding one"
         )
-        if cluster.adding in ("", *spec.node_keys()):
+        is_spec_up_to_date = cluster.adding in ("", *spec.node_keys())
+        if is_spec_up_to_date:
             if of_role(cluster.nodes, "load-balancer"):
                 balancer.configure(cluster, spec, platform.provider)
             return up.up_while_locked(
                 platform, spec, console, source="auto", keep=True, merge=False
             )
-        control_plane = True  # of the second control plane, only the load balancer was begun
+        # The interrupted run was adding a second control plane, but had only begun its load
+        # balancer. Add that control plane, whatever role was requested.
+        control_plane = True
 
     new_spec = _add_to_spec(spec, "control-plane" if control_plane else "worker")
+    # Check that the host has memory and disk space for the additional node.
     surroundings.require_room(platform.docker, new_spec, built=True, beside=spec)
     if isinstance(platform.provider, ProviderHooks):
         platform.provider.check_for(new_spec)
@@ -84,6 +96,7 @@ def add(
     if control_plane and spec.control_planes == 1:
         balancer.create(platform, cluster, new_spec, console)
 
+    # Store the new spec with the cluster, and mark the addition as unfinished until `up` ends.
     stored = record.load(platform.provider, spec.name)
     new_record = replace(stored, spec=new_spec, unfinished={"add-node": new_key})
     record.save(platform.provider, stored, new_record)
@@ -97,6 +110,7 @@ def add(
 
 
 def _stop_with_plan(platform: Platform, spec: ClusterSpec, new_key: str) -> None:
+    """End a dry run with a description of what adding the node would do."""
     details = []
     if new_key == "control-plane-2":
         details.append("it would also add a load balancer, and move the API endpoint there")
@@ -118,13 +132,16 @@ def remove(
 ) -> Cluster:
     """Remove a node: drain it, take it out of the load balancer and of etcd, and delete it.
 
+    A dead node is not drained. If the dead node is the second of two control planes, etcd has lost
+    its quorum, and the remaining member forms a new etcd cluster with its data.
+
     Args:
-        cluster: all nodes but the removed one must be running.
-        name: the last node of its role. A dead node is not drained. After an interrupted removal,
-            the node may be missing already. If it is the second of two control planes and dead,
-            etcd has lost its quorum: the remaining member then forms a new cluster with its data.
-        unbalanced: called if the load balancer is removed too, when nobody needs it any more but it
-            still exists.
+        cluster: all other nodes must be running.
+        name: the name or key of the last node of its role. After an interrupted removal, the node
+            may be missing already.
+        drained: whether to drain the node first.
+        unbalanced: called just before the load balancer is removed, which happens with the second
+            control plane.
         delete_data: remove the node even if volumes or registries are on its disk.
 
     Raises:
@@ -141,6 +158,7 @@ def remove(
     else:
         cluster.require_finished(ignore=["add-node"])
     if key not in spec.node_keys():
+        # The name is no control plane or worker. Look it up, which raises for an unknown node.
         key = cluster.node(name).name.removeprefix(f"{spec.name}-")
     removal = NodeRemoval(provider, cluster, key, _remove_from_spec(spec, key), console)
     return removal.run(drained=drained, unbalanced=unbalanced, delete_data=delete_data)
@@ -159,6 +177,7 @@ def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
             f"{key} belongs to the external etcd, which keeps its size",
             todo=[f"remove all: invoke down --name {spec.name}"],
         )
+    # The only other node without a count is the load balancer.
     if not count:
         raise InvalidSpec(
             f"{key} cannot be removed alone: it goes with the second control plane",
@@ -199,10 +218,9 @@ def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
 
 
 def _validate(spec: ClusterSpec) -> ClusterSpec:
-    """Return a changed spec as later commands will read it from the cluster's metadata.
+    """Validate a changed spec by parsing it again, as later commands will, and return the result.
 
-    This check comes before the spec is stored, because no command works on a cluster whose spec is
-    refused.
+    This must happen before the spec is stored: no command works on a cluster with an invalid spec.
     """
     return ClusterSpec.from_json(spec.to_json())
 

@@ -1,8 +1,17 @@
-"""Put a cluster's own addresses into the settings of a network plugin. Nothing here does I/O.
+"""Rewrite the addresses in a network plugin's settings, so that they fit the local cluster.
 
-An address of production must not stay: the plugin would connect to it. kubedrill does not guess the
-replacement either: one control plane in place of the load balancer is the very mistake that a drill
-should find.
+A user can give `invoke up` the Helm values or manifests of a network plugin, often copied from
+production. They may name the API server or the pod subnet in two ways:
+
+- As a placeholder: ${API_ENDPOINT}, ${CONTROL_PLANE_1}, ${POD_SUBNET} or ${POD_SUBNET_V6}.
+- As a production address. It can be replaced only in a twin, a cluster that was imported from
+  production, because only a twin knows which placeholder each address stands for.
+
+Any other outside address is refused. It must not stay, because the plugin would connect to
+production. Nor is its replacement guessed: naming one control plane instead of the load balancer is
+exactly the kind of mistake that a drill should find.
+
+A value's `path` is its dotted position, such as 'k8s.apiServerURLs'. Nothing here does I/O.
 """
 
 from __future__ import annotations
@@ -19,18 +28,21 @@ from kubedrill.kube.network import API_PORT, Addresses
 API_ENDPOINT = "API_ENDPOINT"
 POD_SUBNET = "POD_SUBNET"
 _PLACEHOLDER = re.compile(r"\$\{(API_ENDPOINT|CONTROL_PLANE_\d+|POD_SUBNET(?:_V6)?)\}")
-# These patterns are for the path of a value, such as 'k8s.apiServerURLs'.
-_API_HOST = re.compile(
+# Patterns for the paths at which Cilium, Calico and flannel expect the API's host, the API's port
+# and the pod subnet.
+_API_HOST_PATH = re.compile(
     r"(^|\.)(k8sServiceHost|apiServerURLs|KUBERNETES_SERVICE_HOST|kubernetesServiceEndpoint\.host)$"
 )
-_API_PORT = re.compile(
+_API_PORT_PATH = re.compile(
     r"(^|\.)(k8sServicePort|KUBERNETES_SERVICE_PORT|kubernetesServiceEndpoint\.port)$"
 )
-_POD_SUBNET = re.compile(
+_POD_SUBNET_PATH = re.compile(
     r"(^|\.)(clusterPoolIPv4PodCIDRList|ipv4NativeRoutingCIDR|podCidr|CALICO_IPV4POOL_CIDR|ipPools\.cidr)$"
 )
-_SERVER = re.compile(r"(?i)(address|endpoints?|server)$")
-_WITHOUT_ADDRESSES = re.compile(
+# Paths whose value is some server.
+_SERVER_PATH = re.compile(r"(?i)(address|endpoints?|server)$")
+# Paths whose values may look like addresses, but are none.
+_IGNORED_PATH = re.compile(
     r"(?i)(^|\.)(\w*annotations|\w*labels|image|tag|version|description)(\.|$)"
 )
 # A word that names a host, maybe as the value of a flag, with a scheme, and with a port.
@@ -38,6 +50,7 @@ _HOST = re.compile(
     r"(?P<flag>--[\w-]+=)?(?P<scheme>[a-z]+://)?(?P<host>[\w.-]+|\[[0-9a-fA-F:]+\]|[0-9a-fA-F:]+)"
     r"(?P<port>:\d+)?(?P<path>/\S*)?"
 )
+# Host names that never leave the node or the cluster.
 _LOCAL_NAME = re.compile(r"localhost|.*\.(svc|cluster\.local)\.?|kubernetes\.default")
 # flannel's manifest has its subnet inside a JSON text.
 _FLANNEL_SUBNET = re.compile(r'("Network"\s*:\s*")[\d./]+')
@@ -45,12 +58,15 @@ _FLANNEL_SUBNET = re.compile(r'("Network"\s*:\s*")[\d./]+')
 
 @dataclass
 class AddressTranslator:
-    """Translates values and objects, and collects what it has changed and what it refuses.
+    """Rewrites the addresses in values and objects, and collects its changes and problems.
 
     Args:
-        own: this cluster's value for each placeholder.
-        production: for a twin, the placeholder that stands for each address of its source.
-        subnets: the subnets for pods and Services.
+        own: {placeholder: its value in this cluster}.
+        production: {address in production: the placeholder that it stands for}. Empty unless the
+            cluster is a twin.
+        subnets: this cluster's subnets for pods and Services.
+        changes: receives a sentence for each replaced value.
+        problems: receives a sentence for each value that cannot be used. The caller raises.
     """
 
     own: Mapping[str, str]
@@ -73,7 +89,7 @@ class AddressTranslator:
         return cls(own=values, production=spec.imported.addresses, subnets=subnets)
 
     def fill(self, text: str) -> str:
-        """Return the text of a file with the values of its placeholders."""
+        """Return a text in which each placeholder is replaced by its value."""
 
         def look_up(placeholder: re.Match[str]) -> str:
             if placeholder[1] not in self.own:
@@ -83,20 +99,21 @@ class AddressTranslator:
         return _PLACEHOLDER.sub(look_up, text)
 
     def translate(self, value: Any, path: str = "") -> Any:
-        """Return values, or an object, with this cluster's addresses in place of all others."""
+        """Return a copy of Helm values or of a Kubernetes object, with this cluster's addresses."""
         if isinstance(value, Mapping):
             return {
                 key: self.translate(value[key], _extend_path(path, value, key)) for key in value
             }
         if isinstance(value, list):
             items = [self.translate(item, path) for item in value]
-            # Several pools would become the same one.
-            return items[:1] if _POD_SUBNET.search(path) else items
-        if _API_PORT.search(path):
+            # Keep only the first pod IP pool, because all pools would get the same subnet.
+            return items[:1] if _POD_SUBNET_PATH.search(path) else items
+        if _API_PORT_PATH.search(path):
             return self._translate_port(value, path)
-        if not isinstance(value, str) or not value or _WITHOUT_ADDRESSES.search(path):
+        if not isinstance(value, str) or not value or _IGNORED_PATH.search(path):
             return value
-        # A chart's own values were not filled as a file.
+        # Fill in placeholders here too, because a chart's default values have not been through
+        # `fill`.
         return self._translate_text(self.fill(value), path)
 
     def _translate_port(self, port: object, path: str) -> object:
@@ -106,30 +123,38 @@ class AddressTranslator:
         return str(API_PORT) if isinstance(port, str) else API_PORT
 
     def _translate_text(self, text: str, path: str) -> str:
+        """Replace the pod subnet in a string, or else each host name and IP address in it."""
         pod_subnet = self.own[POD_SUBNET]
-        is_pod_subnet = self.production.get(text) == POD_SUBNET or bool(_POD_SUBNET.search(path))
+        is_pod_subnet = self.production.get(text) == POD_SUBNET or bool(
+            _POD_SUBNET_PATH.search(path)
+        )
         translated = _FLANNEL_SUBNET.sub(rf"\g<1>{pod_subnet}", text)
+        # A colon means an IPv6 subnet, which the IPv4 subnet must not replace.
         if is_pod_subnet and ":" not in text:
             translated = pod_subnet
         if translated != text:
             self.changes.append(f"set {path} to this cluster's subnet for pods")
             return translated
 
-        if _API_HOST.search(path) and re.search(r"[${<]", text):
+        # The API's host still holds a variable of some other template language.
+        if _API_HOST_PATH.search(path) and re.search(r"[${<]", text):
             self.problems.append(f"{path}: '{text}' is none of kubedrill's placeholders")
             return text
+        # Do not look for hosts inside embedded YAML or JSON.
         is_document = "\n" in text.strip() or text.lstrip().startswith("{")
         if is_document:
             return text
         return re.sub(r"[^\s,]+", lambda word: self._translate_word(word[0], path), text)
 
     def _translate_word(self, word: str, path: str) -> str:
+        """If a word names a host outside the cluster, replace the host, or else note a problem."""
         parts = _HOST.fullmatch(word)
+        # In 10.0.0.0/8, the pattern takes '/8' for a URL path.
         is_subnet = parts and not parts["scheme"] and parts["path"]
         if not parts or is_subnet:
             return word
         host = parts["host"].strip("[]")
-        names_server = bool(parts["scheme"] or parts["port"] or _SERVER.search(path))
+        names_server = bool(parts["scheme"] or parts["port"] or _SERVER_PATH.search(path))
         if not self._is_foreign(host, path, names_server=names_server):
             return word
 
@@ -140,7 +165,7 @@ class AddressTranslator:
         self.changes.append(
             f"set {path} to {_describe(placeholder)}, which it names in your cluster"
         )
-        port = f":{API_PORT}" if parts["port"] and _API_HOST.search(path) else parts["port"]
+        port = f":{API_PORT}" if parts["port"] and _API_HOST_PATH.search(path) else parts["port"]
         pieces = (parts["flag"], parts["scheme"], self.own[placeholder], port, parts["path"])
         return "".join(filter(None, pieces))
 
@@ -153,9 +178,11 @@ class AddressTranslator:
         try:
             address = ipaddress.ip_address(host)
         except ValueError:
+            # The host is a name, not an IP address.
             if _LOCAL_NAME.fullmatch(host):
                 return False
-            if _API_HOST.search(path):
+            if _API_HOST_PATH.search(path):
+                # With 'auto', Cilium looks the API up in the ConfigMap cluster-info.
                 return host != "auto"
             return names_server and "." in host
         is_local = address.is_loopback or address.is_unspecified or address.is_link_local
@@ -173,9 +200,9 @@ def list_overrides(values: Mapping[str, Any], translated: Mapping[str, Any]) -> 
 
 
 def _extend_path(path: str, fields: Mapping[str, Any], key: object) -> str:
-    """Return the path of a field.
+    """Return the path of the field `key` in the mapping `fields`, which is at `path`.
 
-    The value of a container's variable goes by the variable's name.
+    For an environment variable, {name: X, value: Y}, the path of the value ends with X.
     """
     is_variable = key == "value" and isinstance(fields.get("name"), str)
     name = fields["name"] if is_variable else key

@@ -1,4 +1,9 @@
-"""Install the user's network plugin during a bring-up: its local images first, then its objects."""
+"""Install the user's network plugin, such as Cilium or Calico, during `invoke up`.
+
+The plugin comes as a Helm chart or as manifests. `prepare` validates it before any node is created.
+Later, `up` calls `PluginInstaller.install`, which fits the plugin to the cluster's addresses, loads
+those of its images that Docker has into the nodes, and runs Helm or kubectl.
+"""
 
 from __future__ import annotations
 
@@ -27,17 +32,18 @@ from kubedrill.terminal.terminal_text import printable
 _HELM_SECONDS = 600
 # Seconds for the CRDs of manifests to be served.
 _CRD_SECONDS = 60
+# Part of kubectl's error for an object whose CRD is not served yet.
 _UNKNOWN_KIND = "no matches for kind"
 
 
 @dataclass(frozen=True)
 class PluginInstaller:
-    """Gives the nodes of one bring-up the user's plugin.
+    """Installs the user's network plugin during one run of `up`.
 
     Args:
-        source: None if the cluster has had its plugin since an earlier `up`.
-        existing: the nodes that had joined before.
-        changes: in words, each value that differs from the user's.
+        source: the plugin's chart or manifests. None if an earlier `up` has installed the plugin.
+        existing: the nodes that had joined before this run, by name.
+        changes: a sentence for each of the user's values that kubedrill replaces.
     """
 
     platform: Platform
@@ -47,14 +53,16 @@ class PluginInstaller:
     changes: Sequence[str] = ()
 
     def install(self, spec: ClusterSpec, nodes: Sequence[Node], kubeconfig: str) -> None:
-        """Install the plugin.
+        """Install the plugin. If it is installed already, only copy loaded images to new nodes.
 
-        If the cluster has it, give new nodes the images that were loaded for it.
+        Args:
+            kubeconfig: the text of an administrator's kubeconfig, for Helm.
         """
         if self.source is None:
             new_nodes = [node for node in nodes if node.name not in self.existing]
             loaded_images.spread(spec.name, nodes, new_nodes, self.console)
             return
+        # Plugins write sysctls. Raise if these writes would reach the host's kernel.
         host_sysctls.require_protected(spec, nodes[0])
         addresses = clusters.addresses(self.platform.provider, spec.name)
         with self.source.fitted(spec, addresses) as plugin:
@@ -65,6 +73,7 @@ class PluginInstaller:
                 self._apply(plugin, nodes[0])
 
     def _load_local_images(self, plugin: FittedPlugin, nodes: Sequence[Node]) -> None:
+        """Load the plugin's images that Docker has into the nodes. The nodes pull all others."""
         docker = self.platform.docker
         for image in dict.fromkeys(_list_images(plugin.objects)):
             if not archives.full_name(image) or not docker.has_image(image):
@@ -89,6 +98,7 @@ class PluginInstaller:
         kubeconfig_file = plugin.directory / "kubeconfig"
         kubeconfig_file.touch(0o600)
         kubeconfig_file.write_text(kubeconfig)
+        # Clear the variables that could point Helm at another cluster.
         environment = dict.fromkeys(rendering.OVERRIDES, "")
         environment |= {"KUBECONFIG": str(kubeconfig_file), "KUBECACHEDIR": str(plugin.directory)}
 
@@ -100,8 +110,9 @@ class PluginInstaller:
         arguments = ["install", *flags, *rendering.list_arguments(chart)]
         with self.console.step(f"helm install {chart.release}"):
             if self.existing:
-                # Helm refuses a release that an interrupted `up` has begun. Without its record, it
-                # adopts the objects.
+                # An interrupted `up` may have begun this release, and Helm would refuse to install
+                # it again. Delete the Secret in which Helm records the release. Helm then adopts
+                # the existing objects.
                 release_secret = [
                     "secret",
                     f"--namespace={plugin.namespace}",
@@ -116,6 +127,7 @@ class PluginInstaller:
             )
 
     def _apply(self, plugin: FittedPlugin, control_plane: Node) -> None:
+        """Apply the plugin's manifests with kubectl, and retry until the API serves their CRDs."""
         # Without --server-side, kubectl copies each object into an annotation, for which CRDs are
         # too large.
         command = ["kubectl", "apply", "--server-side", "--force-conflicts", "--filename=-"]
@@ -149,9 +161,9 @@ def prepare(
     *,
     is_installed: bool,
 ) -> PluginInstaller:
-    """Return the installer of a cluster's plugin, and say what it will change.
+    """Validate the user's plugin, print the values to be replaced, and return its installer.
 
-    Raise if it cannot be used.
+    Raise if the plugin cannot be used. With `is_installed`, the plugin's files are not read at all.
     """
     assert isinstance(spec.network, NetworkPlugin)
     if is_installed:

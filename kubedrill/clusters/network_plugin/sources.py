@@ -1,4 +1,13 @@
-"""Read the chart or the manifests of a network plugin, and fit them to one cluster."""
+"""Read the Helm chart or the manifests of the user's network plugin, and fit them to a cluster.
+
+To fit a plugin means to put the cluster's own API address and pod subnet into its settings. An
+`AddressTranslator` does that: `fill` replaces placeholders such as ${API_ENDPOINT} in a text, and
+`translate` replaces production addresses in parsed values. It collects unknown addresses as
+`problems`, for which this module raises.
+
+`invoke up` fits the plugin twice: with dummy addresses as a check before anything is created, and
+with the real addresses for the installation.
+"""
 
 from __future__ import annotations
 
@@ -31,11 +40,12 @@ from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
 
 _USUAL_NAMESPACE = "kube-system"
-# Used until the nodes' subnet is chosen. RFC 5737 keeps this one out of every real network.
+# Dummy addresses for the check, when the nodes' subnet is not chosen yet. RFC 5737 reserves this
+# subnet for documentation, so no real network uses it.
 _FAKE_ADDRESSES = Addresses(ipaddress.IPv4Network("192.0.2.0/24"))
 _CORRECT_VALUES = "correct `values`, and run the command again"
 _DIRECTORY_PREFIX = "kubedrill-network-"
-# Schemas and keys hold no address that a plugin calls.
+# These kinds are not searched for addresses: schemas and keys name no server that a plugin calls.
 _UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
 _MAX_PROBLEMS = 10
 _USE_PLACEHOLDERS = (
@@ -47,12 +57,13 @@ _USE_PLACEHOLDERS = (
 
 @dataclass(frozen=True)
 class FittedPlugin:
-    """A plugin as one cluster gets it.
+    """A network plugin with one cluster's addresses filled in, ready to be installed.
 
     Args:
-        chart: None for manifests. Its files are in `directory`, a private and temporary one.
-        objects: those of the manifests, or those that the chart renders.
-        changes: in words, each value that differs from the user's.
+        chart: the chart with its files of values. None if the plugin consists of manifests.
+        objects: the objects in the manifests, or those that the chart renders.
+        changes: a sentence for each of the user's values that was replaced.
+        directory: a private temporary directory, which holds the chart's files.
     """
 
     chart: HelmChart | None
@@ -63,9 +74,10 @@ class FittedPlugin:
 
 
 class PluginSource:
-    """The user's plugin on this machine.
+    """The chart or the manifests of the user's plugin, available on this machine.
 
-    A chart from a repository or a registry is downloaded once.
+    The constructor downloads a chart from a repository or a registry, so that this happens only
+    once.
     """
 
     def __init__(self, plugin: NetworkPlugin) -> None:
@@ -78,9 +90,9 @@ class PluginSource:
         self._archive = _pull_chart(plugin) if is_remote else b""
 
     def check(self, spec: ClusterSpec) -> Sequence[str]:
-        """Raise if a new cluster could not get the plugin.
+        """Raise if a new cluster could not use the plugin.
 
-        Otherwise return, in words, the changes that its values would get.
+        Otherwise return a sentence for each value that will be replaced.
         """
         with self.fitted(spec, _FAKE_ADDRESSES) as plugin:
             if not any(map(plugins.is_sign_of_plugin, plugin.objects)):
@@ -116,7 +128,8 @@ class PluginSource:
     def _fit_manifests(self, translator: AddressTranslator) -> Sequence[Object]:
         try:
             manifests = files.read(self._plugin.manifests, lambda _: None)
-        except InvalidSpec as error:  # its advice names the flags of other commands
+        except InvalidSpec as error:
+            # Replace the error's advice, which names flags of other commands.
             todo = [f"correct the file; if it belongs to a chart, write: {HOW_TO_INSTALL}"]
             raise InvalidSpec(
                 f"network: {error.what}", evidence=error.evidence, todo=todo
@@ -124,6 +137,7 @@ class PluginSource:
         filled = [
             ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in manifests
         ]
+        # `objects.install` only parses the manifests into objects; it does not touch a cluster.
         return _translate_objects(translator, objects.install(filled, "").objects)
 
     def _fit_chart(
@@ -136,12 +150,15 @@ class PluginSource:
             return str(directory / name)
 
         path = write("chart.tgz", self._archive) if self._archive else self._plugin.chart
+        # The version may still be a word such as 'default', which Helm would not understand.
         is_version_known = spec.kubernetes[:1].isdigit()
         version = spec.kubernetes if is_version_known else ""
         (chart,) = charts.of_flags(path, kubernetes=version, release=self._plugin.release)
         chart = rendering.identify(chart)
         _require_version(self._plugin, chart)
 
+        # Merge the chart's defaults and the user's files as Helm would. Then translate the result,
+        # and write the differences to a last file of values, which overrides the others.
         merged = rendering.read_defaults(chart) or {}
         value_files = []
         for number, name in enumerate(self._plugin.values, 1):
@@ -156,9 +173,9 @@ class PluginSource:
 
 
 def _require_version(plugin: NetworkPlugin, chart: HelmChart) -> None:
-    """Raise if a chart on this machine is not the version that the user names.
+    """Raise if a local chart does not have the version that the user asks for.
 
-    Helm would ignore that.
+    Helm itself ignores the requested version of a local chart.
     """
     wanted = plugin.version.removeprefix("v")
     actual = chart.versions[0].removeprefix("v") if chart.versions else ""
@@ -187,14 +204,16 @@ def _pull_chart(plugin: NetworkPlugin) -> bytes:
 
 
 def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> Sequence[Object]:
-    """Return the objects of a chart.
+    """Render a chart, and return its objects.
 
-    Raise if its templates have addresses, which no value can replace.
+    Raise if they still name an outside address. Such an address is hard-coded in a template, so no
+    value can replace it.
     """
     cluster_info = _make_cluster_info(translator.own[API_ENDPOINT])
     text = rendering.render_chart(chart, namespace, [cluster_info])
     rendered = objects.objects(files.split_chart(chart, text))
-    # Without the addresses of production, any foreign address counts as a problem, and raises.
+    # Translate only to check, and discard the result. Without production addresses to replace,
+    # every outside address is a problem, and raises.
     strict_translator = replace(translator, production={}, changes=[])
     _translate_objects(strict_translator, rendered)
     return rendered
@@ -230,6 +249,7 @@ def _parse_values(name: str, text: str) -> Mapping[str, Any]:
 
 
 def _translate_objects(translator: AddressTranslator, items: Sequence[Object]) -> list[Object]:
+    """Return the objects with this cluster's addresses. Raise if an address cannot be replaced."""
     translated = []
     for item in items:
         if item["kind"] in _UNEXAMINED_KINDS:

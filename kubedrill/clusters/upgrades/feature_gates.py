@@ -1,7 +1,15 @@
-"""Find the feature gates of a cluster that another Kubernetes version refuses.
+"""Before an upgrade, find the cluster's feature gates that the new Kubernetes version refuses.
 
-A program ends at its start if it gets a gate that it does not know, or one that is locked to
-another value. So kubedrill tries setting gate on the other version's own programs.
+A Kubernetes program exits at startup if it gets a gate that it does not know, or a gate that is
+locked to another value. That would break `invoke upgrade` halfway. So each gate is first tried on
+the new version's own binaries, in a temporary container. The binaries are in that version's image
+store, a Docker volume.
+
+Gates are found in two places. Live gates are in the cluster's ConfigMaps and in files on its nodes;
+a refused one stops the upgrade. Recorded gates are in the spec, the settings that kubedrill stored
+with the cluster; a refused one is only dropped from the spec.
+
+A question is one gate for one program, written as 'PROGRAM GATE=VALUE'.
 """
 
 from __future__ import annotations
@@ -40,10 +48,13 @@ _PROGRAMS_BY_COMPONENT = {
     "scheduler": "kube-scheduler",
     "kubelet": "kubelet",
 }
-# Arguments: the directory of an image store, then 'PROGRAM GATE=VALUE' for setting question. No
-# program starts its real work. Three print their version, which they do after they have set the
-# gates. The kubelet sets the gates before it notices that its configuration is missing. kube-proxy
-# only writes its defaults, and kubeadm only lists images.
+# Shell script that tries gates on binaries. Arguments: the directory of an image store, then the
+# questions. For each question it prints 'QUESTION: ERROR', where ERROR is empty if the gate is
+# accepted.
+# No program starts its real work. The API server, the controller manager and the scheduler print
+# their version, which they do after parsing the gates. The kubelet parses the gates before it
+# notices that its configuration is missing. kube-proxy only writes its defaults, and kubeadm only
+# lists images.
 ASK = r"""
 root=$1; shift
 for question in "$@"; do
@@ -64,10 +75,11 @@ done
 
 @dataclass(frozen=True)
 class Setting:
-    """A feature gate that one place sets for one program.
+    """One feature gate, as it is set for one program in one place.
 
     Args:
-        place: a ConfigMap in kube-system, or a file; empty for the cluster's recorded settings.
+        place: the name of a ConfigMap in kube-system, or the path of a file on `node`. Empty for a
+            gate in the spec.
     """
 
     program: str
@@ -88,17 +100,17 @@ class Setting:
 
 @old_parameters(engine="docker")
 def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: str) -> ClusterSpec:
-    """Raise if another Kubernetes version would refuse feature gates of a cluster.
+    """Raise if another Kubernetes version would refuse live feature gates of a cluster.
 
     Nothing is changed.
 
     Args:
-        built: the build of the other version.
+        built: the node image and the image store of the other version.
         again: the command that the error tells the user to run after the fix.
 
     Returns:
-        The cluster's recorded settings without refused gates. A gate that the user removed from the
-        cluster is still recorded.
+        The cluster's spec without refused gates. The spec may still have a gate that the user has
+            already removed from the live cluster.
 
     Raises:
         InvalidSpec: the other version refuses a gate. The error says how to remove it.
@@ -121,7 +133,7 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
 
 
 def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
-    """Return the feature gates that a cluster will give to its programs after an upgrade.
+    """Return the feature gates in a cluster's ConfigMaps and in the kubelet files of its nodes.
 
     Args:
         first: the control plane on which kubectl runs.
@@ -136,7 +148,9 @@ def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
         flags = node.run(["cat", KUBELET_FLAGS], check=False, show=False).stdout
         for value in re.findall(rf"--{_FLAG}=([^\s\"']*)", flags):
             settings += _parse_flag("kubelet", value, KUBELET_FLAGS, node)
-        if node.role == "etcd":  # on all other nodes, kubeadm writes this file again
+        # Read the kubelet's configuration only on etcd nodes. On all other nodes, the upgrade
+        # rewrites that file from the ConfigMap.
+        if node.role == "etcd":
             path = external_etcd.KUBELET_CONFIG
             config = yaml.safe_load(node.run(["cat", path], show=False).stdout) or {}
             settings += _read_field("kubelet", config, path, node)
@@ -159,7 +173,7 @@ def of_config_map(name: str, data: Mapping[str, str]) -> list[Setting]:
 
 
 def recorded(spec: ClusterSpec) -> list[Setting]:
-    """Return the feature gates in the recorded settings of a cluster."""
+    """Return the feature gates in a spec: the global gates, and those in extra flags."""
     settings = []
     for program in _PROGRAMS_BY_COMPONENT.values():
         for gate, is_on in spec.feature_gates.items():
@@ -201,7 +215,7 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
 
 
 def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
-    """Return commands that remove some settings from a cluster's ConfigMaps and node files."""
+    """Return advice with commands that remove the refused settings `bad` from the named cluster."""
     gates = "|".join(sorted({setting.gate for setting in bad}))
     # One expression for both YAML (GATE: true) and flags (GATE=true,).
     edit = f"sed -E 's/\\b(kube:)?({gates})(=|: )(true|false),?//g'"
@@ -222,7 +236,7 @@ def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
 
 
 def without(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
-    """Return a cluster's settings without the feature gates that its new version refuses."""
+    """Return a spec without the feature gates in `refusals`, which is a result of `refused`."""
     refused_gates = {setting.gate for setting in recorded(spec) if setting.question in refusals}
     arguments = {component: dict(flags) for component, flags in spec.extra_args.items()}
     for flags in arguments.values():

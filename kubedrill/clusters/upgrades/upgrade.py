@@ -3,11 +3,16 @@
 The order is that of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/:
 control planes first, then workers. A control plane gets no new connections from the load balancer
 during its upgrade. On each node, kubeadm upgrades the files that it wrote; then the node is
-drained, gets its new kubelet, and takes pods again. Nodes of an external etcd come last, and only
-get a new kubelet.
+drained, gets its new kubelet, and is uncordoned. Nodes of an external etcd come last, and only get
+a new kubelet.
 
-Each node shows how far its upgrade has come, so the same command continues an interrupted upgrade.
-If a kubeadm of the interrupted run is still running in a node, the upgrade first waits for its end.
+Marker files on each node show how far its upgrade has come, so the same command continues an
+interrupted upgrade. If a kubeadm of the interrupted run is still running in a node, the upgrade
+first waits for it to end.
+
+A bundle holds the binaries and images of the new version, to be copied to running nodes. A
+cluster's record is the metadata that kubedrill stores with the cluster: its spec, its API address,
+and any interrupted commands.
 """
 
 from __future__ import annotations
@@ -57,10 +62,10 @@ from kubedrill.terminal.console import Reporter
 
 # Marker file in a node: kubeadm has finished its part for that version.
 DONE = "/var/lib/kubedrill/kubeadm-of-{version}"
-# Disruption budget that keeps one pod of CoreDNS during drains. Without it, both go at once if they
-# share a node.
+# Name of the PodDisruptionBudget that keeps one pod of CoreDNS running during drains. Without it,
+# both pods are evicted together if they share a node.
 BUDGET = "kubedrill-upgrade"
-# Seconds. Limits, not expectations: kubeadm gives each static pod five minutes.
+# A generous time limit for one kubeadm command: kubeadm gives each static pod five minutes.
 _KUBEADM_SECONDS = 1500
 # Time for kubeadm to end after its limit, even if it must be killed.
 _KILL_SECONDS = 30
@@ -68,15 +73,15 @@ _PULL_SECONDS = 600
 
 
 def target_version(there: str, to: str) -> str:
-    """Return the Kubernetes version that a cluster is to be upgraded to.
+    """Parse the version that the user wants to upgrade to, and raise if kubeadm cannot get there.
 
     Args:
-        there: the version that the cluster has.
-        to: the version as the user typed it.
+        there: the cluster's current version.
+        to: the target version as the user typed it.
 
     Returns:
-        '1.37', or '1.34.3' (see versions.parse_wanted). Its minor version may be that which the
-        cluster has already.
+        A minor version such as '1.37', or an exact version such as '1.34.3'. It may belong to the
+            cluster's current minor version.
     """
     try:
         wanted = versions.parse_wanted(to)
@@ -87,6 +92,7 @@ def target_version(there: str, to: str) -> str:
     current_minor = versions.minor_of(there)
     next_minor = versions.next_minor(current_minor)
     wanted_number = versions.number(wanted)
+    # Compare only as many parts as the user gave, so that '1.34' is no downgrade from 1.34.3.
     if wanted_number < versions.number(there)[: len(wanted_number)]:
         raise InvalidSpec(
             f"cannot downgrade from Kubernetes {there} to {to}",
@@ -118,8 +124,9 @@ def upgrade(
     """Upgrade a cluster to another Kubernetes version, or continue an interrupted upgrade.
 
     Args:
-        stay: labels of pods that no drain evicts, for kubectl's --pod-selector with '!=':
-            'app!=probe'.
+        to: the target version as the user typed it.
+        stay: a selector for `kubectl drain --pod-selector`. For example, 'app!=probe' leaves the
+            pods with the label app=probe on their nodes.
         done: called with each node after its upgrade.
         delete_data: drain nodes even if pods have files in emptyDir volumes.
 
@@ -133,7 +140,8 @@ def upgrade(
     name = cluster.spec.name
     if not cluster.spec.kind.upgrades:
         raise KubedrillError(f"{cluster.spec.kind.plural} cannot be upgraded", todo=[OF_CONTAINERS])
-    if cluster.upgrading:  # it must end before other tasks can
+    # An interrupted upgrade may be continued whatever else is unfinished, except a restore.
+    if cluster.upgrading:
         require_no_unfinished_restore(name, cluster.restoring)
     else:
         cluster.require_finished()
@@ -142,9 +150,11 @@ def upgrade(
     wanted = target_version(current_version, to)
     if cluster.upgrading:
         if not versions.covers(wanted, versions.exact(cluster.upgrading)):
+            # The user asks for another version than the interrupted upgrade, so this call raises.
             cluster.require_finished()
         wanted = versions.exact(cluster.upgrading)
     else:
+        # For the same minor version of the official build, upgrade to its newest patch release.
         if wanted == versions.minor_of(current_version) and cluster.source == build.PACKAGES:
             wanted = _newest_official(wanted, current_version)
         if versions.parse(wanted) == old_record.spec.kubernetes:
@@ -156,6 +166,7 @@ def upgrade(
     retry_command = f"{command} {node_data.FLAG}" if delete_data else command
     steps = _UpgradeSteps(cluster, console, stay, retry_command)
     steps.require_ready()
+    # Make all checks before the first change. Some of them need the new version's binaries.
     upgrade_parts.require_etcd_serves(cluster, wanted)
     upgrade_parts.require_etcd_in_place(cluster)
     with dry_run.preparing():
@@ -186,6 +197,7 @@ def upgrade(
     change = f"upgrade {name} from Kubernetes {current_version} to {bundle.version}, node by node"
     dry_run.stop_before_change(change)
 
+    # Mark the upgrade as unfinished in the record until all nodes are done.
     unfinished = {**old_record.unfinished, "upgrade": versions.parse(bundle.version)}
     interim_record = replace(old_record, unfinished=unfinished)
     interim_record = record.save(platform.provider, old_record, interim_record)
@@ -198,12 +210,17 @@ def upgrade(
     )
     record.save(platform.provider, interim_record, new_record.ended("upgrade"))
     upgraded = clusters.attach(platform.provider, name)
+    # Wait until the cluster is healthy. No node was rebooted, so no fresh heartbeats are required.
     lifecycle.wait_until_whole(upgraded, console, [], 0)
     return upgraded
 
 
 def _drop_other_versions(spec: ClusterSpec, version: str, console: Reporter) -> ClusterSpec:
-    """Return the spec without the versions of single workers and of an imported file."""
+    """Return the spec without the version pins that the upgrade makes obsolete.
+
+    These are the kubelet versions of individual workers, and the version in a configuration file
+    from which the cluster was imported.
+    """
     lagging_keys = [key for key, settings in spec.nodes.items() if settings.kubernetes]
     if lagging_keys:
         console.say(
@@ -215,21 +232,27 @@ def _drop_other_versions(spec: ClusterSpec, version: str, console: Reporter) -> 
             for key, settings in spec.nodes.items()
         }
         spec = spec.model_copy(update={"nodes": nodes})
-    # The new version is the user's choice, and no substitute for that of a file.
+    # The new version is the user's own choice, so it must not be reported as a substitute for the
+    # imported file's version.
     imported = spec.imported.model_copy(update={"kubernetes": ""})
     return spec.model_copy(update={"imported": imported})
 
 
 def _newest_official(minor: str, current_version: str) -> str:
-    """Return the newest patch version at the official sites.
+    """Return the newest patch release of a minor version at the official download sites.
 
-    Given only the minor version, a build would take the patch version that is built already.
+    Given only the minor version, the build would reuse the patch release that is built already.
     """
     return (official_packages.newest_patch(minor) or current_version).removeprefix("v")
 
 
 class _UpgradeSteps:
-    """One run of an upgrade. `command` is what the user runs to continue after a failure."""
+    """The checks and steps of one run of an upgrade.
+
+    Args:
+        stay: as for `upgrade`.
+        command: the command that the user runs to continue after a failure.
+    """
 
     def __init__(self, cluster: Cluster, console: Reporter, stay: str, command: str) -> None:
         self.command = command
@@ -309,7 +332,8 @@ class _UpgradeSteps:
         """
         if self._cluster.upgrading:
             dry_run.stop_before_change(f"continue the interrupted upgrade to Kubernetes {version}")
-            # The interrupted run may have left its budget, and a pod with two cannot be evicted.
+            # Remove the interrupted run's PodDisruptionBudget: a pod with two budgets cannot be
+            # evicted.
             drain.unprotect_dns(self._leader, BUDGET)
         drain.require_new_pods(self._leader, self._api, self.command)
         for node in self._nodes_to_drain:
@@ -340,12 +364,15 @@ class _UpgradeSteps:
                     carry_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
         configuration = self._leader.run(endpoint.READ, timeout=60, show=False).stdout
+        # True if the cluster does not run kubeadm's default CoreDNS image, which must then stay.
         has_own_dns = kubeadm_config.has_own_dns(configuration)
         if self._nodes_to_drain:
             drain.protect_dns(self._leader, BUDGET)
+        # The add-on manager would revert kubeadm's changes to CoreDNS and kube-proxy.
         addon_manager.pause(self._cluster)
+        # An interrupted run may have left a control plane out of the load balancer.
         for node in self._control_planes:
-            self._set_balancer_state(node, "ready")  # an interrupted run may have left it out
+            self._set_balancer_state(node, "ready")
         for node in self._nodes:
             with self._out_of_balancer(node):
                 if not has_file(node, marker):
@@ -407,6 +434,8 @@ class _UpgradeSteps:
         argv = ["kubeadm", "upgrade", subcommand, "--config", kubeadm_config.UPGRADE_CONFIG, *flags]
         may_restart_etcd = node.role == "control-plane" and subcommand != "plan"
         if may_restart_etcd:
+            # Start a watcher that stops the API server when etcd exits. Otherwise the API server
+            # hangs for a minute, and delays the start of the new etcd.
             node.run(etcd.FOLLOW)
         try:
             return run_kubeadm(
@@ -423,9 +452,9 @@ class _UpgradeSteps:
 
     @contextlib.contextmanager
     def _out_of_balancer(self, node: Node) -> Iterator[None]:
-        """Keep new connections away from a control plane.
+        """Keep new connections away from a control plane during the `with` block.
 
-        Afterwards, its own /readyz decides again.
+        Afterwards, the load balancer's health check decides again. For a worker, do nothing.
         """
         self._set_balancer_state(node, "drain")
         try:
@@ -449,9 +478,8 @@ def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
         if name in present_images or (node.role == "worker" and _is_control_plane_image(name)):
             continue
         if name in bundle.pulled:
-            node.run(
-                ["crictl", "pull", name], timeout=_PULL_SECONDS
-            )  # ctr would ignore the node's mirror
+            # Pull with crictl, because ctr would ignore the node's registry mirror.
+            node.run(["crictl", "pull", name], timeout=_PULL_SECONDS)
         else:
             load.archive(bundle.archive(name, directory), [node])
 

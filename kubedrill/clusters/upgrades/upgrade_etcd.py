@@ -1,8 +1,9 @@
-"""Upgrade the kubelets of an external etcd in turn, so that etcd keeps its quorum.
+"""Upgrade the kubelets on the nodes of an external etcd, one node at a time.
 
-kubeadm does not know these hosts, and no API server gives orders to their kubelets. A kubelet of
-another version may restart its static pods (see upgrade.py), and with them the member of etcd,
-which is down for a moment. etcd itself keeps its version.
+This is the last step of `invoke upgrade`. kubeadm does not know these nodes, and their kubelets run
+without an API server. etcd itself keeps its version. But a kubelet of another version may restart
+its static pods, so each etcd member may be down for a moment. To keep the quorum, the next node is
+upgraded only after all members are healthy again.
 """
 
 from __future__ import annotations
@@ -21,16 +22,17 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
-# Marker file on a node of etcd: its kubelet has that version, and its member has served since.
+# Marker file on an etcd node: its kubelet has this version, and etcd was healthy afterwards.
 DONE = "/var/lib/kubedrill/kubelet-of-{version}"
-# Prints the container of this host's member, and the health of all members.
+# Shell script that prints the ID of this node's etcd container, and the health of all members.
 LOOK = f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --command-timeout=3s"
-# Seconds. Limits, not expectations.
+# Time limit for all members to be healthy, before and after a kubelet is replaced.
 _SERVE_SECONDS = 180
-# An interrupted upgrade may have left a member that is just starting.
+# Time limit of the first check. An interrupted upgrade may have left a member that is just
+# starting.
 _HEALTHY_SECONDS = 30
-# A kubelet checks its static pods as soon as it has started; the rest is a margin for slow
-# machines.
+# Seconds after which a new kubelet is assumed not to restart etcd. A kubelet checks its static pods
+# as soon as it has started; the rest is a margin for slow machines.
 _KUBELET_SYNC_SECONDS = 10
 
 
@@ -40,8 +42,8 @@ class EtcdNodes:
 
     Args:
         cluster: the cluster's name.
-        nodes: empty if etcd runs on the control planes.
-        members: how many such nodes the spec has.
+        nodes: the etcd nodes that exist. Empty if etcd runs on the control planes.
+        members: how many etcd nodes the cluster should have.
     """
 
     cluster: str
@@ -50,14 +52,15 @@ class EtcdNodes:
     console: Reporter
 
     def need_healthy(self) -> None:
-        """Raise unless all members serve.
+        """Raise unless all members of etcd are healthy.
 
-        The upgrade takes one member away at a time, so the others are needed.
+        The upgrade takes down one member at a time, so the quorum depends on all the others.
         """
         if not self.members:
             return
         try:
             if len(self.nodes) != self.members:
+                # Raised only so that the handler below words the error.
                 raise TimedOut(f"{len(self.nodes)} of {self.members} etcd nodes exist")
             self._await_healthy(self.nodes[0], _HEALTHY_SECONDS)
         except TimedOut as error:
@@ -69,6 +72,9 @@ class EtcdNodes:
 
     def upgrade(self, version: str, install: Callable[[Node], None]) -> None:
         """Upgrade the nodes one after another. Skip those that have the version already.
+
+        Args:
+            install: copies the new binaries to a node.
 
         Raises:
             TimedOut: a member does not serve after its upgrade. The nodes after it were not
@@ -123,10 +129,10 @@ class EtcdNodes:
 
 
 def parse_health(said: Result) -> tuple[frozenset[str], int]:
-    """Parse the result of the script LOOK.
+    """Parse `said`, the result of the script LOOK.
 
     Returns:
-        The IDs of the node's etcd containers, and how many members of the cluster serve.
+        The IDs of the node's etcd containers, and the number of healthy members.
     """
     containers = frozenset(
         line for line in said.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line)
@@ -135,7 +141,7 @@ def parse_health(said: Result) -> tuple[frozenset[str], int]:
 
 
 def healthy(said: Result, members: int) -> CheckResult:
-    """Check in the result of the script LOOK whether all members serve."""
+    """Check whether `said`, the result of the script LOOK, shows `members` healthy members."""
     _, healthy_count = parse_health(said)
     return (
         said.status == 0 and healthy_count == members,
@@ -144,7 +150,9 @@ def healthy(said: Result, members: int) -> CheckResult:
 
 
 def settled(said: Result, before: frozenset[str], members: int, passed: float) -> CheckResult:
-    """Check whether a new kubelet has either restarted its member of etcd, or left it as it is.
+    """Check whether etcd is healthy, and the new kubelet is done with its etcd container.
+
+    The kubelet is done if it has replaced the container, or has left it alone for long enough.
 
     Args:
         said: the result of the script LOOK.

@@ -1,4 +1,8 @@
-"""Give nodes their new kubelet, one after another: the second half of each node's upgrade."""
+"""Replace a node's kubelet during `invoke upgrade`: drain, install, restart, uncordon.
+
+This is the second half of each node's upgrade, after `kubeadm upgrade` has run there. The new
+binaries come in a `Bundle`. Each step can be repeated, so an interrupted upgrade can continue.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +25,13 @@ from kubedrill.terminal.console import Reporter
 
 T = TypeVar("T")
 
-# Marker file in a node: this upgrade cordoned the node.
+# Marker file in a node: the upgrade cordoned this node, and so has to uncordon it.
 CORDONED = "/var/lib/kubedrill/cordoned-by-upgrade"
-# Seconds. Limits, not expectations.
+# Generous time limits in seconds: for a drain, and for the API to respond or to show a change.
 DRAIN = 300
 SERVES = 180
-# A kubelet checks its static pods as soon as it has started; the rest is a margin for slow
-# machines.
+# Seconds after which a new kubelet is assumed not to restart its static pods. A kubelet checks them
+# as soon as it has started; the rest is a margin for slow machines.
 _KUBELET_SYNC_SECONDS = 10
 
 
@@ -37,9 +41,10 @@ class Kubelets:
 
     Args:
         first: the control plane on which kubectl runs.
-        flags: of `kubectl drain`.
-        again: the command that continues the upgrade.
-        slow: how many times slower than real hardware the nodes are.
+        flags: further flags for `kubectl drain`.
+        again: the command that the user runs to continue after a failure.
+        slow: how many times slower than real hardware the nodes are. Time limits are scaled
+            accordingly.
     """
 
     api: Kube
@@ -51,10 +56,10 @@ class Kubelets:
 
     @old_parameters(cargo="bundle")
     def upgrade(self, node: Node, bundle: Bundle, *, alone: bool) -> None:
-        """Drain a node, install the new kubelet, and let the node take pods again.
+        """Drain a node, install the new kubelet, and uncordon the node.
 
         Args:
-            alone: no other node could take its pods, so it is not drained.
+            alone: the node is the cluster's only one, so it is not drained.
         """
         snapshot = self.node(node.name)
         if snapshot.version != bundle.version:
@@ -65,7 +70,8 @@ class Kubelets:
             self._uncordon(node)
 
     def _drain(self, node: Node, *, is_cordoned: bool) -> None:
-        if not is_cordoned:  # a node that the user has cordoned stays so
+        # If the user has cordoned the node, write no marker, so that the node stays cordoned.
+        if not is_cordoned:
             node.write([File(CORDONED, "")])
         seconds = round(self._limit(DRAIN))
         with self.console.step(f"{node.name}: drained"):
@@ -74,6 +80,7 @@ class Kubelets:
     def _replace_kubelet(self, node: Node, bundle: Bundle) -> None:
         with self.console.step(f"{node.name}: kubelet {bundle.version}"):
             pods = self._read_until(lambda: self.api.pods("kube-system"))
+            # Note the config hash of each static pod, to see later whether it was restarted.
             old_hashes = {
                 pod.name: _config_hash(pod) for pod in pods if pod.owner == f"Node/{node.name}"
             }
@@ -90,7 +97,7 @@ class Kubelets:
     def _uncordon(self, node: Node) -> None:
         uncordon = ["kubectl", "uncordon", node.name]
         with self.console.step(f"{node.name}: uncordoned"):
-            # The new kubelet may be restarting the only API server.
+            # Retry, because the new kubelet may be restarting the only API server.
             self._read_until(lambda: self.first.run(uncordon, timeout=self._limit(30)))
             node.run(["rm", "-f", CORDONED])
 
@@ -105,7 +112,7 @@ class Kubelets:
         return speed.limit(seconds, self.slow)
 
     def _await_static_pods(self, node: Node, old_hashes: Mapping[str, str]) -> None:
-        """Wait until a new kubelet has dealt with the static pods of its node.
+        """Wait until a new kubelet has either restarted its static pods, or left them alone.
 
         A kubelet of another version restarts all of them, because it computes other hashes
         ('Deleted mirror pod as it didn't match the static Pod'). It starts new pods beside the old
@@ -113,7 +120,7 @@ class Kubelets:
         more.
         """
         if not old_hashes:
-            return
+            return  # a worker has no static pods
         began_at = time.monotonic()
 
         def are_settled(pods: Sequence[PodSnapshot]) -> CheckResult:
@@ -131,7 +138,7 @@ class Kubelets:
         check: Callable[[T], CheckResult] = lambda _: (True, ""),
         what: str = "the API",
     ) -> T:
-        """Read from the API until a check passes, or just until it responds."""
+        """Call `read` until `check` accepts its result; by default, until it does not raise."""
         errors = (ApiUnavailable, CommandFailed)
         return until(
             read, check, within=self._limit(SERVES), every=0.5, what=what, transient=errors
@@ -147,16 +154,16 @@ def settled(
         before: the hashes that the old kubelet gave: {pod: hash}.
         passed: seconds since the new kubelet started.
     """
-    mirrors = {pod.name: pod for pod in pods if pod.owner == f"Node/{node}"}
+    mirror_pods = {pod.name: pod for pod in pods if pod.owner == f"Node/{node}"}
     unready = [
         name
         for name in before
-        if name not in mirrors or not mirrors[name].ready or mirrors[name].deleting
+        if name not in mirror_pods or not mirror_pods[name].ready or mirror_pods[name].deleting
     ]
     if unready:
         return False, f"not ready: {', '.join(unready)}"
     unchanged = [
-        name for name, old_hash in before.items() if _config_hash(mirrors[name]) == old_hash
+        name for name, old_hash in before.items() if _config_hash(mirror_pods[name]) == old_hash
     ]
     if len(unchanged) == len(before):
         return passed >= _KUBELET_SYNC_SECONDS, "all as the old kubelet left them"

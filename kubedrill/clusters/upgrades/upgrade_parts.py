@@ -1,4 +1,10 @@
-"""Check that a cluster's parts, such as etcd, allow an upgrade, and list its parts afterwards."""
+"""Check that a cluster's software allows an upgrade, and list that software afterwards.
+
+`invoke upgrade` makes these checks before it changes anything. A part is one piece of a node's
+software, such as Kubernetes, etcd or containerd. A cluster stores the list of its parts, each with
+a version and an origin. A part is official if it is upstream's own release, rather than compiled
+here or taken from Debian. `built` is the build of the new Kubernetes version.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +23,11 @@ from kubedrill.providers.nodes import of_role
 
 
 def require_etcd_serves(cluster: Cluster, wanted: str) -> None:
-    """Raise if the cluster keeps an etcd that cannot start with the flags of the wanted kubeadm.
+    """Raise if the cluster's etcd is too old for the kubeadm of the Kubernetes version `wanted`.
 
-    kubeadm's configuration tells the version, because clusters of older releases have no list of
-    parts.
+    An etcd that is not the official image keeps its version during an upgrade, but the new kubeadm
+    may give it flags that it does not know. The etcd version is read from kubeadm's configuration,
+    because clusters of older releases have no list of parts.
     """
     tag = str(_read_local_etcd_settings(cluster).get("imageTag") or "")
     if tag and not versions.etcd_serves(tag, wanted):
@@ -36,10 +43,10 @@ def require_etcd_serves(cluster: Cluster, wanted: str) -> None:
 
 
 def require_etcd_in_place(cluster: Cluster) -> None:
-    """Raise if a member of etcd has its data elsewhere than kubeadm's configuration says.
+    """Raise if an etcd member's data directory differs from the one in kubeadm's configuration.
 
-    kubeadm writes etcd's manifest from that configuration, so the member would start with old data,
-    or with none.
+    kubeadm rewrites etcd's manifest from that configuration, so the member would start with old
+    data, or with none.
     """
     configured = _read_local_etcd_settings(cluster).get("dataDir", "").rstrip("/")
     if not configured:
@@ -68,7 +75,14 @@ def _read_local_etcd_settings(cluster: Cluster) -> dict[str, Any]:
 
 
 def require_official(cluster: Cluster, built: Built, command: str) -> None:
-    """Raise if kubeadm would install the official etcd and CoreDNS, and the build lacks them."""
+    """Raise if the cluster runs the official images, but the new build does not have them.
+
+    kubeadm would then install official etcd and CoreDNS images that the nodes cannot get.
+
+    Args:
+        command: the command that the user should run again later.
+    """
+    # `pulls`: the cluster is the official build. Only an unofficial build has its own `etcd_tag`.
     if cluster.pulls and built.store.etcd_tag:
         raise KubedrillError(
             f"{cluster.spec.name} runs the official images, "
