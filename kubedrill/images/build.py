@@ -1,4 +1,19 @@
-"""Build or find everything that nodes of a Kubernetes version are made of: `invoke build`."""
+"""Build or find everything that the nodes of a Kubernetes version are made of: `invoke build`.
+
+`invoke up` and `invoke upgrade` call this module too. The main function is `ensure`. Its result, a
+`Built`, names two things: the node image, which has the operating system and containerd, and the
+image store. Terms in this file:
+
+- The image store is a Docker volume with the unpacked container images and the binaries of one
+  Kubernetes version. Nodes mount it instead of pulling images.
+- A source is where the nodes' software comes from: 'packages' (the official binaries and images),
+  'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules).
+- A base is the nodes' operating system, such as Ubuntu's image; a `Suite` describes one.
+- A loaded build is one that the user has installed with `invoke build --load`.
+- A bundle holds the binaries and images of a version as files, for nodes that are running already.
+- A content address is a short hash of all inputs of a build. It is part of the result's name, so
+  the same inputs are never built twice.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +48,7 @@ CONDA_FORGE = sources.CONDA_FORGE
 
 
 class ImageSource(Protocol):
-    """The interface of a `Builder`.
+    """The interface of a `Builder`, which makes the node image and the image store.
 
     A failed download or build raises BuildFailed, whose evidence is the end of the output.
     """
@@ -89,24 +104,29 @@ def ensure(
     """Build or fetch what is missing of the node image and the image store.
 
     Args:
-        kubernetes: the version: '1.37', '1.34.3', DEFAULT or PREVIOUS.
-        missing: Linux capabilities that Docker lacks.
-        source: 'packages' (official binaries and images), 'conda-forge' (prebuilt binaries),
-            'modules' (compiled from Go modules), or 'auto'. 'auto' takes what is built already,
-            else the first of these that has the version. If a source fails, 'auto' takes the next
-            one. If a base fails, every source takes the next one.
-        reachable: returns whether the official sites answer. Called only if the choice depends on
-            it.
-        prefer: the source that 'auto' tries before all others: that of an existing cluster.
-        settings: as for `first_clusters.suspects`.
+        kubernetes: the version: '1.37', '1.34.3', 'default' or 'previous'.
+        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
+            containers.
+        source: the name of a source, or 'auto'. 'auto' takes what is built already, or else the
+            first source that has the version, and moves on to the next source if one fails. If a
+            base fails, the next base is tried with any value of `source`.
+        reachable: returns whether the official download sites respond. Called only if the choice
+            depends on it.
+        prefer: the source of an existing cluster, which 'auto' tries before all others.
+        settings: the new cluster's non-default settings, as JSON. An earlier failure counts against
+            a build only if it happened with the same settings, or with none.
     """
     for warning in versions.warn_if_untested(kubernetes):
         say(warning)
+    # Suspects are the builds, sources and bases whose first cluster did not come up. They are tried
+    # last.
     suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
-    if source != AUTO:  # the user may want to try the same build again
+    # A user who names a source may want to retry its build, so only bases remain suspect.
+    if source != AUTO:
         suspects = first_clusters.Suspects(bases=suspects.bases)
     available = AvailableSources(docker, missing, say, reachable, suspects)
     built = loaded.find(docker, kubernetes, source)
+    # Use a loaded build, unless the existing cluster's own source differs and is built, too.
     if built and (prefer in ("", built.source) or not available.built(kubernetes, prefer)):
         say(
             "the nodes' software comes from a loaded build: "
@@ -127,10 +147,12 @@ def ensure(
 
 
 def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
-    """Return the name of an image that holds only a rootfs. If a base fails, build the next one.
+    """Build an image that has only the nodes' operating system, if needed, and return its name.
+
+    If a base fails, try the next base.
 
     Raises:
-        KubedrillError: all bases failed. This is the error of the last one.
+        KubedrillError: all bases failed. This is the error of the last base.
     """
     dry_run.stop_before_change("build the base image of nodes")
     last_error: Exception | None = None
@@ -149,7 +171,10 @@ def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
 
 
 def next_source(built: Built, wanted: str) -> str | None:
-    """Return the first source after the build's own that is known to have the wanted version."""
+    """Return the next source to suggest after the source of `built`, or None.
+
+    Only sources that are known to have the Kubernetes version `wanted` count. No request is sent.
+    """
     later_sources = sources.NAMES[sources.NAMES.index(built.source) + 1 :]
     if CONDA_FORGE in later_sources and releases.of_conda_forge(wanted, ask=False):
         return CONDA_FORGE
@@ -172,11 +197,13 @@ def upgrade_bundle(
 ) -> tuple[Built, Bundle]:
     """Build or fetch what is missing for an upgrade of running nodes to a Kubernetes version.
 
+    The other arguments are as for `ensure`.
+
     Args:
-        version_only: leave the bundle without binaries and images, which may need a download.
+        version_only: return a bundle that has only its version, to avoid downloads in a dry run.
 
     Returns:
-        What new nodes are made of, and what running nodes get.
+        The build for nodes that are added later, and the bundle for the running nodes.
     """
 
     def make(name: str, builder: ImageSource) -> tuple[Built, Bundle]:
@@ -216,9 +243,13 @@ def _build_nodes(name: str, source: ImageSource) -> Built:
 
 @old_parameters(engine="docker")
 def wanted(docker: Docker, compiler: str | None) -> list[str]:
-    """Return the names of everything that this checkout makes or would make on this host.
+    """Return the names of all builds that this version of kubedrill would make on this host.
 
-    Each name contains a content address.
+    `invoke prune` keeps whatever has the content address of one of these names.
+
+    Args:
+        compiler: the result of `compiler_or_none`. Without Go, compiled programs and Vagrant boxes
+            are left out.
 
     Raises:
         MissingPrerequisite: nodes cannot be made here, because no distribution is available for
@@ -230,7 +261,7 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
     built_versions = map(versions.parse, available.list_stored_versions())
     for kubernetes in {*versions.kubernetes_minors(), *built_versions}:
         for source, suite in itertools.product(sources.NAMES, suites):
-            for builder in available.builders(Choice(source, "", kubernetes), suite):
+            for builder in available.builders(Choice(source, why="", kubernetes=kubernetes), suite):
                 names += builder.names()
     if compiler is not None:
         from kubedrill.images.nodes import vagrant_box
@@ -243,10 +274,7 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
 
 
 def compiler_or_none() -> str | None:
-    """Return the result of components.go_version.
-
-    None if no Go toolchain is at hand: nothing is fetched.
-    """
+    """Return the Go toolchain's version string, or None if Go would have to be downloaded."""
     try:
         return components.go_version() if go_toolchain.is_at_hand() else None
     except failures.FAILURES:

@@ -1,4 +1,15 @@
-"""Make the node image, the image store and the bundle of an upgrade from one list of parts."""
+"""Build the node image and the image store from one list of parts.
+
+A part is one piece of a node's software, such as Kubernetes, etcd or containerd. Each part has an
+origin: upstream's official release, conda-forge, Debian, or compilation from Go modules. `invoke
+build` tries a `Builder` for one list of parts after another, until one succeeds.
+
+The node image is the Docker image that nodes run: the base (the operating system) plus containerd
+and the CNI plugins. The image store is a Docker volume with the unpacked container images and the
+binaries of one Kubernetes version. Nodes mount it instead of pulling images. A `store.Store`,
+called a record here, describes its contents. Base layers are tars of tools from the base, such as
+iptables, on top of which the store's images are assembled.
+"""
 
 from __future__ import annotations
 
@@ -24,19 +35,24 @@ from kubedrill.images.selection.failures import FAILURES
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import background
 
-# Binary in a store of official parts, because official images of etcd before 3.6.5 lack it.
+# The store gets this binary as a separate file if etcd is official, because the official images of
+# etcd before 3.6.5 lack it.
 _ETCDUTL = "etcdutl"
-_IN_NODE_IMAGE = (*node.BINARIES, parts.CNI)
+# The parts whose binaries go into the node image rather than into the image store.
+_NODE_IMAGE_PARTS = (*node.BINARIES, parts.CNI)
 
 
 class Builder:
-    """Builder of one list of parts. It makes only what Docker and the cache lack.
+    """Builder for one list of parts. It makes only what Docker and the cache lack.
 
     Args:
-        kubernetes: '1.37' or '1.34.3'.
-        missing: Linux capabilities that Docker lacks.
-        compiler: the result of components.go_version. None: Go is found or fetched when a part must
-            be compiled.
+        kubernetes: the version, such as '1.37' or '1.34.3'.
+        suite: the distribution of the base.
+        listed: the list of parts.
+        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
+            containers.
+        compiler: the version string of the Go toolchain. If None, Go is found or fetched when a
+            part must be compiled.
     """
 
     def __init__(
@@ -56,8 +72,9 @@ class Builder:
         self.missing = missing
         self.say = say
         self.compiler = compiler
-        # The parts that were not available, after a method has raised one of FAILURES.
+        # After a failure: the parts that could not be fetched or compiled, each with its error.
         self.failed: dict[NodePart, Exception] = {}
+        # {name of a part: the directory with its binaries}, filled by `_gather`.
         self._directories: dict[str, Path] = {}
         self._base_layers: Mapping[str, bytes] = {}
 
@@ -103,7 +120,7 @@ class Builder:
         return Bundle(record.kubernetes, node_binaries, local_images, pulled_images)
 
     def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
-        """Return the store's record, the images that are made here, and the binaries of nodes."""
+        """Return the store's record, the images to assemble locally, and the binaries for nodes."""
         base, directories = self._gather()
         version = versions.kubernetes_version(self.kubernetes)
         bases = self._base_layers or store.collect_bases(self.docker, base)
@@ -130,10 +147,14 @@ class Builder:
     def _official_contents(
         self, version: str, directories: Mapping[str, Path], bases: Mapping[str, bytes]
     ) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
+        """Return the result of `contents` for a build whose Kubernetes images are pulled."""
         kubernetes_directory = directories[parts.KUBERNETES]
+        # The download has saved the output of `kubeadm config images list` in this file.
         kubeadm_images = (kubernetes_directory.parent / "images").read_text().split()
         flannel = store.flannel_image()
         images: list[oci.Image] = []
+        # kubedrill's own programs, and the add-ons for volumes and network policies, are compiled.
+        # Without Go they are missing.
         if parts.OWN in directories:
             images += store.own_images(
                 directories[parts.OWN], kubernetes_directory / "kubectl", bases
@@ -164,12 +185,15 @@ class Builder:
         return record, images, binaries
 
     def _fill(self, node_image: str) -> store.Store:
+        """Create the store's volume, and fill it with images and binaries."""
         record, images, binaries = self.contents()
         if parts.POLICIES in self._directories:
+            # The binary with which drills delay packets is compiled with the network policies.
             binaries[store.DELAY] = self._directories[parts.POLICIES] / store.DELAY
         local_names = {image.name for image in images}
         pulled_images = [name for name in record.images if name not in local_names]
         pull_lines = official_downloads.pull_lines(pulled_images)
+        # A compiled Kubernetes can list its default RBAC objects, which speeds up `kubeadm init`.
         objects = ""
         if parts.origin(self.parts, parts.KUBERNETES) == COMPILED:
             objects = bootstrap_objects.print_objects(self._directories[parts.KUBERNETES])
@@ -190,8 +214,9 @@ class Builder:
             raise
 
     def _mark_failed_pulls(self, pulled_images: Sequence[str], error: BuildFailed) -> None:
-        # Only the images for volumes come from Docker Hub, which limits pulls, and which a mirror
-        # may lack. So they can fail while those of Kubernetes do not.
+        # Blame only the part whose images failed. The images for volumes come from Docker Hub,
+        # which limits pulls and which a mirror may lack, so they can fail while those of Kubernetes
+        # work.
         volume_images = set(self._official_volume_images())
         kubernetes_images = set(pulled_images) - volume_images
         if any(f"could not pull {image}" in error.evidence for image in volume_images):
@@ -208,10 +233,14 @@ class Builder:
         return essentials.volumes_images(self.parts)
 
     def _gather(self, *, assemble: bool = False) -> tuple[str, Mapping[str, Path]]:
-        """Return the base image, and a directory with the binaries of each part that has any.
+        """Fetch or compile all parts. Return the base image's name, and {part: its directory}.
 
-        The compiler uses all cores, and all other steps run beside it. It begins with the parts of
-        the node image, so that this image, too, is built meanwhile if `assemble` asks for it.
+        Compilation runs in this thread and uses all cores, while downloads run in the background.
+        The node image's parts are compiled first, so that this image can be built in the
+        background, too.
+
+        Args:
+            assemble: whether to also build the node image.
         """
         missing_parts = [
             part for part in self.parts if part.name not in (*self._directories, parts.BASE)
@@ -223,15 +252,16 @@ class Builder:
             base = workers.start(self._ensure_base)
             fetches = {part.name: workers.start(self._fetch, part, base) for part in prebuilt}
             steps = [*fetches.values(), workers.start(self._collect_base_layers, base)]
-            self._compile([part for part in compiled if part.name in _IN_NODE_IMAGE])
+            self._compile([part for part in compiled if part.name in _NODE_IMAGE_PARTS])
             if assemble:
-                needed_fetches = [fetches[name] for name in _IN_NODE_IMAGE if name in fetches]
+                needed_fetches = [fetches[name] for name in _NODE_IMAGE_PARTS if name in fetches]
                 steps.append(workers.start(self._assemble, base, needed_fetches))
-            self._compile([part for part in compiled if part.name not in _IN_NODE_IMAGE])
+            self._compile([part for part in compiled if part.name not in _NODE_IMAGE_PARTS])
+        # Raise the error of the failed part that comes first in the list.
         if self.failed:
             raise next(self.failed[part] for part in self.parts if part in self.failed)
         for step in steps:
-            step.result()
+            step.result()  # raises the error of a background step
         return base.result(), self._directories
 
     def _ensure_base(self) -> str:
@@ -244,10 +274,12 @@ class Builder:
 
     def _collect_base_layers(self, base: Future[str]) -> None:
         if base.result() and not self._base_layers:
-            with contextlib.suppress(*FAILURES):  # `contents` tries again, and reports it
+            # Ignore a failure here: `contents` tries again, and reports the error.
+            with contextlib.suppress(*FAILURES):
                 self._base_layers = store.collect_bases(self.docker, base.result())
 
     def _assemble(self, base: Future[str], fetches: Sequence[Future[None]]) -> None:
+        """Build the node image once the base and its downloads are there, unless a part failed."""
         for fetch in fetches:
             fetch.result()
         if base.result() and not self.failed:
@@ -259,7 +291,9 @@ class Builder:
 
     def _compile(self, compiled: Sequence[NodePart]) -> None:
         for part in compiled:
-            if self.failed:  # the next list may not need what is still to be compiled
+            # Stop after any failure: the next list of parts may not need the remaining
+            # compilations.
+            if self.failed:
                 return
             try:
                 component = sources.component(part)
@@ -269,7 +303,7 @@ class Builder:
                 self.failed[part] = error
 
     def _fetch(self, part: NodePart, base: Future[str]) -> None:
-        """Get the binaries of a part, unless it is an image or is in the base."""
+        """Download a part's binaries. Skip a part that is an image, or that comes with the base."""
         is_official = part.origin == OFFICIAL and part.name in official_downloads.BINARIES
         try:
             if part.origin == parts.CONDA_FORGE:
@@ -284,7 +318,7 @@ class Builder:
             self.failed[part] = error
 
     def _ensure_compiler(self) -> str:
-        """Return the result of components.go_version. Fetch Go if it is missing."""
+        """Return the version string of the Go toolchain. Fetch Go if it is missing."""
         if self.compiler is None:
             try:
                 go_toolchain.go_command(self.say)

@@ -1,4 +1,8 @@
-"""Compute content addresses: a hash of all inputs of a build."""
+"""Compute content addresses, by which the results of builds are named and found again.
+
+A content address is a short hash of all inputs of a build, such as versions, scripts and source
+directories. If an image or a cached file with that address exists, it need not be built again.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +37,7 @@ def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
 def _describe_files(paths: Iterable[Path], directory: Path) -> Iterable[str | bytes]:
     for path in paths:
         yield str(path.relative_to(directory))
+        # 0o100 is the owner's execute permission.
         yield "x" if path.stat().st_mode & 0o100 else "-"
         yield path.read_bytes()
 

@@ -1,8 +1,12 @@
-"""Remove builds that nobody uses: `invoke prune`.
+"""Remove the builds that nobody uses, to free disk space: `invoke prune`.
 
-The name of every build contains its content address. An address is wanted if this checkout would
-make that build now, and in use if a container, a checkpoint or a VM refers to it. All other builds
-can go. A checkout that needs one builds it again.
+A build is anything that kubedrill has built or downloaded: a Docker image, an image store (a volume
+with the images of one Kubernetes version), a file in the cache, or a VM's disk. A shelf is one
+place where such builds are kept.
+
+The name of every build contains its content address, a hash of its inputs with 16 hex digits. An
+address is wanted if this version of kubedrill would make that build, and in use if a container, a
+checkpoint or a VM refers to it. All other builds are removed. They are rebuilt when needed.
 """
 
 from __future__ import annotations
@@ -32,16 +36,21 @@ _NODE_IMAGES = tuple(
     f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "kind-balancer")
 )
 _IMAGES = (*_NODE_IMAGES, pod_image.IMAGE, workshop.IMAGE, "kubedrill/ansible")
-# Directories of the cache. Each entry in them is a complete file or directory.
+# The subdirectories of the cache. Each entry in them is one build.
 _DIRECTORIES = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
-# Earlier releases did not lock their working directories. No build takes a day, so an older
-# directory was left by a killed build.
-_DAY = 24 * 3600
+# A working directory that was idle for this long was left by a killed build, since no build takes a
+# day. The age is needed because earlier releases did not lock their working directories.
+_DAY_SECONDS = 24 * 3600
 
 
 @dataclass(frozen=True)
 class Build:
-    """Stored result of a build."""
+    """One stored build.
+
+    Args:
+        kind: a phrase for the user, such as 'image store'.
+        finished: False for the working directory of a killed build.
+    """
 
     kind: str
     name: str
@@ -67,7 +76,9 @@ def addresses(text: str) -> frozenset[str]:
 
 
 def superseded(builds: Iterable[Build], kept: Collection[str]) -> list[Build]:
-    """Return the builds that can go, sorted by kind and name.
+    """Return the builds that can be removed, sorted by kind and name.
+
+    An entry without a content address in its name is kept, unless it is unfinished.
 
     Args:
         kept: the content addresses that are wanted or in use.
@@ -91,7 +102,7 @@ def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     for container in docker.containers():
         texts.append(str(container["Image"]))
         texts += [str(mount.get("Name", "")) for mount in container["Mounts"]]
-    # A checkpoint's index says what its nodes are made of. The nodes themselves may be gone.
+    # A checkpoint's labels name what its nodes are made of, even if the nodes are gone.
     texts += [str(volume["Labels"]) for volume in docker.volumes(CHECKPOINT)]
     texts += [file.read_text() for file in vms.glob("*/*.json")]
     return frozenset().union(*map(addresses, texts))
@@ -100,7 +111,7 @@ def in_use(docker: Docker, vms: Path) -> frozenset[str]:
 @old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Images:
-    """Images in Docker."""
+    """The shelf of images in Docker."""
 
     docker: Docker
 
@@ -124,7 +135,7 @@ class Images:
 @old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Stores:
-    """Image stores, which are volumes in Docker."""
+    """The shelf of image stores, which are volumes in Docker."""
 
     docker: Docker
 
@@ -155,9 +166,11 @@ class Stores:
 
 @dataclass(frozen=True)
 class Files:
-    """Builds that are files or directories in one directory.
+    """A shelf whose builds are the files or subdirectories of one directory.
 
     Args:
+        kind: the `kind` of these builds.
+        pattern: a glob that selects the builds.
         removed: called after each removal.
     """
 
@@ -191,7 +204,7 @@ class Unfinished(Files):
 
     def builds(self) -> Sequence[Build]:
         """Return the working directories whose process has ended, or that were idle for a day."""
-        a_day_ago = time.time() - _DAY
+        a_day_ago = time.time() - _DAY_SECONDS
         directories = [path for path in self.folder.glob(".*") if path.is_dir()]
         return [
             Build(self.kind, path.name, facts.mebibytes(path), finished=False)
@@ -233,7 +246,7 @@ def shelves(
 def prune(
     shelves: Iterable[Shelf], kept: Collection[str], *, dry: bool
 ) -> tuple[list[Build], list[str]]:
-    """Remove the builds that nobody uses.
+    """Remove the builds whose content addresses are not in `kept`. With `dry`, only list them.
 
     Returns:
         The builds that were or would be removed, and one line for each build that could not be

@@ -1,4 +1,12 @@
-"""Run Debian's tools and the nodes' binaries: on this host if possible, else in a container."""
+"""Run the tools of a build on this host if possible, and otherwise in a temporary container.
+
+Building nodes needs Debian's tools, such as apt, and has to run Linux binaries that are meant for
+nodes, such as kubeadm. This host may lack the tools, or have another operating system or CPU
+architecture. The container, called the workshop, then runs them from a distribution's image.
+
+An archive is a distribution's apt repository. The parameter `wanted` is an image name, such as
+'ubuntu:24.04'. `base_images.fits` tells whether a local image has the nodes' architecture.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +27,10 @@ from kubedrill.system import shell
 
 # Earlier releases made an image of this name, which `invoke prune` removes.
 IMAGE = "kubedrill/workshop"
+# The default image of the workshop.
 BASE = base_images.DEBIAN.image
-# Downloads the first file that `apt-get update` would. Behind a firewall that drops packets, that
-# would take minutes.
+# Shell script that tests the archive by downloading one index file with a short timeout. A full
+# `apt-get update` would take minutes behind a firewall that drops packets.
 _ASK_ARCHIVE = """set -e
 url=$(apt-get update --print-uris | head -n 1 | cut -d "'" -f 2)
 timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
@@ -38,20 +47,16 @@ def has_mmdebstrap() -> bool:
 
 
 def name() -> str:
-    """Return a name below IMAGE.
-
-    No image gets it any more; programs for earlier releases call this.
-    """
+    """Return the name that earlier releases gave the workshop's image. No such image is built."""
     return f"{IMAGE}:{digest.content_address(BASE, *processor.mark())}"
 
 
 @old_parameters(engine="docker")
 def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
-    """Return the name under which Docker has a distribution's image for its processor.
+    """Return the name under which Docker has a distribution's image for the nodes' architecture.
 
-    Pull the image if it is missing.
-
-    The pull goes by digest, so that no tag of the user moves.
+    Pull the image if it is missing. It is pulled by digest, so that a local image of the user with
+    the same tag keeps that tag.
     """
     local_image = base_images.inspect(wanted)
     if base_images.fits(local_image):
@@ -61,7 +66,8 @@ def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str
         architecture = local_image.get("Architecture")
         why = f"Docker has it only for {architecture}, and its registry offers no other"
         raise _missing_image_error(wanted, [why])
-    # A registry that needs a login tells no digest. The tag is free then.
+    # A registry that needs a login does not reveal the digest. Pulling by tag is safe then, because
+    # Docker has no image with that tag.
     reference = f"{wanted.rpartition(':')[0]}@{published_digest}" if published_digest else wanted
     if base_images.fits(base_images.inspect(reference)):
         return reference
@@ -100,22 +106,26 @@ def run(
     into: Path | None = None,
     base: str = "",
 ) -> bytes:
-    """Run a command in a container that reaches the network, with the apt sources of its own image.
+    """Run a command in a container with network access, and return a file or directory from it.
+
+    The container uses the apt sources of its own image, with this host's proxy settings for apt.
 
     Args:
-        files: {path in the container: content}.
-        fetch: the path of what the command makes.
-        into: a file of this host that receives the file at `fetch`.
-        base: a result of `image`. Default: Debian's image.
+        files: {path in the container: content} of the command's inputs.
+        fetch: the path in the container of the command's result.
+        into: a file on this host that receives the file at `fetch`.
+        base: the image to run, as `image` returns it. Default: Debian's image.
 
     Returns:
-        A tar of what was made; nothing with `into`.
+        A tar of the result, or no bytes if `into` is given.
     """
     docker = Docker()
     settings = base_images.apt_settings()
     network = isolation.ONLINE
+    # A proxy on this host's loopback address is reachable only from the host's network. A remote
+    # Docker cannot reach it at all, so drop those settings there.
     if loopback_keys := base_images.on_loopback(settings):
-        if daemon_host.is_remote(docker):  # no network of Docker has this host's loopback address
+        if daemon_host.is_remote(docker):
             settings = {key: value for key, value in settings.items() if key not in loopback_keys}
         else:
             network = isolation.OF_HOST
@@ -151,7 +161,10 @@ def reaches_archive(wanted: str) -> bool:
 
 
 def output(program: Path, *arguments: str) -> str:
-    """Run a program for nodes, and return what it prints."""
+    """Run a binary that is built for nodes, and return its output.
+
+    If this host has another platform than the nodes, the binary runs in a container.
+    """
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
     docker = Docker()
@@ -169,7 +182,7 @@ def output(program: Path, *arguments: str) -> str:
 
 
 def _find_rootfs_image(docker: Docker) -> str:
-    """Return the name of any rootfs that Docker has; '' if it has none."""
+    """Return the name of any image with the nodes' operating system; '' if Docker has none."""
     for details in docker.images():
         for tag in details.get("RepoTags") or ():
             if tag.startswith("kubedrill/rootfs:"):

@@ -1,7 +1,11 @@
-"""Give the components the library versions of Kubernetes, so that Go compiles each library once.
+"""Align the Go dependencies of all components with those of Kubernetes: a maintainer's tool.
+
+A component is a directory in images/components that pins a Go program with a go.mod and a
+build.toml. If all components use the same library versions as Kubernetes, Go compiles each library
+only once, which shortens the first build.
 
 Run `python -m kubedrill.images.compiled.align [COMPONENT...]` after a go.mod of images/components
-has changed; a test says when that is due. A component keeps its own version of the modules that
+has changed; a test fails when that is due. A component keeps its own version of the modules that
 `own-versions` in its build.toml names.
 
 Newer versions are excluded, not replaced, because Go compiles a library again if its version comes
@@ -30,7 +34,7 @@ _MODULE_AND_VERSION = (
 
 
 def main(*names: str) -> None:
-    """Write the requirements of components; without names, of all."""
+    """Align the named components, or all components, with the newest Kubernetes."""
     directory = versions.components_dir()
     wanted = built_of(directory / f"kubernetes-{versions.newest_minor()}")
     for component in sorted(directory.iterdir()):
@@ -40,7 +44,7 @@ def main(*names: str) -> None:
 
 
 def built_of(folder: Path) -> dict[str, str]:
-    """Return the modules that a component is built of, with their versions."""
+    """Return {module: version} of all Go modules that the component in `folder` is built from."""
     packages = _read_settings(folder).get("packages", ["tool"])
     listing = go(folder, "list", "-deps", "-f", _MODULE_AND_VERSION, *packages)
     lines = set(listing.splitlines())
@@ -49,7 +53,11 @@ def built_of(folder: Path) -> dict[str, str]:
 
 
 def align(folder: Path, wanted: dict[str, str]) -> None:
-    """Require what Kubernetes requires, and exclude what is newer, until nothing differs."""
+    """Edit a component's go.mod until its modules have the versions in `wanted`.
+
+    Args:
+        wanted: {module: version} of Kubernetes' dependencies.
+    """
     exempt_prefixes = tuple(_read_settings(folder).get("own-versions", []))
     required_before = set[str]()
     while True:
@@ -64,7 +72,8 @@ def align(folder: Path, wanted: dict[str, str]) -> None:
             return
         Console().line(f"{folder.name}: {', '.join(differing)}")
         edits = [f"-require={module}@{wanted[module]}" for module in differing]
-        # If a version stays although an older one was required, another module demands it.
+        # If requiring a version did not help in an earlier round, another module demands a newer
+        # version. Exclude that version.
         for module in differing:
             if module in required_before:
                 edits.append(f"-exclude={module}@{current[module]}")

@@ -1,4 +1,12 @@
-"""Prepare what Go compiles, and show its progress: packages done, and the time left."""
+"""Support the compilation of Go programs: patch modules, show progress, and tune the compiler.
+
+`invoke build` may compile Kubernetes and other components, which takes minutes. A component is a
+directory in images/components that pins a Go program with a go.mod and a build.toml.
+
+To estimate the time left, `go list` first names the packages that need compiling, and each package
+gets a weight, its share of the work. During the build, a thread reads the log of `go build -v`,
+which names each package as the compiler reaches it.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +27,15 @@ from kubedrill.terminal.console import Passing
 # Template for `go list`. It prints each package that is not compiled yet, and the number of its
 # dependencies.
 FORM = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"
-# A package's work is this number plus the number of its dependencies, all of which the compiler
+# A package's weight is this constant plus the number of its dependencies, all of which the compiler
 # reads.
 _BASE_WORK = 600
-# Up to this number of cores, there are enough packages to compile at any time.
+# With at most this many cores, there are always enough packages to keep each core busy.
 _FEW_CORES = 4
 # Seconds until the estimate of the time left is good enough to show.
 _SECONDS_BEFORE_ESTIMATE = 60
 # MiB for the steps of a build that run beside the compilers.
-_FOR_OTHER_STEPS = 512
+_MIB_FOR_OTHER_STEPS = 512
 
 
 def with_changes(
@@ -37,15 +45,17 @@ def with_changes(
     go: Sequence[str],
     environment: Mapping[str, str],
 ) -> Path:
-    """Copy a component and the modules that it changes. Return the directory to compile in.
+    """Patch copies of a component's dependencies, and return the directory to compile in.
 
-    Files in the component's directory `changed` are added to the copies. Go's option -overlay would
-    do the same without copies, but it refuses files of the module cache.
+    The component and each changed module are copied, and the copy of the go.mod gets a `replace`
+    for each module. Files below the component's subdirectory changed/MODULE are added to that
+    module. Go's option -overlay would need no copies, but it refuses files of the module cache.
 
     Args:
-        changed: the modules to change, each with the files and directories to leave out. Without
-            any, nothing is copied.
+        folder: the component's directory. It is returned as it is if `changed` is empty.
+        changed: {module to change: the files and directories to delete from it}.
         place: an empty directory for the copies.
+        go: the command that runs Go.
 
     Raises:
         CommandFailed: a module could not be fetched, or lacks a file to leave out.
@@ -70,7 +80,7 @@ def with_changes(
 
 
 def parts(listed: str) -> dict[str, int]:
-    """Return the packages in the output of `go list` with FORM, each with its share of the work."""
+    """Return {package: weight}, given the output of `go list` with the template FORM."""
     pairs = (line.split() for line in listed.splitlines() if line)
     return {package: _BASE_WORK + int(dependency_count) for package, dependency_count in pairs}
 
@@ -98,9 +108,11 @@ def progress(what: str, work: Mapping[str, int], begun: Collection[str], seconds
 def shown(
     what: str, work: Mapping[str, int], log: Path, say: Callable[[str], None]
 ) -> Iterator[None]:
-    """Report the progress of a build while the build runs.
+    """Print a progress line from a background thread, while the `with` block runs the compiler.
 
     Args:
+        what: the name of the component.
+        work: {package: weight} of the packages to compile.
         log: the file that `go build -v` will write to. An older file is removed.
     """
     if not work:
@@ -110,14 +122,16 @@ def shown(
     ended = threading.Event()
     started = time.monotonic()
 
-    def read() -> tuple[bool, str]:
+    def read_progress() -> tuple[bool, str]:
         is_last = ended.is_set()
         begun = set(log.read_text(errors="replace").splitlines()) if log.exists() else set[str]()
         return is_last, progress(what, work, begun, time.monotonic() - started)
 
     def follow() -> None:
+        # Poll twice a second until the build has ended. A `Passing` line is transient: the next
+        # line overwrites it, and an empty one erases it.
         until(
-            read,
+            read_progress,
             lambda result: result,
             within=math.inf,
             every=0.5,
@@ -136,23 +150,24 @@ def shown(
 
 
 def memory_for_speed() -> dict[str, str]:
-    """Return variables that let Go's compilers use free memory instead of collecting garbage.
+    """Return environment variables that trade free memory for compile speed.
 
-    Each compiler process ends soon. Without garbage collection, the same packages take a fifth less
-    CPU time.
+    Each compiler process ends soon, so it needs no garbage collection below a memory limit. The
+    same packages then take a fifth less CPU time. With less than 1 GiB per core, change nothing.
     """
     if not facts.is_linux():
         return {}
-    mib_per_core = (facts.memory().available - _FOR_OTHER_STEPS) // facts.cores()
+    mib_per_core = (facts.memory().available - _MIB_FOR_OTHER_STEPS) // facts.cores()
     if mib_per_core < 1024:
         return {}
     return {"GOGC": "off", "GOMEMLIMIT": f"{mib_per_core * 3 // 4}MiB"}
 
 
 def one_thread_each() -> dict[str, str]:
-    """Return variables that run one compiler for each core, with one thread.
+    """Return environment variables that run one single-threaded compiler per core.
 
-    With few cores, further threads only take turns, which costs an eighth more processor time.
+    With few cores, further threads only compete with each other, which costs an eighth more CPU
+    time.
     """
     cores = facts.cores()
     return {"GOMAXPROCS": "1", "GOFLAGS": f"-p={cores}"} if cores <= _FEW_CORES else {}

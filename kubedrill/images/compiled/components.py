@@ -1,4 +1,9 @@
-"""Build a Go program from images/components into the shared cache."""
+"""Compile a Go program, such as etcd or Kubernetes, and keep its binaries in the cache.
+
+A component is a directory in images/components that pins a Go program with a go.mod and a
+build.toml. `load` reads such a directory, and `build` compiles it. The binaries are cached under a
+content address: a hash of the directory and the Go version. So nothing is compiled twice.
+"""
 
 from __future__ import annotations
 
@@ -19,17 +24,20 @@ from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Passing
 
 Say = Callable[[str], None]
-# Components that take most of a cluster's processor time. The others mostly wait.
+# Name prefixes of the components that use most of a cluster's CPU time, and so are compiled with
+# full optimization. PREFIX is 'kubernetes-'.
 _BUSY_COMPONENTS = (PREFIX, "etcd", "containerd")
 
 
 @dataclass(frozen=True)
 class GoComponent:
-    """Directory in images/components with a go.mod, its go.sum and build.toml.
+    """The build settings of one component, from its build.toml and go.mod.
 
     Args:
+        packages: the Go packages to build.
+        version: the program's version, such as 'v3.6.4'; '' if it has none.
         rename: the old and the new name of each binary that is renamed after the build.
-        changed: the modules to change before the build, as for `compiling.with_changes`.
+        changed: {dependency to patch before the build: the files to delete from it}.
     """
 
     name: str
@@ -43,9 +51,11 @@ class GoComponent:
     changed: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def command(self, go: list[str], target: Path) -> list[str]:
-        """Return the command that builds the component.
+        """Return the `go build` command, which must run in the component's directory.
 
-        It must run in the component's directory.
+        Args:
+            go: the command that runs Go.
+            target: the directory for the binaries.
         """
         linker_flags = f"-s -w {self.ldflags}"
         if self.cgo:
@@ -56,10 +66,7 @@ class GoComponent:
         return [*command, *self.packages]
 
     def listing(self, go: list[str]) -> list[str]:
-        """Return the command that lists the packages to compile.
-
-        `compiling.parts` reads its output.
-        """
+        """Return the `go list` command that names the packages to compile."""
         return [*go, "list", "-deps", *self._compiler_flags(), "-f", compiling.FORM, *self.packages]
 
     def title(self) -> str:
@@ -76,25 +83,30 @@ class GoComponent:
 
 
 def load(name: str) -> GoComponent:
-    """Read a component's directory.
+    """Read a component's build settings.
 
     Args:
-        name: the directory's name. 'DIRECTORY+PART' names a program in the directory that few need,
-            and that is built separately.
+        name: the directory's name. 'DIRECTORY+PROGRAM' names a rarely needed program that is built
+            separately, and is listed under `apart` in build.toml: 'kubernetes-1.37+agnhost'.
     """
-    directory_name, _, part = name.partition("+")
+    directory_name, _, separate_program = name.partition("+")
     directory = versions.components_dir() / directory_name
     if kubernetes := _kubernetes_version(name):
         directory = kubernetes_modules.folder(kubernetes)
     settings = tomllib.loads((directory / "build.toml").read_text())
     version = ""
+    # `version-of` names the module whose version in go.mod is the component's version.
     if "version-of" in settings:
         version = versions.required_version(directory / "go.mod", settings["version-of"])
     major, _, rest = version.removeprefix("v").partition(".")
     minor = rest.partition(".")[0]
     ldflags = settings.get("ldflags", "").format(version=version, major=major, minor=minor)
     # 'tool' is Go's pattern for all tools that the go.mod lists.
-    packages = [settings["apart"][part]] if part else settings.get("packages", ["tool"])
+    packages = (
+        [settings["apart"][separate_program]]
+        if separate_program
+        else settings.get("packages", ["tool"])
+    )
     return GoComponent(
         name=name,
         folder=directory,
@@ -177,10 +189,12 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
             directory = compiling.with_changes(
                 component.folder, component.changed, Path(copies), argv, environment
             )
-            # If this command fails, the build fails too, and its error gives the reason.
+            # Ignore a failure of `go list`: the build then fails too, with a better message.
             listing = shell.run(
                 component.listing(argv), cwd=directory, env=environment, check=False
             )
+            # {package: its share of the work}, from which the progress line estimates the time
+            # left.
             work = compiling.parts(listing.stdout)
             with compiling.shown(component.title(), work, log, say):
                 with_threads = environment | compiling.one_thread_each()

@@ -1,4 +1,10 @@
-"""Write the go.mod of Kubernetes versions that images/components lacks, to compile them too."""
+"""Generate the go.mod for a Kubernetes version that images/components does not pin.
+
+kubedrill can compile Kubernetes from its Go modules. The directory images/components has a ready
+go.mod for a few minor versions (`versions.kubernetes_minors()`). For any other version, this module
+writes a similar directory into the cache, with the newest ready directory as its template. The
+parameter `kubernetes` is a version such as '1.37' or '1.35.4'.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +21,8 @@ from kubedrill.images import digest
 from kubedrill.system import paths, shell
 
 MODULE = "k8s.io/kubernetes"
-# Older versions of kubeadm give etcd flags that the etcd of images/components no longer has.
+# The oldest version that can be compiled. Older kubeadm versions pass flags to etcd that the etcd
+# in images/components no longer accepts.
 OLDEST = "1.34"
 # Parts of a go.mod.
 _STAGING_LIBRARY = re.compile(r"^\s*(?:replace )?(k8s\.io/\S+) => \./staging/", re.MULTILINE)
@@ -24,9 +31,9 @@ _TOOL_BLOCK = re.compile(r"^tool \(.*?^\)$", re.MULTILINE | re.DOTALL)
 
 
 def releases() -> tuple[str, ...]:
-    """Return the versions that Go's module proxy lists, oldest first: '1.35.4'.
+    """Return the compilable versions that Go's module proxy lists, oldest first.
 
-    Empty if the proxy does not answer, or if there is no Go toolchain yet.
+    The result is empty if the proxy does not respond, or if there is no Go toolchain yet.
     """
     if not go_toolchain.is_at_hand():
         return ()
@@ -72,7 +79,7 @@ def _template() -> Path:
 
 
 def key(kubernetes: str) -> str:
-    """Return the content address of the sources of a Kubernetes version. Needs no Go."""
+    """Return a hash of the inputs from which a Kubernetes version is compiled. Needs no Go."""
     if kubernetes in versions.kubernetes_minors():
         return digest.of_tree(folder(kubernetes))
     template = _template()

@@ -1,8 +1,12 @@
-"""Convert the image archives of docker, podman, buildah, skopeo and ko for nodes and registries.
+"""Convert any image archive into one plain OCI archive, for `invoke load`.
 
-There are two formats, and some archives are in both. `docker save` names files in manifest.json.
-OCI names blobs in index.json (https://github.com/opencontainers/image-spec, image-layout.md), and
-may have several platforms.
+The input may come from docker, podman, buildah, skopeo or ko. There are two formats, and some
+archives are in both. `docker save` lists its images in manifest.json. OCI lists them in index.json
+(https://github.com/opencontainers/image-spec, image-layout.md), and may have several platforms.
+
+The output has only the nodes' platform, and each image has its full name, with registry and tag:
+docker.io/library/nginx:latest. A pinned name has a digest instead of the tag. The main function is
+`convert_with_digests`.
 """
 
 from __future__ import annotations
@@ -31,7 +35,9 @@ from kubedrill.images.formats import oci
 from kubedrill.images.formats.push import Reference
 from kubedrill.images.saved import saved_build
 
+# Advice for a file that is no image archive.
 SAVE = "create one with: docker save IMAGE:TAG --output FILE.tar"
+# The errors that reading a damaged or foreign file can cause, including JSON of the wrong shape.
 _READ_ERRORS = (
     tarfile.TarError,
     OSError,
@@ -43,6 +49,7 @@ _READ_ERRORS = (
     TypeError,
     AttributeError,
 )
+# The magic number of zstd, and {magic number: suffix of a layer's media type}.
 _ZSTD = b"\x28\xb5\x2f\xfd"
 _COMPRESSIONS = {b"\x1f\x8b": "+gzip", _ZSTD: "+zstd"}
 _DIGEST = re.compile(r"sha(256|512):[0-9a-f]{64,128}")
@@ -55,10 +62,11 @@ class _Image:
     """Image in an archive.
 
     Args:
-        names: as the archive has them; may be empty.
-        kind: media type of the manifest.
-        files: {digest: name in the archive} of the configuration and the layers.
-        digests: those by which the archive refers to the image: of its index, and of its manifest.
+        names: the names as the archive has them; may be empty.
+        kind: the media type of the manifest.
+        files: {digest: path in the archive} of the configuration, followed by the layers.
+        digests: the digests by which the archive refers to the image: of its index, if it has one,
+            and of its manifest.
     """
 
     names: tuple[str, ...]
@@ -113,9 +121,10 @@ def convert_with_digests(
 
 @contextlib.contextmanager
 def _open_archive(source: Path, directory: Path) -> Iterator[_Open]:
-    """Open a tar or a directory.
+    """Yield a function that opens the files of a tar, or of a directory, by name.
 
-    A compressed tar is unpacked first, since its files are not read in their order.
+    A compressed tar is first decompressed into `directory`, because its files are read out of
+    order.
     """
     if source.is_dir():
         yield lambda name: (source / name).open("rb")
@@ -152,8 +161,8 @@ def _read_images(source: Path, open_file: _Open, platform: str, *, trusted: bool
     all_images = [
         _read_docker_image(open_file, entry, trusted=trusted) for entry in docker_manifest or ()
     ]
-    # manifest.json comes first. Docker 25.0 writes both files, but its OCI part lacks some layers,
-    # and images without a name.
+    # Prefer manifest.json. Docker 25.0 writes both files, but its OCI index lacks some layers, and
+    # omits images without a name.
     if any(image.platform == platform for image in all_images):
         all_images = [_with_digests(image, open_file, index, platform) for image in all_images]
     else:
@@ -174,7 +183,8 @@ def _read_images(source: Path, open_file: _Open, platform: str, *, trusted: bool
 def _with_digests(image: _Image, open_file: _Open, index: Any, platform: str) -> _Image:
     """Add to an image of manifest.json the digests that index.json has for the same image."""
     config_digest = next(iter(image.files))
-    with contextlib.suppress(*_READ_ERRORS):  # the image is whole without that part
+    # The digests are optional, so ignore a broken index.json.
+    with contextlib.suppress(*_READ_ERRORS):
         for entry in (index or {}).get("manifests") or ():
             for oci_image in _read_oci_images(open_file, entry, platform):
                 if config_digest in oci_image.files:
@@ -183,9 +193,9 @@ def _with_digests(image: _Image, open_file: _Open, index: Any, platform: str) ->
 
 
 def _verify_blobs(open_file: _Open, images: Sequence[_Image]) -> None:
-    """Raise ValueError if a blob differs from its digest.
+    """Raise ValueError if a blob does not match its digest.
 
-    Nodes unpack layers without that check.
+    This is checked here, because nodes may unpack layers without verifying them.
     """
     for digest, name in _merge_files(images).items():
         algorithm, _, expected = digest.partition(":")
@@ -204,9 +214,9 @@ def _merge_files(images: Sequence[_Image]) -> dict[str, str]:
 
 
 def _read_docker_image(open_file: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
-    """Return an image that manifest.json lists.
+    """Return the image of one entry of manifest.json, with a newly written OCI manifest.
 
-    Its layers may be compressed, whatever they are called.
+    A layer's compression is detected from its content, because its file name does not tell.
     """
     config = open_file(entry["Config"]).read()
     files = {oci.digest(config): entry["Config"]}
@@ -270,7 +280,7 @@ def _read_oci_images(open_file: _Open, entry: Mapping[str, Any], platform: str) 
         config = json.loads(open_file(config_path).read())
     except (LookupError, OSError):
         # A Docker daemon that stores images in containerd saves the index of all platforms, but the
-        # blobs of only one. This stub lets an error message name the others.
+        # blobs of only one. Return a stub, so that an error message can name this platform.
         description = f"{_platform_of(entry.get('platform') or {})} without its files"
         return [_Image(names=(), platform=description, kind="", manifest=b"", files={})]
     parts = [manifest["config"], *manifest.get("layers", ())]
@@ -290,7 +300,10 @@ def _read_oci_names(entry: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def _by_full_name(source: Path, images: Sequence[_Image], new_name: str) -> dict[str, _Image]:
-    """Return the images by their full names."""
+    """Return {full name: image}. Raise if an image has no name.
+
+    If `new_name` is given, the archive must have exactly one image, which gets that name.
+    """
     image_count = len({image.manifest for image in images})
     if new_name:
         if image_count == 1:
@@ -373,9 +386,11 @@ def _read_json(open_file: _Open, name: str) -> Any:
 
 
 def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
+    """Return the error for an unreadable archive, with specific advice for two common mistakes."""
     with contextlib.suppress(OSError), source.open("rb") as file:
         start = file.read(100)
-        # A tar begins with the name of its first entry.
+        # A saved build is the file of `invoke build --save`. It is recognized by its first entry,
+        # whose name is at the very start of a tar.
         if start.startswith(f"{saved_build.DIRECTORY}/".encode()):
             return InvalidSpec(
                 f"{source} is a saved build, not an image",

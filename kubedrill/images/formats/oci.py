@@ -1,6 +1,9 @@
-"""Write container images as OCI archives.
+"""Write container images as OCI archives, without Docker.
 
-See image-layout.md in https://github.com/opencontainers/image-spec.
+kubedrill assembles the images of Kubernetes' components itself, each from a few binaries and an
+optional base layer. `archive` writes such an image to a tar that containerd can import. The same
+inputs always give the same bytes. For the format, see image-layout.md in
+https://github.com/opencontainers/image-spec.
 """
 
 from __future__ import annotations
@@ -25,7 +28,8 @@ LAYER = "application/vnd.oci.image.layer.v1.tar"
 # only a tag.
 NAME = "io.containerd.image.name"
 REF_NAME = "org.opencontainers.image.ref.name"
-# Content in pieces. Binaries are memory-mapped, because copying a whole store takes seconds.
+# A byte string that is kept as a list of pieces. Binaries are memory-mapped pieces, because copying
+# all binaries of a Kubernetes version would take seconds.
 _Pieces = list[bytes | mmap.mmap]
 
 
@@ -46,7 +50,7 @@ class Image:
 
 
 def archive(image: Image, machine: str, target: Path) -> None:
-    """Write an image as an OCI archive."""
+    """Write an image to the file `target`, for the CPU architecture `machine`, such as 'amd64'."""
     layers = [_pack_layer(image.files)]
     if image.base is not None:
         layers.insert(0, [image.base])
@@ -70,7 +74,9 @@ def archive(image: Image, machine: str, target: Path) -> None:
     }
     manifest_blob = json.dumps(manifest, sort_keys=True).encode()
     with target.open("wb") as file:
-        # The tar is not closed, because that would write its end before the layers.
+        # tarfile writes only the small files. The layers and the end of the tar are written
+        # directly, to avoid copies. So do not close `tar`, which would write the end marker too
+        # early.
         tar = tarfile.TarFile(fileobj=file, mode="w")
         begin(tar, [(image.name, descriptor(MANIFEST, manifest_blob))])
         for blob in (config_blob, manifest_blob):
@@ -81,7 +87,7 @@ def archive(image: Image, machine: str, target: Path) -> None:
 
 
 def begin(tar: tarfile.TarFile, images: Sequence[tuple[str, Mapping[str, object]]]) -> None:
-    """Write the files of an OCI archive that say what is in it.
+    """Write the two files with which an OCI archive begins: oci-layout and index.json.
 
     Args:
         images: the full name of each image with its tag, and the descriptor of its manifest.

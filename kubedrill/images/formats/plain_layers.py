@@ -1,7 +1,11 @@
-"""Tell whether GNU tar unpacks a layer exactly as containerd does.
+"""Tell whether GNU tar would unpack an image layer exactly as containerd does.
 
-The two differ in many corners. For example, containerd copies a directory that a layer does not
-list from the layers below. So only the form that Docker's builder writes counts as plain.
+Such a layer is called plain. `invoke load` unpacks plain layers only once, with tar, for all nodes
+to share. Any other image is left to each node's containerd, which is slower.
+
+tar and containerd differ in many corner cases. For example, if a layer does not list a file's
+directory, containerd copies that directory from the layers below. So the check is strict, and
+accepts only layers in the form that Docker's builder writes.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from typing import IO, cast
 _WHITEOUT = ".wh."
 # This file hides all that the layers below have in its directory.
 _OPAQUE = ".wh..wh..opq"
+# Prefix of the PAX headers that hold extended attributes.
 _XATTR = "SCHILY.xattr."
 _USUAL_TYPES = (
     tarfile.REGTYPE,
@@ -33,10 +38,12 @@ _USUAL_TYPES = (
 
 
 def is_plain(blob: IO[bytes], diff_id: str, *, is_gzip: bool, is_lowest: bool) -> bool:
-    """Return whether a layer is plain. A broken one is not.
+    """Return whether a layer is plain. A damaged layer is not.
 
     Args:
+        blob: the layer's tar.
         diff_id: the digest that a compressed layer must have after decompression.
+        is_lowest: whether this is the image's first layer, which must have no whiteouts.
     """
     try:
         if not is_gzip:
@@ -71,25 +78,28 @@ class _HashingReader:
 
 
 def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
-    """Return whether each path occurs once, and after the directory that holds it."""
+    """Return whether all entries of a layer are ordinary, unique, and follow their directory."""
     seen: dict[str, tarfile.TarInfo] = {}
     for entry in entries:
         path = _normalize(entry.name)
         if not _is_usual(entry):
             return False
-        if not path:  # containerd ignores an entry for the root
+        # containerd ignores an entry for the root, so it must be a directory without attributes.
+        if not path:
             if not entry.isdir() or _attributes(entry):
                 return False
             continue
         parent, name = posixpath.split(path)
         if parent and not (parent in seen and seen[parent].isdir()):
             return False
+        # A whiteout must be a regular file that names an entry of a lower layer.
         if name.startswith(_WHITEOUT):
-            deleted = name.removeprefix(_WHITEOUT)
-            is_odd = deleted in ("", ".", "..") or deleted.startswith(_WHITEOUT)
-            if is_lowest or not entry.isreg() or (is_odd and name != _OPAQUE):
+            deleted_name = name.removeprefix(_WHITEOUT)
+            is_invalid_name = deleted_name in ("", ".", "..") or deleted_name.startswith(_WHITEOUT)
+            if is_lowest or not entry.isreg() or (is_invalid_name and name != _OPAQUE):
                 return False
-            path = posixpath.join(parent, deleted)
+            # A layer must not both delete and contain a path, so count the deleted path as seen.
+            path = posixpath.join(parent, deleted_name)
         if path in seen:
             return False
         if entry.islnk():
@@ -101,6 +111,7 @@ def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
 
 
 def _normalize(name: str) -> str:
+    """Return a tar entry's path without a leading '/' or './'; '' for the root."""
     return posixpath.normpath(f"/{name.lstrip('/')}")[1:]
 
 
@@ -137,5 +148,6 @@ def _metadata(entry: tarfile.TarInfo) -> tuple[object, ...]:
 
 
 def _attributes(entry: tarfile.TarInfo) -> dict[str, str]:
+    """Return the extended attributes of a tar entry."""
     records = entry.pax_headers.items()
     return {key.removeprefix(_XATTR): value for key, value in records if key.startswith(_XATTR)}

@@ -1,4 +1,9 @@
-"""Push an image archive to a registry."""
+"""Push an image archive to a registry, and parse image names.
+
+`invoke load --registry` pushes to a registry inside a cluster, and `invoke build` can push the
+images that it builds. The pushing is done by crane, a registry client that kubedrill compiles at
+first use.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +24,11 @@ from kubedrill.images.saved import loaded, new_file
 from kubedrill.providers import files
 from kubedrill.system import dry_run, paths, shell
 
-# Component in images/components with the programs `registry` and `crane`.
+# The directory in images/components from which the programs `registry` and `crane` are compiled.
 COMPONENT = "registry"
 # crane runs on this host, and `registry` runs in nodes.
 CRANE = "crane"
-_TIMEOUT = 300
+_TIMEOUT_SECONDS = 300
 # Grammar of image names (https://pkg.go.dev/github.com/distribution/reference): the path, the
 # registry and the tag.
 _PATH = re.compile(
@@ -101,25 +106,25 @@ def push(
 
     Args:
         archive: an OCI archive, or one that `docker save` wrote, with one image.
-        url: the registry, as http://ADDRESS:PORT, or https:// for one whose certificate must be
-            right.
+        url: the registry, as http://ADDRESS:PORT, or with https:// if its certificate is to be
+            verified.
         path: the image's path in the registry, without the tag.
-        proxy: URL of the HTTP proxy on the way; '' for the one that this host uses.
+        proxy: URL of the HTTP proxy on the way; '' to use this host's own proxy settings.
     """
     with _as_crane_reads(archive) as source:
         scheme, _, host = url.partition("://")
         insecure = ["--insecure"] if scheme == "http" else []
         destination = f"{host}/{path}:{tag}"
-        # Without a limit: the image of nodes that are pods may take an hour on a slow line.
+        # No time limit: pushing a whole node image may take an hour on a slow connection.
         _run_crane(say, "push", str(source), destination, *insecure, proxy=proxy, timeout=None)
 
 
 def deliver(
     target: str, write: Callable[[Path], None], say: Callable[[str], None]
 ) -> Reference | None:
-    """Write an image to an archive, or push it to a registry and return its name there.
+    """Write an image to a file, or push it to a registry and return its name there.
 
-    An existing file or tag is replaced.
+    An existing file or tag is replaced. For a file, the result is None.
 
     Args:
         target: a file that ends with .tar, or the name that the image gets in a registry.
@@ -127,6 +132,7 @@ def deliver(
     """
 
     def write_unless_dry(file: Path, change: str) -> None:
+        """Call `write`. A dry run ends here, and reports `change` as its plan."""
         with dry_run.preparing(lambda: (change, ())):
             write(file)
             dry_run.stop_before_change()
@@ -151,11 +157,13 @@ def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
 
 def program(name: str, say: Callable[[str], None]) -> Path:
     """Return the path of the program 'registry' or 'crane'. Build the program if it is missing."""
+    # `loaded.program` returns a directory of binaries. With `here`, they are for this host's
+    # platform instead of the nodes'.
     return loaded.program(COMPONENT, say, here=name == CRANE) / name
 
 
 def _run_crane(
-    say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT
+    say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT_SECONDS
 ) -> str:
     environment = {"HTTP_PROXY": proxy, "NO_PROXY": "", "no_proxy": ""} if proxy else None
     return shell.run([str(program(CRANE, say)), *words], env=environment, timeout=timeout).stdout

@@ -1,9 +1,12 @@
-"""List the roles and priority classes that an API server creates when it starts.
+"""Prepare a new cluster's default RBAC roles and priority classes, to speed up `kubeadm init`.
 
-An API server waits a second after it starts to serve. Then it creates some 140 objects one after
-another (pkg/registry/rbac/rest/storage_rbac.go). Objects that exist already are compared and left
-as they are. Until all of them exist, controllers, scheduler and kubelets are refused. So during
-`kubeadm init` the node creates all objects at once
+A new API server waits a second after it starts to serve. Then it creates some 140 default objects
+one after another (pkg/registry/rbac/rest/storage_rbac.go). Until all of them exist, controllers,
+the scheduler and kubelets are refused. But the API server leaves existing objects as they are, so a
+node can save time by creating all of them in parallel.
+
+When Kubernetes is compiled, this module turns the objects into a configuration file for curl.
+During `kubeadm init`, a script in the node runs curl with that file
 (images/files/usr/local/sbin/kubedrill-bootstrap-objects).
 """
 
@@ -14,6 +17,7 @@ from pathlib import Path
 
 from kubedrill.images import workshop
 
+# A small Go program that is compiled together with Kubernetes, and prints these objects.
 PROGRAM = "bootstrap-objects"
 # File in a node with the certificate and key from its super-admin.conf. It exists only while the
 # objects are created.
@@ -31,7 +35,7 @@ data = {{data}}
 
 
 def print_objects(programs: Path) -> str:
-    """Return requests for all objects of a Kubernetes version, as a configuration for curl."""
+    """Run PROGRAM from the directory `programs`, and return its objects as a curl configuration."""
     return requests(workshop.output(programs / PROGRAM))
 
 
@@ -45,10 +49,11 @@ def requests(lines: str) -> str:
     for line in lines.splitlines():
         item = json.loads(line)
         body = json.dumps(item["object"], separators=(",", ":"))
-        # Encode again, because curl reads a quoted string. curl's escapes are the same as those
-        # that occur in JSON without line breaks.
+        # Encode the JSON a second time, because curl expects a quoted string. For JSON without line
+        # breaks, curl's escapes are the same as JSON's.
         quoted_body = json.dumps(body)
         entries.append(REQUEST.format(path=item["path"], data=quoted_body))
+    # In curl's configuration, `next` separates requests.
     return "next\n".join(entries)
 
 

@@ -1,7 +1,10 @@
-"""Find the kernel and the initramfs among a box's files, and check that they can boot a VM.
+"""Find the kernel and the initramfs of a Vagrant box, and check that they can boot a VM.
+
+The box is the disk image of nodes that are VMs. `invoke build --box` makes these checks on the
+box's unpacked file system (`root`), so that a box that would not boot fails early.
 
 Distributions differ in where they link these files, in which drivers they build into the kernel,
-and in how they compress the others. So nothing here depends on the distribution's name.
+and in how they compress the other drivers. So nothing here depends on the distribution's name.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from pathlib import Path
 
 from kubedrill.errors import BuildFailed
 
+# Matches the file of a kernel module, compressed or not, and captures the module's name.
 _MODULE = re.compile(r"([^/\s]+)\.ko(?:\.\w+)?$")
 
 
@@ -65,9 +69,10 @@ def require_drivers(
     """Raise if the kernel cannot reach its disk, or lacks a module that a node loads.
 
     Args:
-        list_initramfs: returns the files in the initramfs that has this path inside the box.
-        early: the modules that must be in the kernel or in the initramfs.
-        later: the modules that may also be on the disk.
+        list_initramfs: given the path of an initramfs inside the box, returns the files in it.
+        early: the modules that are needed to mount the disk. They must be built into the kernel, or
+            be in the initramfs.
+        later: the modules that are needed after boot. They must be built in, or be on the disk.
     """
     directory = root / "lib/modules" / kernel.version
     built_in = _module_names(_lines(directory / "modules.builtin"))
@@ -89,7 +94,7 @@ def require_drivers(
 
 
 def _has_content(file: Path) -> bool:
-    # An absolute link would lead to a file of the host.
+    # Skip links, because an absolute link would lead to a file of the host.
     return not file.is_symlink() and file.is_file() and file.stat().st_size > 0
 
 
@@ -102,7 +107,10 @@ def _lines(file: Path) -> list[str]:
 
 
 def _module_names(files: Iterable[str]) -> set[str]:
-    """Return the modules among files. Linux takes '-' and '_' in a module's name for the same."""
+    """Return the names of the kernel modules among these paths, with '_' in place of '-'.
+
+    Linux treats the two characters as the same in a module's name.
+    """
     matches = (_MODULE.search(file) for file in files)
     return {match[1].replace("-", "_") for match in matches if match}
 

@@ -1,7 +1,8 @@
-"""Programs and images that running nodes get in an upgrade.
+"""Define `Bundle`: the binaries and images that running nodes get in `invoke upgrade`.
 
-A node mounts its image store when the node is created. So a running node gets the new version as
-files of its own, as an operator would install them with a package manager and an image archive.
+A new node gets Kubernetes by mounting a volume with the binaries and images of one version. A
+running node cannot mount another volume. So it gets the new version as copied files, much as an
+operator would install them with a package manager and an image archive.
 """
 
 from __future__ import annotations
@@ -17,12 +18,13 @@ from kubedrill.providers.base import Node
 
 @dataclass(frozen=True)
 class Bundle:
-    """Programs and images of one Kubernetes version for running nodes.
+    """Binaries and images of one Kubernetes version, for running nodes.
 
     Args:
         version: the exact version, such as v1.37.2.
         programs: kubeadm, kubelet and kubectl: {name: file on this host}.
-        pulled: names of the images that nodes pull from registries.
+        images: {name: image} of the images that are assembled on this host, and copied to nodes.
+        pulled: names of the images that nodes pull from registries instead.
     """
 
     version: str
@@ -35,7 +37,7 @@ class Bundle:
         return (*self.images, *self.pulled)
 
     def install(self, node: Node, *programs: str) -> None:
-        """Replace binaries in a node. As with a package manager, each file changes in one step."""
+        """Replace the named binaries in a node's /usr/bin. Each file is replaced atomically."""
         for program in programs:
             temporary_path = f"/usr/bin/.{program}-{self.version}"
             node.send(self.programs[program], temporary_path)
@@ -47,6 +49,7 @@ class Bundle:
 
         Write the archive if it is missing.
         """
+        # Name the file after the image's position, because image names contain slashes.
         target = folder / f"{list(self.images).index(name)}.tar"
         if not target.exists():
             oci.archive(self.images[name], processor.of_nodes(), target)

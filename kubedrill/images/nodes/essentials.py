@@ -1,4 +1,10 @@
-"""Images that serve applications in every cluster: volumes and network policies."""
+"""Define the images of the two add-ons that every cluster gets: volumes and network policies.
+
+local-path-provisioner creates PersistentVolumes as directories on a node. network-policies enforces
+NetworkPolicies, which flannel does not. Both images are preloaded into the nodes. They are normally
+assembled from compiled binaries, and named kubedrill.local/...; a build from the official sites may
+pull upstream's provisioner instead.
+"""
 
 from __future__ import annotations
 
@@ -8,13 +14,15 @@ from kubedrill.config import parts
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 
+# The names of the two programs, and of their directories in images/components.
 VOLUMES = "local-path-provisioner"
 POLICIES = "network-policies"
 PARTS = (VOLUMES, POLICIES)
 # Upstream's image of the provisioner: see deploy/local-path-storage.yaml in its project.
-_OFFICIAL = f"docker.io/rancher/{VOLUMES}"
-# The image in which upstream's provisioner runs its scripts. It is not the usual busybox, because
-# an image that shares its layer with one in the store cannot run with `hostUsers: false`.
+_OFFICIAL_PROVISIONER_IMAGE = f"docker.io/rancher/{VOLUMES}"
+# The image in which upstream's provisioner runs its scripts. The musl variant avoids sharing a
+# layer with the user's usual busybox: an image that shares a layer with a preloaded image cannot
+# run with `hostUsers: false`.
 HELPER = "docker.io/library/busybox:1.37.0-musl"
 
 
@@ -24,10 +32,14 @@ def volumes_image() -> str:
 
 
 def volumes_images(listed: parts.Parts) -> tuple[str, ...]:
-    """Return the images for volumes: the compiled provisioner, or upstream's and its helper."""
+    """Return the image names for volumes: the compiled provisioner, or upstream's and HELPER.
+
+    Args:
+        listed: the software that the nodes are built from, each part with its origin.
+    """
     part = parts.find(listed, VOLUMES)
     if part and part.origin == parts.OFFICIAL:
-        return f"{_OFFICIAL}:v{part.version}", HELPER
+        return f"{_OFFICIAL_PROVISIONER_IMAGE}:v{part.version}", HELPER
     return (volumes_image(),)
 
 
@@ -48,12 +60,12 @@ def images(volumes: Path, policies: Path, firewall: bytes) -> list[oci.Image]:
 
 
 def of_volumes(volumes: Path) -> oci.Image:
-    """Return the image of the compiled local-path-provisioner."""
+    """Return the provisioner's image, given the directory with its compiled binaries."""
     files = {f"/{name}": volumes / name for name in (VOLUMES, "volume")}
     return oci.Image(volumes_image(), files, [f"/{VOLUMES}"])
 
 
 def of_policies(policies: Path, firewall: bytes) -> oci.Image:
-    """Return the image that enforces network policies."""
+    """Return the image that enforces network policies. The arguments are as for `images`."""
     files = {f"/{POLICIES}": policies / POLICIES}
     return oci.Image(policies_image(), files, [f"/{POLICIES}"], firewall)

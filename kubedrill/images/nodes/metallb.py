@@ -1,4 +1,9 @@
-"""Provide MetalLB: an image with its binaries, and the manifest that its project publishes."""
+"""Build an image of MetalLB from its Go module, and get MetalLB's own manifest.
+
+MetalLB gives Services of type LoadBalancer an address. `invoke up` uses this module if the user
+asks for MetalLB and the nodes cannot pull its upstream images. The binaries are compiled at first
+use, unless the user has installed them with `invoke build --load` (a loaded build).
+"""
 
 from __future__ import annotations
 
@@ -15,8 +20,9 @@ from kubedrill.images.formats import oci
 from kubedrill.images.saved import loaded
 from kubedrill.system import paths, shell
 
+# MetalLB's directory in images/components, which pins its Go module.
 COMPONENT = "metallb"
-# File beside the programs of a loaded build.
+# The file in which a loaded build keeps the manifest, beside MetalLB's binaries.
 MANIFEST = "manifest.yaml"
 
 
@@ -27,10 +33,10 @@ def image_name() -> str:
 
 @contextlib.contextmanager
 def built(say: Callable[[str], None]) -> Iterator[Path]:
-    """Build the image, and remove its archive at the end of the `with` block.
+    """Build the image, and yield its OCI archive, which is removed when the `with` block ends.
 
     Returns:
-        The archive, for `load.archive`.
+        The path of the archive.
     """
     directory = loaded.program(COMPONENT, say)
     files = {f"/{name}": directory / name for name in ("controller", "speaker")}
@@ -44,10 +50,7 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
 
 
 def published_manifest() -> str:
-    """Return the manifest for `kube.metallb.metallb_manifest`.
-
-    It is in the module that the image is built from.
-    """
+    """Return MetalLB's unchanged manifest, from a loaded build or else from its Go module."""
     if loaded_directory := loaded.programs_of(COMPONENT):
         return (loaded_directory / MANIFEST).read_text()
     argv, env = go_toolchain.go_command()

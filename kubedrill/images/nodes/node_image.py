@@ -1,4 +1,12 @@
-"""Build the node image from the rootfs, containerd, the CNI plugins and images/files."""
+"""Build the node image: the Docker image that each node of a cluster runs.
+
+It consists of the rootfs (a small Debian or Ubuntu with systemd, described by a `Suite`), the
+binaries of the container runtime and the CNI plugins, and the scripts in images/files. Kubernetes
+itself is mounted from a separate volume, so one node image serves all Kubernetes versions.
+
+A part is one piece of a node's software, such as Kubernetes, etcd or containerd. The image's tag is
+a content address: a hash of all its inputs.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +23,17 @@ from kubedrill.images.nodes import rootfs
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths
 
-# Components whose programs go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
+# The parts whose binaries go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
 RUNTIME = ("containerd", "cri-tools")
 CNI = "cni-plugins"
-# The proxy through which a host that does not reach the nodes' network gets there. It runs from the
-# same image.
+# The HTTP proxy that leads into the nodes' network if this machine cannot reach it directly. The
+# proxy's container runs from the node image, too.
 ENTRANCE = "entrance"
-# Components whose programs go to /usr/local/bin in a container.
+# The parts whose binaries go to /usr/local/bin of the node image.
 PROGRAMS = (*RUNTIME, ENTRANCE)
-# Parts with binaries for /usr/local.
+# All parts with binaries below /usr/local: runc goes to /usr/local/sbin.
 BINARIES = (*PROGRAMS, parts.RUNC)
-# Files that do not go to /usr/local/bin.
+# {file that does not go to /usr/local/bin: its directory in the Docker build context}.
 _OTHER_DIRECTORIES = {"runc": "files/usr/local/sbin", "libseccomp.so.2": "files/usr/local/lib"}
 
 
@@ -44,23 +52,20 @@ def ensure_rootfs(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None
 
 
 def name(suite: rootfs.Suite, compiler: str) -> str:
-    """Return the name of the node image of the source 'modules'."""
+    """Return the name of the node image whose parts are all compiled. `compiler` is not used."""
     from kubedrill.images.selection import sources
 
     return name_of(suite, sources.usual(sources.MODULES, versions.newest_minor(), suite))
 
 
 def name_of(suite: rootfs.Suite, listed: Sequence[parts.NodePart]) -> str:
-    """Return the name of the node image for a list of parts.
-
-    One image serves all Kubernetes versions.
-    """
+    """Return the name of the node image for a list of parts. Only parts in the image count."""
     image_parts = [part for part in listed if part.name in (*BINARIES, CNI)]
     return name_with(suite, [parts.to_json(image_parts)])
 
 
 def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
-    """Return the name of the node image whose binaries have these content addresses."""
+    """Return the name of the node image, given texts that identify its binaries."""
     images = paths.repository() / "images"
     dockerfile = (images / "Dockerfile").read_text()
     files = digest.of_tree(images / "files")
@@ -77,10 +82,11 @@ def assemble(
     plugins: Path,
     say: Callable[[str], None],
 ) -> None:
-    """Build the node image from a rootfs and programs of any source.
+    """Build the node image with Docker, and tag it.
 
     Args:
-        programs: directories with the programs for /usr/local/bin: containerd, its shim, ctr,
+        base: the name of the image that holds only the rootfs.
+        programs: directories with the binaries for /usr/local/bin: containerd, its shim, ctr,
             crictl. runc goes to /usr/local/sbin.
         plugins: the directory with the plugins for /opt/cni/bin.
     """
@@ -104,6 +110,7 @@ def _pack_build_context(programs: Sequence[Path], plugins: Path) -> bytes:
 
 
 def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+    """Give a tar entry root as its owner, and the mode 755 or 644."""
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = "root"
     # Directories in the node get these modes, which must not depend on the umask of the checkout.

@@ -1,7 +1,12 @@
-"""Build the image of nodes that are pods: the node image with an image store in it.
+"""Build the image for nodes that run as pods of another cluster: `invoke build --pod-image`.
 
-Containers mount the store from a volume of their Docker daemon. Hosts of pods have no such volume,
-but each keeps one copy of an image, however many pods run from it.
+A node normally consists of the node image (operating system and containerd) and the image store, a
+Docker volume with the images and binaries of one Kubernetes version. A pod cannot mount that
+volume. So this image is the node image with a copy of the store inside, plus ENTRANCE, the HTTP
+proxy through which kubedrill reaches the nodes. Each host keeps only one copy of the image, however
+many pods run from it.
+
+`compiler` is the version string of the Go toolchain that compiles the proxy.
 """
 
 from __future__ import annotations
@@ -22,6 +27,7 @@ from kubedrill.providers.files import tar_of
 
 # No registry has this name, so nobody else's image can take the place of this one.
 IMAGE = "kubedrill.local/pod"
+# Shell script that copies the mounted store to the directory $1.
 _COPY = """
 set -eu
 mkdir -p "$1"
@@ -33,7 +39,7 @@ found=$(find "$1" -type c | head -n 3)
 
 
 def name(node_image: str, store: str, compiler: str) -> str:
-    """Return the name of the image for these inputs."""
+    """Return the image's name, whose tag is a hash of the node image, the store and the proxy."""
     proxy_address = components.key(components.load(ENTRANCE), compiler)
     return f"{IMAGE}:{digest.content_address(node_image, store, proxy_address, _COPY)}"
 
@@ -56,6 +62,8 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
     proxy = components.build(ENTRANCE, compiler, say) / ENTRANCE
     say("building the image of nodes that are pods")
     proxy_tar = tar_of({f"usr/local/bin/{ENTRANCE}": (proxy.read_bytes(), 0o755)})
+    # Copy the store inside a container of the node image. `keep` commits that container as the new
+    # image.
     result, _ = docker.run_once(
         built.node_image,
         ["sh", "-c", _COPY, "sh", f"{STORES}/{built.store.kubernetes}"],

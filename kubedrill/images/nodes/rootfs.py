@@ -1,4 +1,15 @@
-"""Build a node's root file system with systemd, from a distribution's image or by mmdebstrap."""
+"""Build the rootfs: the operating system of nodes, a small Debian or Ubuntu with systemd.
+
+The rootfs is a tar in the cache, with the packages of images/packages.txt. It is the first layer of
+the node image, and the start of the Vagrant box. There are two ways to build it:
+
+- From a distribution's Docker image, in which apt installs the packages. This is the default.
+- With mmdebstrap on this host. This needs no registry, and is the only way for VMs.
+
+A `Suite` names the distribution and the way. `choose` picks a Suite, and `build` makes the tar. In
+this file, an archive is a distribution's apt repository, and `sources` are apt's source entries.
+The parameters `etc` and `ubuntu_answers` let tests replace /etc and the check of Ubuntu's archive.
+"""
 
 from __future__ import annotations
 
@@ -21,19 +32,21 @@ UBUNTU_ARCHIVE = "archive.ubuntu.com"
 # The archive for all processors but x86-64 and x86.
 _UBUNTU_PORTS = "ports.ubuntu.com"
 UBUNTU_KEYRINGS = ("/usr/share/keyrings/ubuntu-archive-keyring.gpg",)
-# Parts of an archive with packages of the list. Ubuntu has nmap in universe, often on lines of its
-# own.
+# The archive components that have the needed packages. Ubuntu has nmap in universe, which is often
+# listed in a separate source entry.
 _COMPONENTS = {"main", "universe"}
 
-# Removes the manuals, and makes dpkg leave out others. With --dpkgopt=path-exclude=... the result
-# is the same, but mmdebstrap runs a Python program for each essential package.
+# Hook for mmdebstrap that removes manuals and locales, and makes dpkg skip them in later packages.
+# With --dpkgopt=path-exclude=... the result is the same, but slower, because mmdebstrap then runs a
+# Python program for each essential package.
 NO_MANUALS = """\
 set -e
 for one in doc man locale; do
     rm -rf "$1/usr/share/$one"/*
     echo "path-exclude=/usr/share/$one/*" >>"$1/etc/dpkg/dpkg.cfg.d/99mmdebstrap"
 done"""
-# Without this hook, Debian 12 installs all of Perl to merge /bin with /usr/bin.
+# {codename: extra arguments for mmdebstrap}. Without this hook, Debian 12 installs all of Perl to
+# merge /bin with /usr/bin.
 MERGED = {"bookworm": ["--hook-dir=/usr/share/mmdebstrap/hooks/maybe-merged-usr"]}
 
 
@@ -43,12 +56,13 @@ class BaseFailed(BuildFailed):
 
 @dataclass(frozen=True)
 class Suite:
-    """Distribution that a rootfs is made of, its apt sources, and the reason for the choice.
+    """The distribution that a rootfs is made of, and how its packages are installed.
 
     Args:
-        sources: for mmdebstrap. Without any, it takes those that it knows.
-        image: the distribution's image, in which apt installs the packages. Empty if mmdebstrap
-            builds the rootfs.
+        sources: the apt sources for mmdebstrap. If empty, mmdebstrap uses its defaults.
+        why: the reason for this choice, for the progress line.
+        image: the distribution's Docker image, in which apt installs the packages. Empty if
+            mmdebstrap builds the rootfs.
     """
 
     distribution: str
@@ -81,12 +95,11 @@ def choose(
 ) -> Suite:
     """Choose what nodes are made from: Ubuntu's image, else Debian's image, else mmdebstrap.
 
-    A rootfs that was built already stays the choice, whatever registries and archives do now.
-    Debian's image is pulled only to decide between it and mmdebstrap.
+    A rootfs that is built already is always chosen, whether or not registries and archives respond.
+    Debian's image is pulled here only if that is needed to decide between it and mmdebstrap.
 
     Args:
-        extra: returns the packages of a VM in addition to the list, as for `build`. Only mmdebstrap
-            builds for VMs.
+        extra: returns the additional packages of a VM. If it is given, the choice is mmdebstrap.
     """
     if extra is not _no_extra:
         return of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
@@ -96,6 +109,8 @@ def choose(
     bases = base_images.BASES
     default_base = bases[0]
     base = base_images.usable()
+    # If the base names its archive, `usable` has checked it. Otherwise check it from inside the
+    # image, but only if mmdebstrap is an alternative.
     if base and (
         base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)
     ):
@@ -104,8 +119,8 @@ def choose(
     if workshop.has_mmdebstrap():
         suite = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
         return replace(suite, why=f"no base image is usable; {suite.why}")
-    # Docker may have a login or a proxy that the checks lack. If not, the build says what is
-    # missing.
+    # Nothing seems to work, but try an image anyway: Docker may have a login or a proxy that these
+    # checks lack. If not, the build reports what is missing.
     base = next((base for base in bases if base_images.is_available(base.image)), bases[-1])
     return of_image(base, f"{_why_unusable(default_base)}, and mmdebstrap is missing")
 
@@ -158,7 +173,7 @@ def of_mmdebstrap(
     archive is used. A rootfs that was built already stays the choice.
     """
     host_distribution, host_codename = _host_release(etc)
-    # This host's own sources have no packages for other processors.
+    # Use this host's apt sources only if the nodes have its CPU architecture.
     if host_distribution == "ubuntu" and host_codename and processor.is_the_same():
         sources = own_sources(etc, host_codename)
         return Suite("ubuntu", host_codename, sources, "this machine's own apt sources")
@@ -171,6 +186,7 @@ def of_mmdebstrap(
 
     keyring = next((path for path in UBUNTU_KEYRINGS if Path(path).exists()), None)
     does_ubuntu_respond = ubuntu_answers or _ubuntu_answers
+    # Prefer a rootfs that is built already to one that needs a download.
     if keyring and is_built("ubuntu", UBUNTU_SUITE):
         return _from_ubuntu_archive(keyring)
     if keyring and not is_built(host_distribution, host_codename) and does_ubuntu_respond():
@@ -277,9 +293,9 @@ def _prefer_official(sources: Sequence[str]) -> Sequence[str]:
 
 
 def key(suite: Suite, extra: Sequence[str] = ()) -> str:
-    """Return the content address of a rootfs.
+    """Return the hash of a rootfs's inputs, under which the rootfs is cached.
 
-    It covers the requested packages, not their versions in the archive.
+    The hash covers the names of the packages, but not their versions in the archive.
     """
     script = [suite.image, _script().read_text()] if suite.image else []
     return digest.content_address(
@@ -334,6 +350,7 @@ def _install_in_image(
         image = workshop.image(Docker(), say, suite.image)
     except BuildFailed as error:
         raise BaseFailed(error.what, evidence=error.evidence, todo=error.todo) from error
+    # base.sh gets the image's name with its digest.
     pinned_image = f"{suite.image}@{_find_digest(image)}"
     command = ["sh", "/build/base.sh", suite.codename, pinned_image, *wanted]
     files = {"/build/base.sh": _script().read_bytes()}
@@ -373,7 +390,7 @@ def bootstrap(
     hooks: Sequence[str],
     say: Callable[[str], None] = lambda _: None,
 ) -> None:
-    """Write a tar with a small system of the distribution and the wanted packages."""
+    """Run mmdebstrap to write a tar with a minimal system and the packages in `wanted`."""
     if suite.image:
         suite = of_mmdebstrap()
     if not workshop.has_mmdebstrap():
@@ -382,6 +399,7 @@ def bootstrap(
             todo=["install mmdebstrap and uidmap, then build again: invoke build"],
         )
     log = paths.state() / "build-rootfs.log"
+    # apt tells the deb822 format from the one-line format by the file's suffix.
     sources = target.parent / ("node.sources" if "Suites:" in suite.sources else "node.list")
     command = [
         "mmdebstrap",

@@ -1,4 +1,18 @@
-"""Build the image store: a volume per Kubernetes version, with unpacked images and binaries."""
+"""Build the image store, and find stores that are finished.
+
+The image store is a Docker volume with the unpacked container images and the binaries of one
+Kubernetes version. Nodes mount it instead of pulling images. The images are already unpacked into
+containerd's format, so a new node starts without importing anything.
+
+`plan` defines the images of a store, and `fill` unpacks them into the volume. Terms in this file:
+
+- A part is one piece of a node's software, such as Kubernetes, etcd or containerd.
+- The volume's name ends with a content address: a hash of all its inputs.
+- A store's record is a JSON description that is written last, and so marks the store as finished.
+- A base layer is a tar of tools from the nodes' operating system (the rootfs). `bases` holds two of
+  them: 'firewall' and 'diagnosis'.
+- `hello` is kubedrill's sample application.
+"""
 
 from __future__ import annotations
 
@@ -31,16 +45,18 @@ from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths
 
+# Docker label of a store's volume. Its value is a random ID of the build that filled the volume.
 LABEL = "kubedrill.store"
-# File in a finished store with a copy of its record. The record is in the cache of the user who
-# filled the store, and other users of Docker read this copy.
+# File in the volume with a copy of the store's record. The record itself is in the cache of the
+# user who filled the store; other users of the same Docker daemon read this copy.
 FINISHED = "finished.json"
 FLANNEL = "ghcr.io/flannel-io/flannel"
 KUBERNETES = "k8s.io/kubernetes"
 HELLO = "kubedrill.local/hello:1"
 ADDON_MANAGER = "kubedrill.local/addon-manager:1"
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-# Programs that kube-proxy and flannel call. The directory holds iptables' matches and targets.
+# Contents of the base layer 'firewall': the programs that kube-proxy and flannel call, and the
+# directory with iptables' matches and targets.
 FIREWALL = (
     "iptables",
     "ip6tables",
@@ -55,7 +71,7 @@ FIREWALL = (
     "xtables-nft-multi",
     "/usr/lib/*/xtables",
 )
-# Programs that drills call inside a pod, and a shell to run them.
+# Contents of the base layer 'diagnosis': the programs that drills call inside a pod, and a shell.
 DIAGNOSIS = (
     "sh",
     "nping",
@@ -69,12 +85,13 @@ DIAGNOSIS = (
     "grep",
     "/etc/ssl/certs",
 )
-# Empty files in hello's image. runc cannot create them for a pod with `hostUsers: false`:
-# containerd maps the owners of layers by a mount, which the links into the store leave.
+# Empty files in the image of `hello`, as mount points. runc cannot create them itself for a pod
+# with `hostUsers: false`: containerd remaps file owners with an ID-mapped mount, but the layers are
+# links into the store, which lead out of that mount.
 _MOUNT_POINTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
 NODE_BINARIES = ("kubeadm", "kubelet", "kubectl")
-# Binary of nodes that delays packets. It is built with the network policies, whose packet queue it
-# shares.
+# The binary with which drills delay packets in a node. It is compiled together with the add-on for
+# network policies, whose code for packet queues it shares.
 DELAY = "kubedrill-delay"
 
 
@@ -101,10 +118,13 @@ class Store:
 
 @dataclass(frozen=True)
 class Programs:
-    """Directories with the programs that the images of a store are made of.
+    """The directories with the binaries from which a store's images are assembled.
 
     Args:
         etcd_tag: the version of etcd, by which kubeadm chooses its flags.
+        own: kubedrill's own binaries: hello, probe, pause and addon-manager.
+        volumes: the volume provisioner.
+        policies: the enforcer of NetworkPolicies.
         is_static: whether Kubernetes and etcd need no C library.
     """
 
@@ -124,7 +144,7 @@ class Programs:
 
 
 def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
-    """Return the name of the volume of the source 'modules'."""
+    """Return the name of the volume whose parts are all compiled. `compiler` is not used."""
     return name_of(kubernetes, sources.usual(sources.MODULES, kubernetes, suite))
 
 
@@ -137,6 +157,7 @@ def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
         (paths.repository() / "images" / script).read_text()
         for script in ("store.sh", "pull.sh", "collect.sh")
     ]
+    # These constants shape the store's contents, so a change to any of them must change the name.
     constants = [
         FIREWALL,
         DIAGNOSIS,
@@ -152,9 +173,9 @@ def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
 
 @old_parameters(engine="docker")
 def find(docker: Docker, volume: str) -> Store | None:
-    """Return the finished store in a volume.
+    """Return the finished store in a volume, according to this user's cache.
 
-    None if the cache has no record of it, or if the volume was replaced.
+    Return None if the cache has no record of the store, or if the volume was replaced since.
     """
     try:
         return _parse_record(docker, volume, _record_file(volume).read_text())
@@ -190,7 +211,12 @@ def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
 
 @dataclass(frozen=True)
 class Built:
-    """Node image and image store of a cluster's nodes, and the source that they came from."""
+    """A finished build: the node image and the image store that a cluster's nodes are made of.
+
+    Args:
+        node_image: the name of the Docker image with the operating system and containerd.
+        source: where the software came from: 'packages', 'conda-forge' or 'modules'.
+    """
 
     node_image: str
     store: Store
@@ -210,6 +236,7 @@ def find_or_fill(
     if store := find(docker, volume):
         return store
     with FileLock(paths.cache() / f"{volume}.lock"):
+        # Check again: another process may have filled the store while this one waited.
         if store := find(docker, volume):
             return store
         image = node_image()
@@ -228,17 +255,22 @@ def fill(
     pull: Sequence[str] = (),
     objects: str = "",
 ) -> Store:
-    """Create the volume of a store and unpack images into it.
+    """Create the volume of a store, and unpack images into it.
 
     Args:
-        images: images to write, or archives to use as they are.
+        images: images to assemble, or paths of archives to use as they are.
+        binaries: {name: file on this host} of the binaries for nodes.
         node_image: an image with containerd, which unpacks the images.
+        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
+            containers.
         pull: names of further images, which are pulled from their registries.
-        objects: the result of bootstrap_objects.print_objects for this version. Empty if unknown.
+        objects: a curl configuration that creates this version's default RBAC objects (see
+            `bootstrap_objects`). Empty if unknown.
     """
     say(f"filling the image store of Kubernetes {store.kubernetes}")
     started = time.monotonic()
     build_id = uuid.uuid4().hex  # tells this volume from a later one of the same name
+    # Remove the containers and the volume that an interrupted build may have left.
     docker.remove_builders(store.volume)
     docker.remove_volume(store.volume)
     docker.create_volume(store.volume, {LABEL: build_id})
@@ -294,11 +326,9 @@ def _write_record(docker: Docker, store: Store, build_id: str, node_image: str) 
 
 @old_parameters(engine="docker")
 def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
-    """Return a store that another user of this Docker daemon has finished.
+    """Return a store that another user of this Docker daemon has finished, or None.
 
-    None if there is no such store.
-
-    The store is recorded in the cache, so that `find` finds it from now on.
+    Copy its record into this user's cache, so that `find` finds the store afterwards.
     """
     if not any(item["Name"] == volume for item in docker.volumes(LABEL)):
         return None
@@ -335,7 +365,7 @@ def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oc
 def own_images(
     own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None
 ) -> list[oci.Image]:
-    """Return the images of hello and of the add-on manager.
+    """Return the images of the sample application `hello`, and of the add-on manager.
 
     Args:
         own: the directory with kubedrill's own binaries.
@@ -369,7 +399,9 @@ def sandbox_among(images: Sequence[str]) -> str:
 def plan(
     volume: str, version: str, programs: Programs, bases: Mapping[str, bytes]
 ) -> tuple[Store, list[oci.Image]]:
-    """Return a store and its images, made from programs of any source.
+    """Return the description of a store, and the images to assemble for it from binaries.
+
+    The images get the names that kubeadm expects, so that nodes never pull them.
 
     Args:
         version: the exact Kubernetes version, 'v1.37.2'.
@@ -383,7 +415,7 @@ def plan(
     sandbox = sandbox_among(kubeadm_images.split())
     dns_tag = components.load("coredns").version
     flannel = flannel_image()
-    # The base of the firewall's programs has the C library, too.
+    # Binaries that are not static need a C library, which the firewall layer happens to have.
     library = None if programs.is_static else firewall
 
     images = []
@@ -446,6 +478,7 @@ def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
             evidence=[f"wanted: {' '.join(wanted)}", *result.output.splitlines()[-15:]],
             todo=["see images/collect.sh and images/packages.txt"],
         )
+    # Docker returns a fetched file wrapped in another tar.
     with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
         member = outer.extractfile("collected.tar")
         assert member is not None  # Docker either sends the requested file or fails

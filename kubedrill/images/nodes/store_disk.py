@@ -1,4 +1,9 @@
-"""Copy the image store to a disk that VMs can mount."""
+"""Copy the image store to a disk image that VMs can mount.
+
+The image store holds the container images and binaries of one Kubernetes version. Nodes that are
+containers mount it as a Docker volume. VMs cannot, so the volume's files are copied once into an
+ext4 disk, which all VMs share read-only.
+"""
 
 from __future__ import annotations
 
@@ -22,17 +27,15 @@ _MIB = 2**20
 
 
 def path(store: Store) -> Path:
-    """Return the path of a store's disk in libvirt's pool.
-
-    The name contains the store's content address.
-    """
+    """Return the path of a store's disk in libvirt's storage pool."""
     return libvirtd.IMAGES / f"{store.volume}.img"
 
 
 def _virtualbox_path(store: Store) -> Path:
     """Return the path of a store's disk for VirtualBox.
 
-    VirtualBox runs as the user, and must be able to write to the disk.
+    VirtualBox runs as the user and needs write access, so the disk is in the user's cache. A
+    writable disk that an earlier release put into libvirt's pool is still used.
     """
     old_path = path(store)  # where earlier releases put the disk
     is_usable = os.access(old_path.with_suffix(".vdi"), os.R_OK | os.W_OK)
@@ -50,7 +53,8 @@ def ensure(
 
     Args:
         volume: returns the directory of a Docker volume, given its name.
-        refresh: lets libvirt see new files in its pool.
+        refresh: makes libvirt rescan its pool for new files.
+        virtualbox: whether the disk is for VirtualBox instead of libvirt.
     """
     target = _virtualbox_path(store) if virtualbox else path(store)
     with FileLock(paths.cache() / f"{target.name}.lock"):
@@ -81,7 +85,7 @@ def ensure(
 
 
 def _write_disk(source: Path, target: Path, label: str) -> None:
-    """Write an ext4 disk with a directory's files. By the label, a VM knows where to mount it."""
+    """Write an ext4 disk with a directory's files. The label tells a VM where to mount it."""
     size_mib = round(facts.mebibytes(source) * _SIZE_FACTOR) + _EXTRA_MIB
     unfinished = target.with_suffix(".new")
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -91,8 +95,8 @@ def _write_disk(source: Path, target: Path, label: str) -> None:
     command += ["-O", "^has_journal", "-m", "0"]
     command += ["-d", str(source), str(unfinished), f"{size_mib}M"]
     shell.run(command, env=prerequisites.with_system_path())
-    # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of
-    # its own, opens it for writing. VMs mount it read-only.
+    # The disk must be writable by its owner: vagrant-libvirt attaches it without <readonly/>, so
+    # QEMU, which may run as a separate user, opens it for writing. VMs mount it read-only.
     unfinished.chmod(0o644)
     unfinished.rename(target)
 

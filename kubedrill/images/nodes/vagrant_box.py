@@ -1,4 +1,16 @@
-"""Build the Vagrant box."""
+"""Build the Vagrant box, from which nodes are created if they are VMs: `invoke build --box`.
+
+No VM is booted for this. `ensure` goes through four steps:
+
+1. mmdebstrap builds the rootfs, a tar of a small Debian or Ubuntu with a kernel. A `Suite` names
+the distribution.
+2. containerd, the CNI plugins and kubedrill's scripts are copied into the unpacked rootfs.
+3. mke2fs writes these files to a disk image, and GRUB is put in front of them.
+4. The disk is converted for libvirt or VirtualBox (the box's `kind`), and packed as a box.
+
+The box is cached under a content address, a hash of all its inputs. `compiler` is the version
+string of the Go toolchain, and `machine` is a CPU architecture such as 'x86_64'.
+"""
 
 from __future__ import annotations
 
@@ -25,29 +37,30 @@ from kubedrill.system import dry_run, paths, shell
 # Size that the disk of a VM can grow to. The file system has this size from the start, so that
 # nothing must grow at boot.
 DISK_GIB = 20
+# The label of the root file system.
 LABEL = "kubedrill"
 # Ubuntu's 'virtual' is the kernel of its cloud images: 'generic' without the firmware and drivers
 # of real hardware.
 KERNELS = {"debian": "linux-image-{architecture}", "ubuntu": "linux-image-virtual"}
 _ARCHITECTURES = {"x86_64": "amd64"}
 GRUB = Path("/usr/lib/grub/i386-pc")
-# The boot loader is between the partition table and the first partition. `grub_script` is its only
-# configuration.
+# The sector at which the partition begins. GRUB's core fills the gap before it, and has
+# `grub_script` built in as its only configuration.
 _FIRST_SECTOR = 2048
-_SECTOR = 512
+_SECTOR_BYTES = 512
 # The first sector has this many bytes of boot code. The disk's ID and partition table follow.
 _BOOT_CODE_SIZE = 440
-# The kernel's command line, and the reasons for its unusual options:
-# mitigations: only the user runs programs here, and under emulation mitigations cost a lot.
-# tsc: an emulated processor does not promise that its counter is constant. So Linux would read the
-# time from an emulated device, and Go programs ask for the time constantly. In one case the system
-# used half of the processor's time.
-# norandmaps: the emulator translates code for the address that the code is at. With random
-# addresses, it translates a program again at each start. 50 starts of a shell take 3.3 to 5.4 s and
-# 788,000 translated blocks with random addresses, 0.8 to 0.9 s and 97,000 blocks without.
-# no_timer_check: Linux panics at boot if too few timer interrupts come within some processor
-# cycles, as on a busy host.
-# psi: the kernel would do accounting at each change of process.
+# The kernel's command line. Most unusual options help VMs that are emulated without KVM:
+# - mitigations=off: only the user runs programs here, and under emulation mitigations cost a lot.
+# - tsc=reliable: an emulated CPU does not promise a constant counter, so Linux would read the time
+#   from an emulated device. Go programs ask for the time constantly; in one case this took half of
+#   the CPU time.
+# - norandmaps: the emulator translates code for the address that the code is at. With random
+#   addresses, it translates a program again at each start. 50 starts of a shell take 3.3 to 5.4 s
+#   and 788,000 translated blocks with random addresses, 0.8 to 0.9 s and 97,000 blocks without.
+# - no_timer_check: Linux panics at boot if too few timer interrupts come within a given number of
+#   CPU cycles, which happens on a busy host.
+# - psi=0: the kernel would do pressure accounting at each context switch.
 COMMAND_LINE = (
     f"root=LABEL={LABEL} ro net.ifnames=0 console=tty0 console=ttyS0 loglevel=4 "
     "systemd.show_status=no "
@@ -56,8 +69,8 @@ COMMAND_LINE = (
     "nowatchdog no_timer_check psi=0"
 )
 _GRUB_MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot", "serial", "terminal")
-# A kernel that does not depend on initramfs-tools may be set up before that package, and then gets
-# no initramfs.
+# Hook for mmdebstrap that creates a missing initramfs. A kernel package that does not depend on
+# initramfs-tools may be configured before that package, and then gets no initramfs.
 _CREATE_INITRAMFS = """\
 for kernel in "$1"/boot/vmlinuz-*; do
     version=${kernel##*/vmlinuz-}
@@ -97,7 +110,7 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
 
 
 def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
-    """Replace a suite that is an image by one for mmdebstrap, whose hooks a box needs."""
+    """Return a Suite that mmdebstrap builds, because a box needs mmdebstrap's hooks."""
     if not suite.image:
         return suite
     return rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine))
@@ -124,9 +137,9 @@ def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt"
 
 
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
-    """Return the content addresses of the boxes and their rootfs.
+    """Return the content addresses of the boxes and their rootfs, which `invoke prune` keeps.
 
-    Empty if this architecture can have no boxes.
+    The list is empty on a CPU architecture for which no box can be built.
     """
     machine = platform.machine()
     if machine not in _ARCHITECTURES:
@@ -178,8 +191,8 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
                 ) from error
             (workplace / "key").rename(directory / f"{name}.key")
             (workplace / "box").rename(directory / f"{name}.box")
-        size = (directory / f"{name}.box").stat().st_size >> 20
-        say(f"built the box ({size} MiB) in {time.monotonic() - began:.0f} s")
+        size_mib = (directory / f"{name}.box").stat().st_size >> 20
+        say(f"built the box ({size_mib} MiB) in {time.monotonic() - began:.0f} s")
     return Box(name, directory / f"{name}.box", directory / f"{name}.key")
 
 
@@ -192,12 +205,12 @@ def boot_sectors(boot: bytes, core: bytes) -> bytes:
     Raises:
         BuildFailed: the core does not fit before the first partition.
     """
-    if len(core) > (_FIRST_SECTOR - 1) * _SECTOR:
+    if len(core) > (_FIRST_SECTOR - 1) * _SECTOR_BYTES:
         raise BuildFailed(
             "the boot loader does not fit before the first partition",
             evidence=[f"{len(core)} bytes"],
         )
-    return boot[:_BOOT_CODE_SIZE] + bytes(_SECTOR - _BOOT_CODE_SIZE) + core
+    return boot[:_BOOT_CODE_SIZE] + bytes(_SECTOR_BYTES - _BOOT_CODE_SIZE) + core
 
 
 def grub_script(kernel: str = "/vmlinuz", initramfs: str = "/initrd.img") -> str:
@@ -248,6 +261,7 @@ def _require_prerequisites(kind: Kind) -> None:
 
 
 def _initramfs_hooks() -> list[str]:
+    """Return the arguments for mmdebstrap that configure and create the initramfs."""
     images = paths.repository() / "images"
     return [
         (
@@ -297,9 +311,9 @@ def _unpack(base: Path, root: Path) -> box_kernel.Kernel:
 
 
 def _run_in(root: Path, argv: list[str], stdin: str | None = None) -> str:
-    """Run a program of the box, and return its output.
+    """Run a program in a chroot of the box, and return its output.
 
-    This host's TMPDIR may be missing in the box.
+    TMPDIR is reset, because this host's temporary directory may not exist in the box.
     """
     env = {**prerequisites.with_system_path(), "TMPDIR": "/tmp", "LC_ALL": "C"}
     return shell.run(["chroot", str(root), *argv], stdin=stdin, env=env).stdout
@@ -323,8 +337,8 @@ def _build(
     _run_in(root, ["/bin/sh", "/box.sh"], stdin=(workplace / "key.pub").read_text())
     (root / "box.sh").unlink()
     _write_disk(root, disk, kernel)
-    # GRUB has its own driver for ext4, which may not know a feature that this host's mke2fs turns
-    # on.
+    # Check that GRUB can read the kernel and the initramfs. GRUB has its own ext4 driver, which may
+    # not know a feature that this host's mke2fs turns on.
     for file in (kernel.image, kernel.initramfs):
         shell.run(["grub-fstest", str(disk), "cmp", f"(loop0,msdos1){file}", f"{root}{file}"])
     _pack(workplace, disk, kind)
@@ -350,7 +364,7 @@ def _pack(workplace: Path, disk: Path, kind: Kind) -> None:
 
 
 def _convert_for_libvirt(workplace: Path, disk: Path) -> list[str]:
-    """Convert the disk to libvirt's format."""
+    """Convert the disk to libvirt's format, and return the names of the files for the box."""
     command = ["qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2"]
     command += ["-o", "compression_type=zstd"]
     shell.run([*command, str(disk), str(workplace / "box.img")])
@@ -398,9 +412,10 @@ def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
     table = f"label: dos\nstart={_FIRST_SECTOR}, type=83, bootable\n"
     shell.run(["sfdisk", "--quiet", str(disk)], stdin=table, env=env)
 
-    offset = _FIRST_SECTOR * _SECTOR
+    offset = _FIRST_SECTOR * _SECTOR_BYTES
     size_kib = (DISK_GIB << 20) - offset // 1024
     command = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", LABEL]
+    # One inode per 64 KiB, 1% of the blocks reserved for root, and the files of `root`.
     command += ["-i", "65536", "-m", "1", "-d", str(root)]
     command += ["-E", f"offset={offset},lazy_itable_init=1,lazy_journal_init=1"]
     shell.run([*command, str(disk), f"{size_kib}k"], env=env)
@@ -418,5 +433,5 @@ def _install_grub(disk: Path, kernel: box_kernel.Kernel, workplace: Path) -> Non
     sectors = boot_sectors((GRUB / "boot.img").read_bytes(), core.read_bytes())
     with disk.open("r+b") as opened:
         opened.write(sectors[:_BOOT_CODE_SIZE])
-        opened.seek(_SECTOR)  # keep the partition table
-        opened.write(sectors[_SECTOR:])
+        opened.seek(_SECTOR_BYTES)  # keep the partition table
+        opened.write(sectors[_SECTOR_BYTES:])

@@ -1,9 +1,8 @@
-"""Ask a conda channel for packages, and fetch them.
+"""List and download conda packages: a small command-line program around the library rattler.
 
-`conda_forge` runs this module as a program of its own.
-
-The library's threads may still run when Python ends, which can crash that process. So this program
-ends without waiting for them, and nothing else runs in it.
+`invoke build` gets prebuilt binaries from conda-forge through this program. It runs as a separate
+process, because rattler's threads may still be running when Python shuts down, which can crash the
+interpreter. For the same reason it exits with `os._exit`, which skips the shutdown. Usage:
 
     python -m kubedrill.images.prebuilt.conda_client list CHANNEL PLATFORM PACKAGE...
     python -m kubedrill.images.prebuilt.conda_client fetch DIRECTORY URL SHA256 [URL SHA256]...
@@ -45,10 +44,12 @@ async def packages(channel: str, platform: str, *names: str) -> str:
 
 
 async def fetch(folder: str, *wanted: str) -> str:
-    """Fetch packages, compare each with its SHA-256, and unpack all into one directory.
+    """Download packages, verify their SHA-256, and unpack all into `folder`.
+
+    Return '', because this command prints nothing.
 
     Args:
-        wanted: each package, followed by its SHA-256. A package is a URL, or CHANNEL/PLATFORM/FILE.
+        wanted: alternately a package and its SHA-256. A package is a URL, or CHANNEL/PLATFORM/FILE.
     """
     client = Client.default_client()
     for name, sha256 in zip(wanted[::2], wanted[1::2], strict=True):

@@ -1,4 +1,10 @@
-"""Get prebuilt Kubernetes, runc and the tools of labs from conda-forge, a channel of conda."""
+"""Download prebuilt binaries from conda-forge: Kubernetes, runc, and tools such as Helm.
+
+`invoke build` uses conda-forge if the official download sites are unreachable, because that is much
+faster than compiling. In this file, `part` is the name of such a program. A version is pinned if
+images/pinned.toml lists its packages with their checksums. Other versions are looked up in the
+channel's index. Downloads are kept in the cache.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +24,12 @@ from kubedrill.images.prebuilt import pinned
 from kubedrill.system import paths, shell
 
 CHANNEL = "conda-forge"
-# kube-apiserver and the other servers; kubeadm, kubelet and kube-proxy; kubectl.
+# The packages of one Kubernetes release. In this order, they hold: kube-apiserver and the other
+# servers; kubeadm, kubelet and kube-proxy; kubectl.
 PACKAGES = ("kubernetes-server", "kubernetes-node", "kubernetes-client")
-# The library that comes with runc, as in images/pinned.toml.
+# The version of the library that runc needs, the same as in images/pinned.toml.
 _SECCOMP = {"libseccomp": "2.6.0"}
-# Packages that are not called like their binary.
+# {binary: its package}, where the two names differ.
 _PACKAGE_NAMES = {"helm": "kubernetes-helm", "yq": "go-yq"}
 # conda's names of architectures.
 _PLATFORMS = {"amd64": "linux-64", "arm64": "linux-aarch64"}
@@ -34,9 +41,9 @@ Release = tuple[tuple[str, str], ...]
 
 
 def known() -> Mapping[str, Release]:
-    """Return the releases that the channel had when it was last asked, by version ('1.34.3').
+    """Return the Kubernetes releases that the last call of `releases` saved, without a request.
 
-    Empty before that.
+    The keys are versions such as '1.34.3'. The result is empty if nothing was saved yet.
     """
     try:
         saved = json.loads(_releases_file().read_text())
@@ -53,7 +60,8 @@ def releases() -> Mapping[str, Release]:
 
     Empty if the channel does not answer.
     """
-    # The recipe skips all others: conda-forge/kubernetes-feedstock, meta.yaml.
+    # conda-forge builds Kubernetes only for amd64: see meta.yaml in
+    # conda-forge/kubernetes-feedstock.
     if processor.of_nodes() != "amd64":
         return {}
     try:
@@ -85,10 +93,7 @@ def pinned_releases() -> list[str]:
 
 
 def pin(part: str, version: str) -> pinned.Pin:
-    """Return the pinned packages of a part.
-
-    There are none if only the channel's index knows them.
-    """
+    """Return the entry of a part in images/pinned.toml, or a Pin without files if it has none."""
     pins = pinned.read_pins(CHANNEL)
     return pins.get(f"{part}-{version}") or pins.get(part) or pinned.Pin(version, {})
 
@@ -109,6 +114,7 @@ def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
                 f"{CHANNEL} has no {title}, or does not respond",
                 todo=["see what is available: invoke build --list"],
             )
+        # Unpack into the temporary directory around `target`, and keep only the binaries.
         _client("fetch", str(target.parent), *arguments, timeout=_RELEASE_SECONDS)
         (target.parent / "bin").rename(target)
         if part == parts.RUNC:
@@ -148,7 +154,7 @@ def _find_packages(part: str, version: str) -> Release:
 
 
 def key(version: str, part: str = parts.KUBERNETES) -> str:
-    """Return the content address of the binaries of a part."""
+    """Return a hash that identifies the binaries of a part in the cache."""
     pin_digest = pin(part, version).digest()
     return digest.content_address(CHANNEL, part, version, pin_digest, *processor.mark())
 

@@ -1,4 +1,10 @@
-"""Get prebuilt containerd, etcd and CNI plugins from Debian, as images/pinned.toml pins them."""
+"""Download prebuilt containerd, etcd and CNI plugins from Debian's archive.
+
+`invoke build` uses these binaries together with the Kubernetes of conda-forge, so that they need
+not be compiled. In this file, `part` is one of the three names in PROGRAMS. images/pinned.toml pins
+each part's packages with their checksums. The packages are only unpacked into the cache, and never
+installed on this host.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +23,9 @@ from kubedrill.images.prebuilt import pinned
 from kubedrill.providers.files import unpack
 from kubedrill.system import paths, shell
 
-# The release of Debian for which the packages were made.
+# The Debian release from which the pinned packages come.
 RELEASE = "forky"
-# Binaries in the packages of each part.
+# {part: the paths of its binaries in its packages}.
 PROGRAMS = {
     "containerd": ("usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"),
     "cni-plugins": tuple(
@@ -31,15 +37,15 @@ PROGRAMS = {
 
 
 def sources(etc: Path = Path("/etc")) -> str:
-    """Return this host's apt source of its distribution, rewritten to name RELEASE.
+    """Return this host's main apt source, rewritten to name RELEASE. Empty if this is not Debian.
 
-    Empty if this is not Debian.
+    Reusing the host's source means that a configured mirror is used for the download.
     """
     system = facts.distribution(os_release=etc / "os-release")
     if system.id != "debian" or not system.codename or not processor.is_the_same():
         return ""
-    # Sources are deb822 stanzas or single lines. Take the first that has the distribution itself,
-    # because security updates are elsewhere.
+    # Sources are deb822 stanzas or single lines. Take the first source that names the plain
+    # codename, and not CODENAME-security, whose packages are on another server.
     host_sources = rootfs.own_sources(etc, system.codename)
     for source in re.split(r"\n\s*\n|\n(?=deb )", host_sources):
         if re.search(rf"(^Suites:.*| ){system.codename}( |$)", source, flags=re.MULTILINE):
@@ -54,7 +60,7 @@ def _point_to_release(source: str, codename: str) -> str:
 
 
 def key(part: str = "") -> str:
-    """Return the content address of the binaries of a part, or of all parts."""
+    """Return a hash that identifies the binaries of a part in the cache; with '', of all parts."""
     pins = pinned.read_pins(parts.DEBIAN)
     names = [name for name in PROGRAMS if part in ("", name)]
     inputs = [f"{pins[name].digest()} {PROGRAMS[name]}" for name in names]
@@ -84,7 +90,10 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
 
 
 def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None]) -> None:
-    """Let apt fetch and verify the packages: here if this is Debian, else in a container."""
+    """Download and verify a part's packages, and move their binaries to `target`.
+
+    The script runs on this host if it is Debian, and otherwise in a Debian container.
+    """
     if not pin.files:
         raise BuildFailed(f"images/pinned.toml has no {part} for {processor.of_nodes()}")
     files = target.parent / "files"
@@ -96,6 +105,7 @@ def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None])
     if archive_url and workshop.has("apt-get", "dpkg-deb"):
         shell.run(["sh", str(script), str(files), archive_url[1], *packages])
     else:
+        # The empty URL makes the script use the container's own apt sources.
         argv = ["sh", "/script.sh", "/files", "", *packages]
         tar = workshop.run(argv, {"/script.sh": script.read_bytes()}, say, fetch="/files")
         unpack(tar, files)

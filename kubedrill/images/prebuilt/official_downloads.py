@@ -1,4 +1,8 @@
-"""Fetch parts from the official sites, or from a mirror of them.
+"""Download the nodes' binaries from their official sites, or from a mirror of those sites.
+
+The official sites are dl.k8s.io, github.com and upstream's registries. They are the first choice of
+`invoke build`. A part is one piece of a node's software, such as Kubernetes, etcd or containerd.
+The script images/fetch.sh downloads one part in a container, and the result is kept in the cache.
 
 tests/cluster/builds/test_official_packages.py runs this module against a fake of the sites, with
 the files and names that these pages describe:
@@ -33,7 +37,7 @@ from kubedrill.system import connection_errors, paths
 # https://mirror.example/sites, files of https://dl.k8s.io/release come from
 # https://mirror.example/sites/dl.k8s.io/release.
 MIRROR = "KUBEDRILL_MIRROR"
-# Parts that images/fetch.sh fetches. The other official parts are images.
+# The parts that are downloaded as binaries. All other official parts are pulled as images.
 BINARIES = (parts.KUBERNETES, parts.CONTAINERD, parts.RUNC, parts.CRI_TOOLS, parts.CNI)
 _URL = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9._~-]+)*")
 
@@ -59,17 +63,18 @@ def sites() -> tuple[str, ...]:
 
 
 def key(name: str, version: str) -> str:
-    """Return the content address of the binaries of a release."""
+    """Return a hash that identifies the downloaded binaries of a part in the cache."""
     return digest.content_address(name, version, _script(), *processor.mark())
 
 
 def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
-    """Return the directory with the binaries of a part.
+    """Return the directory with the binaries of a part. Download them if the cache lacks them.
 
-    Fetch them in a container of `base` if the cache lacks them.
+    For Kubernetes, the parent directory also has the file `images`, which lists the images that
+    this version's kubeadm uses.
 
-    Beside the directory of Kubernetes lies the file `images`, with the names of the images that its
-    kubeadm uses.
+    Args:
+        base: the image of the container in which the download runs.
     """
     title = f"{part.name} {part.version}"
 
@@ -106,6 +111,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
 
 def pinned_text(name: str) -> str:
     """Return the text of a file that images/pinned.toml pins at an official site."""
+    # The entry must pin exactly one file.
     ((path, sha256),) = pinned.read_pins(parts.OFFICIAL)[name].files.items()
     mirror_url = mirror()
     url = f"{mirror_url}/{path}" if mirror_url else f"https://{path}"
@@ -123,9 +129,9 @@ def pinned_text(name: str) -> str:
 
 
 def pull_lines(images: Sequence[str]) -> list[str]:
-    """Return images in the form that pull.sh reads.
+    """Return a line for each image, for images/pull.sh, which pulls the images for nodes.
 
-    With a mirror, each image is followed by the URL of its registry's API there.
+    With a mirror, each image is followed by the URL of its registry's API on that mirror.
     """
     mirror_url = mirror()
     if not mirror_url:

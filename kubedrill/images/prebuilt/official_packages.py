@@ -1,4 +1,9 @@
-"""Find out whether the official sites respond, and which Kubernetes versions they have."""
+"""Check whether the official download sites respond, and ask them for Kubernetes versions.
+
+`sites()` returns their URLs: dl.k8s.io, registry.k8s.io, github.com and ghcr.io, or only the user's
+mirror if KUBEDRILL_MIRROR is set. If a site is unreachable, `invoke build` takes prebuilt binaries
+from conda-forge, or compiles them.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ _CONNECT_SECONDS = 3
 # Seconds for a file of a site that has responded. dl.k8s.io has taken 30 (kubernetes/k8s.io issue
 # 9052).
 _FILE_SECONDS = 35
-# Answers of a proxy or a mirror that does not reach the site behind it.
+# The HTTP statuses with which a proxy or a mirror says that it cannot reach the site behind it.
 _GATEWAY_ERRORS = (502, 503, 504)
 
 
@@ -28,9 +33,9 @@ def reachable() -> bool:
 
 
 def unreachable() -> tuple[str, ...]:
-    """Return the `sites` that do not answer.
+    """Return the URLs of the sites that do not respond.
 
-    All are asked at the same time, because a blocked one takes 3 s.
+    The sites are checked in parallel, because each blocked site takes 3 s to time out.
     """
     urls = sites()
     with ThreadPoolExecutor(max_workers=len(urls)) as pool:

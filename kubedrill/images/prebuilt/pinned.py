@@ -1,4 +1,8 @@
-"""Read images/pinned.toml: versions and checksums of prebuilt packages."""
+"""Read images/pinned.toml, which pins the versions and checksums of prebuilt packages.
+
+The file has a table for each origin of downloads, such as 'debian' or 'conda-forge'. Each entry has
+a version, and the files to download, either per CPU architecture or under 'all'.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from kubedrill.system import paths
 
 @dataclass(frozen=True)
 class Pin:
-    """Version of a part, and its packages for the nodes' architecture.
+    """The pinned version of a program, and its packages for the nodes' architecture.
 
     Args:
         files: {path at the origin: SHA-256}.
@@ -24,9 +28,9 @@ class Pin:
     files: Mapping[str, str]
 
     def digest(self) -> str:
-        """Return the checksum of the only package, or that of all checksums.
+        """Return one checksum for the pin: of its only package, or else of all their checksums.
 
-        Empty without packages.
+        Return '' if the pin has no packages.
         """
         sums = sorted(self.files.values())
         if len(sums) > 1:
@@ -34,7 +38,7 @@ class Pin:
         return f"sha256:{sums[0]}" if sums else ""
 
 
-# Cached, because every possible list of parts reads the pins again.
+# Parsing is cached, because choosing what to build reads the pins many times.
 _parse = functools.cache(tomllib.loads)
 
 

@@ -1,9 +1,13 @@
-"""Find the builds that `invoke build --load` has installed.
+"""Find the builds that the user has installed with `invoke build --load`.
 
-Nothing here needs Go, apt or a network.
+Such a loaded build lets a machine create clusters without Go, apt or a network. It has three
+pieces. Docker holds the node image, and the image store (a volume with the images of one Kubernetes
+version). A directory in the cache holds the build's description, and the binaries of optional
+components such as MetalLB. That directory is written last, so an interrupted load is never found.
 
-Docker holds the node image and the store. A directory in the cache holds the description and the
-programs. It appears last, so a load that was interrupted is never found.
+A component is a Go program in images/components. `program` returns its binaries from a loaded build
+if possible, and compiles them otherwise. The parameter `wanted` is a Kubernetes version as the user
+asks for it, such as '1.34' or 'default'.
 """
 
 from __future__ import annotations
@@ -26,13 +30,13 @@ from kubedrill.images.saved.saved_build import Description
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import dry_run, paths
 
-# Directory of the cache.
+# The subdirectory of the cache that has a directory for each loaded build.
 DIRECTORY = "loaded"
 
 
 @dataclass(frozen=True)
 class Loaded:
-    """Loaded build. The description names the image and the volume that it has here."""
+    """A loaded build: its directory in the cache, and its description."""
 
     directory: Path
     description: Description
@@ -48,7 +52,7 @@ def built_of(description: Description) -> Built:
 
 
 def builds() -> list[Loaded]:
-    """Return the loaded builds that fit this checkout and Docker's architecture.
+    """Return the loaded builds that fit this version of kubedrill and Docker's architecture.
 
     The newest Kubernetes version comes first. Of each version, only the last loaded build counts.
     """
@@ -78,14 +82,15 @@ def _recorded() -> list[Loaded]:
 
 
 def _is_current(build: Loaded) -> bool:
+    """Return whether a build was saved in this file format, and from the same images/ directory."""
     description = build.description
     return description.format == saved_build.FORMAT and description.recipes == saved_build.recipes()
 
 
 def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
-    """Return the loaded build of a Kubernetes version.
+    """Return the loaded build of a Kubernetes version, if Docker still has it; otherwise None.
 
-    None if there is none, or if Docker no longer has it.
+    Unless `source` is 'auto', the build must have been made from that source, such as 'packages'.
     """
     for build in builds():
         description = build.description
@@ -113,12 +118,11 @@ def programs_of(component: str) -> Path | None:
 
 
 def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
-    """Return the directory with a component's programs.
-
-    Compile them unless a loaded build brought them.
+    """Return the directory with a component's binaries, from a loaded build or compiled.
 
     Args:
-        here: the programs run on this machine, not in nodes.
+        here: the binaries are to run on this machine, not in nodes. A loaded build's binaries are
+            then usable only if this machine has the nodes' platform.
     """
     loaded_directory = programs_of(component)
     if loaded_directory and (not here or processor.is_the_same()):
@@ -133,7 +137,8 @@ def is_available(component: str, *, here: bool = False) -> bool:
     """Return whether `program` would need no build and no download."""
     if programs_of(component) and (not here or processor.is_the_same()):
         return True
-    # Asking Go for its version may download a toolchain, unless it has compiled here before.
+    # Return early, because asking Go for its version may download a toolchain if Go has never
+    # compiled anything here.
     if not components.was_ever_built(component) or not go_toolchain.is_at_hand():
         return False
     compiler = components.go_version_here() if here else components.go_version()
@@ -141,7 +146,11 @@ def is_available(component: str, *, here: bool = False) -> bool:
 
 
 def needed_by(in_use: Collection[str]) -> list[str]:
-    """Return the directories of the loaded builds whose store has one of these addresses."""
+    """Return the directory names of the loaded builds whose image store is in use.
+
+    Args:
+        in_use: content addresses, the hashes with which the names of volumes end.
+    """
     return [
         build.directory.name
         for build in builds()
@@ -150,10 +159,7 @@ def needed_by(in_use: Collection[str]) -> list[str]:
 
 
 def names() -> list[str]:
-    """Return the names of everything that belongs to the loaded builds.
-
-    Each name contains a content address.
-    """
+    """Return the names of the loaded builds' directories, images and volumes."""
     all_names = []
     for build in builds():
         built = build.built()

@@ -1,5 +1,10 @@
 """Install a saved build: `invoke build --load`.
 
+A saved build is a tar that `invoke build --save` has written, possibly on another machine. It has a
+description and three archives: NODE, the files of the node image; STORE, the image store (a volume
+with the images and binaries of one Kubernetes version); and PROGRAMS, the binaries of optional
+components. The first two are imported into Docker, and the rest goes into the cache.
+
 The names of the image and the volume are made from the checksums of their contents, never taken
 from the file. So a load cannot replace anything else, and loading the same build again changes
 nothing.
@@ -34,8 +39,9 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import dry_run, paths
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-# tar only warns if the file system refuses an attribute, so any message is a failure. The record
-# comes last.
+# Shell script that unpacks the store into its volume. tar only warns if the file system refuses an
+# extended attribute, so any output counts as a failure. The script then writes its argument to the
+# file FINISHED, which marks the store as complete.
 _UNPACK = f"""
 set -eu
 told=$({saving.TAR} --extract --gzip --warning=no-timestamp --directory /store --file /{STORE} \\
@@ -48,9 +54,10 @@ printf %s "$1" >/store/{store.FINISHED}
 def load(
     docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]
 ) -> Description:
-    """Check a saved build, and install it for this user.
+    """Check a saved build, install it for this user, and return its description.
 
     Args:
+        origin: the file or the registry address that has the build.
         wanted: the Kubernetes version that the build must have. With DEFAULT, any version is
             loaded.
 
@@ -85,17 +92,17 @@ def load(
         name = f"{description.kubernetes}-{digest.content_address(*sums.values())}"
         build_directory = cache.ensure(
             paths.cache() / loaded.DIRECTORY / name,
-            functools.partial(_record, docker, description, directory),
+            functools.partial(_fill_build_directory, docker, description, directory),
         )
-        # Of two builds of one version, the last loaded counts.
+        # Update the timestamp: among several builds of one version, the last loaded is used.
         (build_directory / saved_build.DESCRIPTION).touch()
     return description
 
 
 def configuration() -> dict[str, Any]:
-    """Return the node image's configuration, from images/Dockerfile.
+    """Return the node image's environment, stop signal and entrypoint, from images/Dockerfile.
 
-    A saved build holds only the image's files.
+    They are needed because a saved build holds only the image's files.
     """
     dockerfile = (paths.repository() / "images" / "Dockerfile").read_text()
     last_arguments = {}
@@ -113,9 +120,9 @@ def configuration() -> dict[str, Any]:
 
 
 def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[bytes]:
-    """Yield an archive for `docker load`.
+    """Yield the bytes of an archive for `docker load`, with the node image as a single layer.
 
-    `docker import` of Docker 20.10 cannot set an image's stop signal.
+    `docker import` would be simpler, but in Docker 20.10 it cannot set an image's stop signal.
     """
     config = {
         "architecture": description.architecture,
@@ -138,8 +145,9 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
 
 
 def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
+    """Pull a saved build from a registry into `file`, and return `file`."""
     image_digest = origin.digest or docker.digest_in_registry(origin.image())
-    # A pull by tag would move that tag away from the user's own image.
+    # Pull by digest: a pull by tag would take that tag away from a local image of the user.
     image = f"{origin.repository}@{image_digest}"
     dry_run.stop_before_change(details=[f"first it would pull {image}"])
     say(f"pulling {image}")
@@ -154,7 +162,12 @@ def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], N
 def _check_and_unpack(
     file: BuildFile, directory: Path, name: str
 ) -> tuple[Description, Mapping[str, str]]:
+    """Verify a saved build and unpack it. Return its description, and {file: SHA-256}.
+
+    `name` is the build's location, for error messages.
+    """
     with file.path.open("rb") as opened:
+        # If the user gave no digest, both sides are '', and the check passes.
         actual_digest = f"sha256:{saved_build.sha256(opened)}" if file.digest else ""
         if actual_digest != file.digest:
             raise KubedrillError(
@@ -199,8 +212,10 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
                 "remove it if you do not need it, and load again",
             ],
         )
+    # Remove the containers and the volume of an interrupted load. Docker refuses to remove a volume
+    # that a node uses.
     docker.remove_builders(volume)
-    docker.remove_volume(volume)  # an interrupted load left it; Docker refuses if a node uses it
+    docker.remove_volume(volume)
     docker.create_volume(volume, {store.LABEL: build_id})
     record = json.dumps({"build": build_id, "store": asdict(built.store)}, indent=1)
     result, _ = docker.run_once(
@@ -219,12 +234,15 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
         )
 
 
-def _record(docker: Docker, description: Description, directory: Path, target: Path) -> None:
+def _fill_build_directory(
+    docker: Docker, description: Description, directory: Path, target: Path
+) -> None:
     """Fill a loaded build's directory: its binaries, kubectl for this host, and its description."""
     target.mkdir()
     with tarfile.open(directory / PROGRAMS, "r:gz") as tar:
         files.extract(tar, target)
     built = loaded.built_of(description)
+    # The container does nothing. It only serves to copy kubectl out of the volume.
     docker.run_once(
         built.node_image,
         ["true"],

@@ -1,4 +1,8 @@
-"""Write a file that the user named: whole or not at all, and without overwriting unless asked."""
+"""Write an output file atomically, and never overwrite a file unless the user asks for that.
+
+`invoke build --save` and other exports write large files to a path that the user has named. If such
+a command fails, it leaves no partial file.
+"""
 
 from __future__ import annotations
 
@@ -37,10 +41,7 @@ def require_free(file: Path, *, overwrite: bool) -> None:
 
 @contextlib.contextmanager
 def writing(file: Path, *, overwrite: bool) -> Iterator[Path]:
-    """Yield a hidden path to write to.
-
-    The result gets the file's name when the `with` block succeeds.
-    """
+    """Yield a hidden temporary path, and rename it to `file` if the `with` block succeeds."""
     require_free(file, overwrite=overwrite)
     unfinished = file.with_name(f".unfinished-{secrets.token_hex(4)}")
     try:
@@ -49,10 +50,13 @@ def writing(file: Path, *, overwrite: bool) -> Iterator[Path]:
             os.fsync(opened.fileno())
         if not overwrite:
             try:
-                # Unlike a rename, this fails if another process was quicker.
+                # Link instead of renaming: a link fails if another process has created the file
+                # meanwhile.
                 os.link(unfinished, file)
                 return
-            except OSError:  # the file system of a USB stick has no hard links
+            except OSError:
+                # Either the file exists, and this check raises; or the file system has no hard
+                # links, as on a USB stick, and the rename below is used.
                 require_free(file, overwrite=False)
         unfinished.replace(file)
     finally:

@@ -1,8 +1,11 @@
-"""Format of a saved build: the file that `invoke build --save` writes and `--load` reads.
+"""Read and write a saved build: the file of `invoke build --save` and `--load`.
 
-The file is a plain tar with one directory. In a registry, the same tar is the only layer of an
-image. The store stays packed inside, because an image's layer cannot hold the whiteouts and
-extended attributes of its snapshots.
+A saved build carries the software of nodes to another machine. The file is a plain tar with one
+directory, DIRECTORY. In a registry, the same tar is the only layer of an image. The image store (a
+volume with the unpacked images of one Kubernetes version) stays a packed archive inside, because an
+image's layer cannot hold its whiteouts and extended attributes.
+
+The parameter `name` is the build's location, for error messages.
 """
 
 from __future__ import annotations
@@ -27,23 +30,27 @@ from kubedrill.system import paths
 FORMAT = 1
 DIRECTORY = "kubedrill-build"
 # The files in DIRECTORY.
-SUMS = "SHA256SUMS"
+SUMS = "SHA256SUMS"  # the checksums of the other four files
 DESCRIPTION = "description.json"
-NODE = "node.tar.gz"
-STORE = "store.tar.gz"
-PROGRAMS = "programs.tar.gz"
+NODE = "node.tar.gz"  # the files of the node image
+STORE = "store.tar.gz"  # the image store
+PROGRAMS = "programs.tar.gz"  # the binaries of optional components, such as MetalLB
 _CONTENTS = (DESCRIPTION, NODE, STORE, PROGRAMS)
-_LONGEST_TEXT = 2**20
+# At most this much of SUMS and DESCRIPTION is read into memory.
+_MAX_TEXT_BYTES = 2**20
 
 
 class Description(BaseModel, frozen=True):
     """Description of a saved build.
 
     Args:
-        recipes: the result of `recipes` in the checkout that saved the build.
-        node_layer: the SHA-256 of the tar in NODE, by which Docker names that layer.
-        built: the fields of `build.Built`, with the list of parts.
-        programs: names of the components that are otherwise compiled at first use.
+        source: where the software came from, such as 'packages' or 'modules'.
+        recipes: the hash of the directory images/ in the kubedrill that saved the build. Only a
+            kubedrill with the same hash may load it.
+        node_layer: the SHA-256 of the uncompressed NODE, by which Docker names that layer.
+        built: the fields of `build.Built`: the node image's name, and the store's contents.
+        programs: the names of the components in PROGRAMS, which are otherwise compiled at first
+            use.
     """
 
     format: int = FORMAT
@@ -57,8 +64,8 @@ class Description(BaseModel, frozen=True):
 
 
 def recipes() -> str:
-    """Return the content address of images/, which is what a checkout contributes to nodes."""
-    # Finder and editors leave these files where a user has only looked.
+    """Return a hash of the directory images/, which has the scripts and pins that define nodes."""
+    # Ignore the files that Finder and editors create when a user merely looks around.
     return digest.of_tree(paths.repository() / "images", without=(".DS_Store", "*~", ".*.swp"))
 
 
@@ -121,7 +128,7 @@ def not_a_build_error(name: str) -> KubedrillError:
 def _check_and_copy(
     tar: tarfile.TarFile, directory: Path, name: str
 ) -> tuple[Description, Mapping[str, str]]:
-    sums_text = _open_member(tar, SUMS).read(_LONGEST_TEXT).decode(errors="replace")
+    sums_text = _open_member(tar, SUMS).read(_MAX_TEXT_BYTES).decode(errors="replace")
     pairs = re.findall(r"^([0-9a-f]{64})  (\S+)$", sums_text, flags=re.MULTILINE)
     sums = {file: checksum for checksum, file in pairs}
 
@@ -132,6 +139,7 @@ def _check_and_copy(
             raise _damaged_error(name, f"{file} does not match its checksum")
         return directory / file
 
+    # Check the small description first, before the large archives are copied.
     description = _read_description(copy(DESCRIPTION), name)
     _require_fit(description, name)
     for file in (NODE, STORE, PROGRAMS):
@@ -151,7 +159,7 @@ def _open_member(tar: tarfile.TarFile, file: str) -> IO[bytes]:
 def _read_description(file: Path, name: str) -> Description:
     try:
         with file.open("rb") as opened:
-            fields = json.loads(opened.read(_LONGEST_TEXT))
+            fields = json.loads(opened.read(_MAX_TEXT_BYTES))
         saved_format = int(fields["format"])
         if saved_format != FORMAT:
             why = f"it has format {saved_format}, and this kubedrill reads format {FORMAT}"
@@ -162,6 +170,7 @@ def _read_description(file: Path, name: str) -> Description:
 
 
 def _require_fit(description: Description, name: str) -> None:
+    """Raise if a build is for another CPU architecture, or from another version of kubedrill."""
     if description.architecture != processor.of_nodes():
         raise KubedrillError(
             f"{name} is for {description.architecture}, but Docker runs on {processor.of_nodes()}; "

@@ -1,6 +1,10 @@
-"""Parse the location of a saved build: a file, or an image in a registry.
+"""Parse the argument of `invoke build --save` and `--load`: where a saved build is.
 
-Only `oci://` means a registry.
+A saved build carries the software of nodes to another machine. Its location is a file, or an image
+in a registry if it begins with `oci://`. For `--load`, either may end with `@sha256:DIGEST`.
+
+The parameter `kubernetes` is the version that the user asks for. It is only used to choose a tag
+for a registry address that has none.
 """
 
 from __future__ import annotations
@@ -66,7 +70,7 @@ def parse_target(text: str, kubernetes: str) -> BuildFile | InRegistry:
 
 
 def parse_origin(text: str, kubernetes: str) -> BuildFile | InRegistry:
-    """Return where `--load` reads from."""
+    """Return where `--load` reads from. For a missing file, raise with a guess at the mistake."""
     location = _parse(text, kubernetes)
     if isinstance(location, BuildFile) and not location.path.is_file():
         name, _, digits = text.rpartition("@")
@@ -86,9 +90,10 @@ def parse_origin(text: str, kubernetes: str) -> BuildFile | InRegistry:
 
 
 def usual_tag(kubernetes: str) -> str:
-    """Return the tag for an address without one.
+    """Return the default tag of a saved build in a registry: [VERSION-]HASH-ARCHITECTURE.
 
-    Each checkout and architecture finds the build that fits it.
+    HASH covers kubedrill's directory images/. So under one address, each version of kubedrill and
+    each CPU architecture finds the build that fits it.
     """
     version = [] if kubernetes == versions.DEFAULT else [kubernetes.removeprefix(versions.ABOUT)]
     return "-".join([*version, saved_build.recipes(), processor.of_nodes()])
@@ -115,7 +120,8 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
 
 def _parse_registry_address(name: str, digest: str, kubernetes: str) -> InRegistry:
     address = name.removeprefix(SCHEME)
-    if "@" in address:  # do not repeat what may be a password
+    # Leave the address out of this error, because it may contain a password.
+    if "@" in address:
         raise InvalidSpec(
             "an address has no @ other than that of @sha256:",
             todo=["to log in: docker login REGISTRY"],
@@ -127,7 +133,8 @@ def _parse_registry_address(name: str, digest: str, kubernetes: str) -> InRegist
         reference = push.Reference.of(f"{host.lower()}/{path.lower()}{colon}{tag}")
     except InvalidSpec:
         reference = None
-    # A name without a registry would mean Docker Hub.
+    # If the parsed host differs, the address named no registry, and Docker Hub was assumed. Refuse
+    # that.
     if reference is None or reference.host != host.lower():
         raise InvalidSpec(
             f"'{name}' is not the address of an image in a registry", todo=[_REGISTRY_HINT]

@@ -1,4 +1,10 @@
-"""Save a build to a file or a registry: `invoke build --save`."""
+"""Save a build to a file or a registry, for use on another machine: `invoke build --save`.
+
+A build consists of the node image and the image store, a volume with the images and binaries of one
+Kubernetes version. Each is packed by a script in a temporary container. Credentials that may have
+got into the build, such as a proxy's password, are removed, or else the build is refused. The file
+format is defined in `saved_build`.
+"""
 
 from __future__ import annotations
 
@@ -22,23 +28,26 @@ from kubedrill.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import paths
 
-# Components that are compiled at first use. A saved build holds those that are compiled already.
+# Optional Go programs that kubedrill compiles at first use. A saved build includes those that have
+# been compiled already.
 AT_FIRST_USE = ("kwok", "metallb", "metrics-server", "porcupine", "registry")
-# Label of the image that Docker pushes. Only a killed push leaves such an image.
+# Label of the temporary image that Docker pushes. It identifies the leftover of a killed push.
 LABEL = "kubedrill.saved-build"
-# A snapshot marks replaced directories with trusted.* attributes, and only this capability reads or
-# writes them.
+# Docker settings for a container that packs or unpacks the store. overlayfs marks replaced
+# directories with trusted.* attributes, and reading or writing those needs this capability.
 TRUSTED_ATTRIBUTES: Mapping[str, Any] = {"cap_add": ["SYS_ADMIN"]}
-# SELinux labels belong to one machine.
+# The tar command for both directions. It keeps extended attributes, except SELinux labels, which
+# are specific to one machine.
 TAR = (
     "tar --numeric-owner --xattrs --xattrs-include='trusted.overlay.*' --xattrs-include='user.*' "
     "--xattrs-include=security.capability"
 )
+# Matches the USER:PASSWORD@ in a URL.
 _LOGIN_IN_URL = r'://[^/@" ]+@'
-# The node's files are taken from a container, so that the image's history and environment stay
-# behind: they may name a proxy with its password. Docker mounts the three files in /etc, with this
-# machine's names in them.
-# images/base.sh says why /proc and /sys are left out whole.
+# Shell script that removes credentials and logs, and packs the node's files. Only the files are
+# saved, because the image's history and environment may name a proxy with its password. Three files
+# in /etc are left out, because Docker mounts them with this machine's host names. images/base.sh
+# says why /proc and /sys are left out entirely.
 _PACK_NODE = f"""
 set -euo pipefail
 rm -rf /etc/apt/auth.conf /etc/apt/auth.conf.d/* /root/.netrc
@@ -50,6 +59,7 @@ mkdir /packed
     --exclude ./etc/hosts --exclude ./etc/hostname --exclude ./etc/resolv.conf --exclude './*sbin/docker-init' \\
     --exclude './dev/*' --exclude ./proc --exclude ./sys . | gzip -3 >/packed/tar
 """  # noqa: E501
+# Shell script that packs the store, unless its registry settings contain a login.
 _PACK_STORE = f"""
 set -euo pipefail
 if grep -rlE '{_LOGIN_IN_URL}' /store/certs.d 2>/dev/null; then
@@ -62,7 +72,7 @@ mkdir /packed
 
 
 def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
-    """Raise if `save` would refuse a target. This check is quick, so it comes before the build."""
+    """Raise if `save` would refuse a target. Call this before the build, since it is quick."""
     if isinstance(target, BuildFile):
         new_file.require_free(target.path, overwrite=overwrite)
         return
@@ -72,6 +82,7 @@ def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: b
             todo=["give another tag"],
         )
     try:
+        # This call only tests whether the registry has the tag already.
         docker.digest_in_registry(target.image())
     except NotFound:
         return
@@ -123,6 +134,7 @@ def _push(docker: Docker, layer: Path, image: str) -> str:
 
 
 def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.Description:
+    """Write the three archives of a saved build into `directory`, and return its description."""
     programs = _find_compiled_components()
     fields = TypeAdapter(build.Built).dump_python(built, mode="json")
     if re.search(_LOGIN_IN_URL, json.dumps(fields)):
@@ -130,9 +142,9 @@ def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.De
             "the list of this build's parts has an address with a login; nothing was saved",
             todo=["build from a mirror whose address contains no login"],
         )
-    with_store = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
+    store_host_config = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
     packed_store = directory / saved_build.STORE
-    _pack_in_container(docker, built.node_image, _PACK_STORE, with_store, packed_store)
+    _pack_in_container(docker, built.node_image, _PACK_STORE, store_host_config, packed_store)
     _pack_in_container(docker, built.node_image, _PACK_NODE, {}, directory / saved_build.NODE)
     _pack_programs(programs, directory)
     with gzip.open(directory / saved_build.NODE) as layer:
@@ -150,6 +162,10 @@ def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.De
 def _pack_in_container(
     docker: Docker, image: str, script: str, host: Mapping[str, Any], into: Path
 ) -> None:
+    """Run a packing script in a container, and copy its result to `into`.
+
+    `host` is the container's Docker HostConfig.
+    """
     result, _ = docker.run_once(
         image,
         ["bash", "-c", script],

@@ -1,7 +1,13 @@
-"""Try sources and bases one after another, until a build succeeds.
+"""Try sources and bases one after another, until a build of nodes succeeds.
 
-Most users build from Ubuntu's image and the official sites, which the tests cannot reach. So no
-failure ends a build while another source or base is left.
+A source is where the nodes' software comes from: 'packages' (the official binaries and images),
+'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules). A base is the nodes'
+operating system, such as Ubuntu's image; a `Suite` describes one. A part is one piece of a node's
+software, such as Kubernetes, etcd or containerd. Within one source, a part may have alternative
+origins, so there is a `Builder` for each possible list of parts.
+
+Most users build from Ubuntu's image and the official sites, which this project's tests cannot
+reach. So no failure ends a build while another source, base or list of parts is left.
 """
 
 from __future__ import annotations
@@ -24,15 +30,15 @@ from kubedrill.images.selection.choices import (
 )
 from kubedrill.system import dry_run
 
-# Minutes of one core that it takes to compile Kubernetes.
+# The CPU time, in minutes, that it takes to compile Kubernetes.
 _COMPILING_CORE_MINUTES = 18
 _T = TypeVar("_T")
 
 
 def compiling_minutes() -> int:
-    """Return about how long it takes to compile a Kubernetes version.
+    """Return a rough estimate of the minutes that this host needs to compile Kubernetes.
 
-    The speed of the cores is not known.
+    It considers only the number of cores, not their speed.
     """
     return max(1, round(_COMPILING_CORE_MINUTES / facts.cores()))
 
@@ -41,23 +47,32 @@ class Attempts:
     """The attempts of one build, and what has failed in them.
 
     Args:
-        goal: what the attempts do, for the plan of a dry run.
+        found: the sources that this host has built or can reach.
+        goal: what the attempts are for, as a phrase for the plan of a dry run.
     """
 
     def __init__(self, found: AvailableSources, goal: str = "build nodes") -> None:
         self._goal = goal
         self._sources = found
         self._say = found.say
+        # Parts that could not be fetched or compiled. No list with such a part is tried again.
         self._failed_parts: set[parts.NodePart] = set()
+        # Lists of parts that failed without a single part to blame.
         self._failed_lists: set[parts.Parts] = set()
         self._last_failure: tuple[Builder, Exception] | None = None
 
     def make(self, wanted: str, source: str, prefer: str, make: Callable[[str, Builder], _T]) -> _T:
-        """Return what `make` returns for the first builder with which it succeeds.
+        """Call `make` with one builder after another, and return the first successful result.
+
+        Args:
+            wanted: the Kubernetes version, such as '1.34' or 'default'.
+            source: the name of a source, or 'auto' for all sources.
+            prefer: the source that 'auto' tries first; '' for none.
+            make: does the build, given the name of the source and a builder.
 
         Raises:
             InvalidSpec: no source has the version.
-            KubedrillError: all attempts failed. This is the error of the last one.
+            KubedrillError: all attempts failed. This is the error of the last attempt.
         """
         require_known_source(source)
         for choice in self._sources.choices(wanted, source, prefer):
@@ -83,18 +98,19 @@ class Attempts:
         )
 
     def _builders(self, choice: SourceChoice) -> Iterator[Builder]:
-        """Yield the builders that may still succeed: a finished one, then those of each base."""
+        """Yield the builders that may still succeed: first a finished build, then base by base."""
         finished = self._sources.finished(choice)
         if finished and self._may_succeed(finished):
             yield finished
         for suite in self._bases():
             builders = self._sources.builders(choice, suite)
             yield from filter(self._may_succeed, builders)
-            if all(map(self._lacks_binaries, builders)):  # another base would lack them, too
+            # If each list has a failed part other than the base, another base would not help.
+            if all(map(self._lacks_binaries, builders)):
                 return
 
     def _bases(self) -> Iterator[rootfs.Suite]:
-        """Yield the bases in order. Those on which a first cluster failed come last."""
+        """Yield the bases, the best first, but last those on which a first cluster failed."""
         postponed = []
         for suite in bases.in_order():
             if rootfs.key(suite) in self._sources.suspects.bases:
@@ -104,9 +120,8 @@ class Attempts:
         yield from postponed
 
     def _may_succeed(self, builder: Builder) -> bool:
-        return builder.parts not in self._failed_lists and self._failed_parts.isdisjoint(
-            builder.parts
-        )
+        has_failed_list = builder.parts in self._failed_lists
+        return not has_failed_list and self._failed_parts.isdisjoint(builder.parts)
 
     def _lacks_binaries(self, builder: Builder) -> bool:
         return any(part in self._failed_parts for part in builder.parts if part.name != parts.BASE)
@@ -114,7 +129,8 @@ class Attempts:
     def _record_failure(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
         self._last_failure = builder, error
         self._failed_parts.update(builder.failed)
-        if not builder.failed:  # the parts do not work together, and any of them may be the cause
+        # No single part is to blame, so give up on this source with this base altogether.
+        if not builder.failed:
             for other in self._sources.builders(choice, builder.suite):
                 self._failed_lists.add(other.parts)
 
@@ -130,6 +146,7 @@ class Attempts:
             self._say(f"the nodes' software comes from {origin} instead: {reason}")
         else:
             self._say(f"the nodes' software comes from {origin}: {self._explain_choice(choice)}")
+        # Warn about features that are missing because of these parts.
         for line in sources.losses(builder.parts):
             self._say(line)
         if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual_parts:

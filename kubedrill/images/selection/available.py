@@ -1,4 +1,9 @@
-"""List the Kubernetes versions that this host can have: `invoke build --list`."""
+"""List the Kubernetes versions that this host can get, for `invoke build --list`.
+
+Each row of the table is one minor version from one source. A source is where the nodes' software
+comes from: 'packages' (the official binaries and images), 'conda-forge' (prebuilt binaries) or
+'modules' (compiled from Go modules).
+"""
 
 from __future__ import annotations
 
@@ -13,6 +18,7 @@ from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.selection import releases
 from kubedrill.providers.docker.docker_client import Docker
 
+# (minor version, source, exact versions, how long a build takes)
 Row = tuple[str, str, str, str]
 
 
@@ -27,12 +33,14 @@ def rows(docker: Docker) -> list[Row]:
         build.CONDA_FORGE: releases.ready_made(),
         build.MODULES: _list_compilable_versions(),
     }
+    # {(minor version, source): its exact versions}
     groups: dict[tuple[str, str], list[str]] = {}
     for source, exact_versions in versions_by_source.items():
         for version in exact_versions:
             groups.setdefault((versions.minor_of(version), source), []).append(version)
 
     def rank(group: tuple[str, str]) -> tuple[tuple[int, ...], int]:
+        """Return a key whose descending order is: newest minor version, then best source."""
         minor, source = group
         return versions.number(minor), -build.SOURCES.index(source)
 
@@ -45,6 +53,7 @@ def rows(docker: Docker) -> list[Row]:
 
 
 def _list_compilable_versions() -> list[str]:
+    """Return the versions that kubedrill pins, and those that Go's module proxy lists."""
     pinned = [
         versions.kubernetes_version(minor).removeprefix("v")
         for minor in versions.kubernetes_minors()
@@ -59,6 +68,7 @@ def _list_official_versions() -> Iterator[str]:
     """
     if not official_packages.reachable():
         return
+    # Ask for all minor versions, from the oldest supported to one beyond the newest pinned.
     last_minor = versions.next_minor(versions.newest_minor())
     minors = [versions.OLDEST_MINOR]
     while minors[-1] != last_minor:

@@ -1,4 +1,9 @@
-"""List the bases of nodes (their operating systems), in the order in which a build tries them."""
+"""List the bases of nodes, in the order in which `invoke build` tries them.
+
+A base is the nodes' operating system. It is built either from a distribution's Docker image, or on
+this host with mmdebstrap. A `Suite` describes one base, with a phrase (`why`) that tells the user
+why it was chosen. If building on one base fails, the next base is tried.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,10 @@ _WHY_NEXT = "the next base"
 
 
 def in_order() -> Iterator[Suite]:
-    """Yield each usable base once, the best first. A registry is asked only when its turn comes."""
+    """Yield each usable base once, the best first.
+
+    The bases are found lazily, so a registry is contacted only if the earlier bases have failed.
+    """
     return _without_duplicates(_candidates())
 
 
@@ -40,6 +48,7 @@ def _without_duplicates(suites: Iterable[Suite]) -> Iterator[Suite]:
 
 
 def _candidates() -> Iterator[Suite]:
+    """Yield the preferred base, the built bases, other images, and finally mmdebstrap's bases."""
     yield rootfs.choose()
     yield from rootfs.built()
     for base in base_images.BASES:
@@ -49,11 +58,15 @@ def _candidates() -> Iterator[Suite]:
         return
     with contextlib.suppress(MissingPrerequisite):  # this machine has no apt sources
         yield replace(rootfs.of_mmdebstrap(), why=_WHY_NEXT)
-    # The base on which the tests run.
+    # The last resort is the base on which this project's tests run.
     yield Suite("debian", rootfs.DEBIAN_SUITE, "", _WHY_NEXT)
 
 
 def _reaches_archive(base: base_images.Base) -> bool:
+    """Return whether the distribution's apt repository responds.
+
+    If its URL is not known, ask apt inside the distribution's image.
+    """
     if base.archive:
         return base_images.archive_responds(base)
     return workshop.reaches_archive(base.image)

@@ -1,4 +1,15 @@
-"""Choose the source and the Kubernetes version of nodes, and find what is built already."""
+"""Choose the source and the Kubernetes version of nodes, and find what is built already.
+
+A source is where the nodes' software comes from: 'packages' (the official binaries and images),
+'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules). `invoke build` and
+`invoke up` try the choices of this module in order, until a build succeeds.
+
+The parameter `wanted` is a Kubernetes version as the user asks for it: '1.37', '1.34.3', '~1.34.3'
+(that version or a similar one), DEFAULT, or PREVIOUS (a version to upgrade from). The parameter
+`source` is the name of a source, or AUTO for any. A finished build has an image store, a Docker
+volume whose name contains the version. A build or a source is a suspect if the first cluster that
+was made from it did not come up.
+"""
 
 from __future__ import annotations
 
@@ -20,15 +31,18 @@ from kubedrill.providers.docker.docker_client import Docker
 
 AUTO = "auto"
 SOURCES = (AUTO, *sources.NAMES)
+# The `why` of a choice that needs no build.
 BUILT = "built already"
 
 
 @dataclass(frozen=True)
 class SourceChoice:
-    """Name of the chosen source, and the reason for the choice.
+    """A source and a version to build nodes from.
 
     Args:
-        kubernetes: the version that the source has, '1.37' or '1.34.3'.
+        name: the name of the source.
+        why: the reason for the choice, as a phrase for the user.
+        kubernetes: the version that the source has, such as '1.37' or '1.34.3'.
     """
 
     name: str
@@ -41,7 +55,7 @@ class SourceChoice:
 
 
 def require_known_source(source: str) -> None:
-    """Raise if a word of `--source` names no source."""
+    """Raise if the value of `--source` is not the name of a source."""
     if source not in SOURCES:
         raise KubedrillError(
             f"there is no source '{source}' to make nodes from",
@@ -55,6 +69,7 @@ def choose(
     """Choose the source that nodes are made from.
 
     Args:
+        reachable: whether the official download sites respond.
         built: the sources from which everything is built already.
         ready_made: whether conda-forge has the version.
     """
@@ -75,7 +90,11 @@ class AvailableSources:
     """The sources of nodes, as far as this host has built or can reach them.
 
     Args:
-        suspects: builds that do not count as built, and sources whose turn comes last.
+        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
+            containers.
+        say: prints a progress line.
+        reachable: returns whether the official download sites respond.
+        suspects: a suspect build does not count as built, and a suspect source is tried last.
     """
 
     docker: Docker
@@ -87,7 +106,10 @@ class AvailableSources:
     def choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
         """Yield the sources that have a version, the quickest first.
 
-        Each is asked when its turn comes.
+        This is lazy: a source is contacted only if the earlier choices have failed.
+
+        Args:
+            prefer: the source of an existing cluster, which AUTO tries first.
         """
         postponed = []
         for choice in self._choices(wanted, source, prefer):
@@ -102,7 +124,7 @@ class AvailableSources:
         return (choice.name, choice.version()) in self.suspects.sources
 
     def built(self, wanted: str, source: str = AUTO) -> SourceChoice | None:
-        """Return the source and the version that are built already. No other machine is asked."""
+        """Return the best choice that is built already, or None. No network request is sent."""
         fitting_versions = [
             version for version in self.list_stored_versions() if versions.fits(wanted, version)
         ]
@@ -112,14 +134,14 @@ class AvailableSources:
             candidates += [
                 SourceChoice(name, BUILT, versions.parse(version)) for version in fitting_versions
             ]
-        # For DEFAULT and PREVIOUS the order of the sources decides, so that compiling another
-        # version does not change their meaning. Otherwise the newest version wins.
+        # For DEFAULT and PREVIOUS, keep the order of the sources, so that compiling a newer version
+        # does not change what these words mean. Otherwise the newest version wins.
         if wanted not in (DEFAULT, PREVIOUS):
             candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
         return next(filter(self.finished, candidates), None)
 
     def finished(self, choice: SourceChoice) -> Builder | None:
-        """Return the builder of a finished build of a choice, on any base."""
+        """Return the builder of a finished build of this choice on any base system, or None."""
         volumes = {volume["Name"] for volume in self.docker.volumes(store.LABEL)}
         usable_stores = volumes - self.suspects.stores
         if not usable_stores:
@@ -131,7 +153,10 @@ class AvailableSources:
         return None
 
     def builders(self, choice: SourceChoice, suite: rootfs.Suite) -> list[Builder]:
-        """Return a builder for each list of parts of a source, the best first."""
+        """Return a builder for each combination of software that the source offers, best first.
+
+        `suite` is the nodes' operating system.
+        """
         version = choice.kubernetes
         return [
             Builder(self.docker, version, suite, listed, self.missing, self.say)
@@ -156,13 +181,16 @@ class AvailableSources:
         if built_choice and not self._is_outdated(wanted, built_choice):
             yield built_choice
         if source == PACKAGES or (source == AUTO and self.reachable()):
+            # Here and below, `choose` is called only to word the reason for the choice.
             choice = choose(source, reachable=True, built=())
             yield from _with_versions(choice, [releases.of_packages(wanted)])
         if source in (AUTO, CONDA_FORGE):
             choice = choose(source, reachable=False, built=(), ready_made=True)
             yield from _with_versions(choice, releases.all_of_conda_forge(wanted))
         if source in (AUTO, MODULES):
-            if not versions.in_components(wanted):  # only Go can list the patch versions
+            # If kubedrill does not pin this version, only Go can list its patch releases. This call
+            # fetches Go if it is missing.
+            if not versions.in_components(wanted):
                 go_toolchain.go_command(self.say)
             choice = choose(source, reachable=False, built=())
             yield from _with_versions(choice, [releases.of_modules(wanted)])
@@ -180,7 +208,7 @@ class AvailableSources:
             yield from self._choices(nearest, source)
 
     def _choices_of_cluster(self, wanted: str, source: str) -> Iterator[SourceChoice]:
-        """Yield what the source of an existing cluster has."""
+        """Yield the choices from the source that an existing cluster was built from."""
         if built_choice := self.built(wanted, source):
             yield built_choice
         elif source != PACKAGES or self.reachable():
@@ -209,9 +237,10 @@ def _with_versions(
 
 
 def _is_ready(builder: Builder) -> bool:
-    """Return whether a builder's parts are built.
+    """Return whether a builder's node image and image store exist, and are good enough.
 
-    A build without the compiled parts counts only while Go is missing.
+    A build that lacks the compiled programs counts only as long as Go is missing. Once Go is
+    available, a complete build should replace it.
     """
     if not builder.ready():
         return False

@@ -1,4 +1,9 @@
-"""Decide which failures of a build lead to the next base or source, and log them."""
+"""Classify and log the failures of a build of nodes.
+
+If a build fails, `invoke build` usually tries again with another base (the nodes' operating system)
+or another source (where their software comes from). The user then sees only one line about the
+failure, and the full output goes to a log file.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +16,11 @@ from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec
 from kubedrill.system import paths, system_errors
 from kubedrill.terminal.program_name import hinted
 
-# Besides kubedrill's own errors: a site may send anything, and that is unpacked and parsed.
+# The errors after which the next base or source is tried. Python's own errors are included, because
+# a download site may send anything, which is then unpacked and parsed.
 FAILURES = (KubedrillError, OSError, ValueError, EOFError, tarfile.TarError)
-_LOG = "failed-builds.log"
-# Characters of a failure in the line that names the log.
+_LOG_FILE_NAME = "failed-builds.log"
+# The maximum number of characters in the one-line summary of a failure.
 _SUMMARY_LENGTH = 300
 
 
@@ -22,6 +28,7 @@ def is_caused_by_host(error: Exception) -> bool:
     """Return whether this machine is the cause, so that no other base or source can help."""
     if isinstance(error, (DaemonUnavailable, InvalidSpec, Busy)):
         return True
+    # `explained` recognizes errors of this host itself, such as a full disk.
     if isinstance(error, OSError) and system_errors.explained(error):
         return True
     return "no space left on device" in str(error).lower()
@@ -29,12 +36,13 @@ def is_caused_by_host(error: Exception) -> bool:
 
 def log_failure(error: Exception) -> str:
     """Append a failure to the log. Return one line that says what failed, and where the log is."""
-    log = paths.state() / _LOG
+    log = paths.state() / _LOG_FILE_NAME
     with contextlib.suppress(OSError), log.open("a") as opened:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
+        # `hinted` adapts the commands in the text to the name under which kubedrill was started.
         opened.write(f"== {timestamp}\n{hinted(_describe_fully(error))}\n\n")
         return f"{_summarize(error)} (log: {log})"
-    return _summarize(error)
+    return _summarize(error)  # the log could not be written
 
 
 def _summarize(error: Exception) -> str:

@@ -1,7 +1,13 @@
-"""Remember whether the first cluster of a build came up, so that no failure is repeated.
+"""Remember whether the first cluster of each build came up, so that a broken build is avoided.
 
-A build can finish and still be broken. Each build has a small file beside its store's record, which
-`invoke prune` removes with it. Once a cluster has come up, later failures are not held against it.
+A build is the node image plus the image store, a volume with the software of one Kubernetes
+version. A build can finish and still be broken. If no cluster has ever come up from it, a failed
+`invoke up` makes it a suspect, along with its source (where its software came from) and its base
+(its operating system). The next `up` prefers something else. Once a cluster has come up, later
+failures are not held against the build.
+
+The outcome is a small JSON file in the cache, which `invoke prune` removes with the build.
+`settings` is a text that lists a cluster's non-default settings.
 """
 
 from __future__ import annotations
@@ -16,13 +22,19 @@ from kubedrill.config import parts
 from kubedrill.images.nodes.store import Built
 from kubedrill.system import paths
 
-# `settings` of a cluster that has none of the user's own.
+# The value of `settings` for a cluster that has only default settings.
 PLAIN = ""
 _SUFFIX = ".first-cluster"
 
 
 class _Outcome(BaseModel):
-    """What became of the clusters of one build. `failed` has the `settings` of each attempt."""
+    """What became of the clusters of one build.
+
+    Args:
+        base: the hash that identifies the build's operating system.
+        came_up: whether any cluster has come up.
+        failed: the `settings` of each failed attempt.
+    """
 
     source: str
     kubernetes: str
@@ -33,12 +45,12 @@ class _Outcome(BaseModel):
 
 @dataclass(frozen=True)
 class Suspects:
-    """Builds, sources and bases whose first cluster failed. Any of them may be the cause.
+    """The builds, sources and bases of first clusters that failed. Any of them may be the cause.
 
     Args:
-        stores: the volumes of their image stores.
-        sources: each source with its exact Kubernetes version, such as 'v1.37.2'.
-        bases: content addresses, as in `rootfs.key`.
+        stores: the builds, each as the name of its image store's volume.
+        sources: each source with its exact Kubernetes version, such as ('packages', 'v1.37.2').
+        bases: the hashes that identify the operating systems.
     """
 
     stores: set[str] = field(default_factory=set)
@@ -47,11 +59,11 @@ class Suspects:
 
 
 def suspects(settings: str = PLAIN) -> Suspects:
-    """Return what a cluster should not be made of, if there is a choice.
+    """Return the builds, sources and bases that a new cluster should avoid if it can.
 
     Args:
-        settings: the user's own settings of the new cluster. A failure with different settings does
-            not count, because they may have caused it.
+        settings: the settings of the new cluster. A failure with other non-default settings does
+            not count, because those settings may have caused it.
     """
     result = Suspects()
     good_bases = set()
@@ -65,6 +77,7 @@ def suspects(settings: str = PLAIN) -> Suspects:
             result.stores.add(file.name.removesuffix(_SUFFIX))
             result.sources.add((outcome.source, outcome.kubernetes))
             result.bases.add(outcome.base)
+    # A base that has worked in any build is not to blame.
     result.bases.difference_update(good_bases)
     return result
 
@@ -108,6 +121,6 @@ def _read(file: Path) -> _Outcome | None:
 
 
 def _write(built: Built, outcome: _Outcome) -> None:
-    # A cluster of a finished build needs no writable cache.
+    # Ignore a read-only cache: it must not keep a finished build from starting a cluster.
     with contextlib.suppress(OSError):
         paths.write_whole(_file(built), outcome.model_dump_json())

@@ -1,7 +1,16 @@
-"""Find out which Kubernetes versions a source has. choices.py decides which source is asked.
+"""Find out which Kubernetes version each source offers for a user's request.
 
-`wanted` is a version in any form that versions.py names. Functions return '1.34.3', or '1.37' if
-images/components names its patch version. They return None if the source lacks the version.
+A source is where the nodes' software comes from: 'packages' (the official binaries and images),
+'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules). choices.py decides which
+source is asked.
+
+`wanted` is the request: '1.37', '1.34.3', DEFAULT (the user named no version), or PREVIOUS (a
+version to upgrade from). If a source offers nothing better, DEFAULT and PREVIOUS fall back to the
+exact versions in `versions.FIXED`.
+
+The `of_*` functions return an exact version such as '1.34.3', or None if the source lacks the
+version. They return a minor version such as '1.37' if they mean the patch release that
+images/components pins for it; `versions.parse` converts to that form.
 """
 
 from __future__ import annotations
@@ -15,7 +24,10 @@ from kubedrill.images.prebuilt import conda_forge, official_packages
 
 
 def of_packages(wanted: str) -> str | None:
-    """Return the version that the official sites have. They have every exact version."""
+    """Return the version to download from the official sites.
+
+    An exact version is assumed to exist there, and is not checked.
+    """
     if wanted == DEFAULT:
         return default_of_packages() or versions.FIXED[DEFAULT]
     if wanted == PREVIOUS:
@@ -52,13 +64,15 @@ def previous_of_packages() -> str | None:
 def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
     """Return the version that conda-forge has.
 
-    `ask` as for `ready_made`; a pinned version needs no request.
+    Args:
+        ask: whether to download the channel's index. A pinned version needs no index.
     """
     if wanted == DEFAULT:
         return _highest(
             version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version)
         )
     if wanted == PREVIOUS:
+        # Consider only versions from which conda-forge also offers an upgrade.
         offered = ready_made(ask=ask)
         minors_with_successor = set(map(versions.minor_before, offered))
         upgradable = [
@@ -71,7 +85,7 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
 
 
 def all_of_conda_forge(wanted: str) -> list[str]:
-    """Return the versions to try. For DEFAULT and PREVIOUS, the last is the pinned one."""
+    """Return the versions to try from conda-forge: the best, then the fallback of FIXED, if any."""
     candidates = [of_conda_forge(wanted)]
     if versions.FIXED.get(wanted) in conda_forge.pinned_releases():
         candidates.append(versions.FIXED[wanted])
@@ -79,11 +93,11 @@ def all_of_conda_forge(wanted: str) -> list[str]:
 
 
 def ready_made(*, ask: bool = True) -> list[str]:
-    """Return the exact versions that conda-forge has.
+    """Return the exact versions that conda-forge has, oldest first.
 
     Args:
-        ask: whether to request the channel's index. Without a request or a response, the result of
-            the last request counts.
+        ask: whether to download the channel's index. If not, or if the download fails, the last
+            saved index is used.
     """
     listed = (conda_forge.releases() if ask else {}) or conda_forge.known()
     return sorted({*listed, *conda_forge.pinned_releases()}, key=number)
@@ -92,7 +106,7 @@ def ready_made(*, ask: bool = True) -> list[str]:
 def of_modules(wanted: str) -> str | None:
     """Return the version that can be compiled from Go modules.
 
-    An exact version may turn out to be missing.
+    An exact version is not checked, so its download may fail later.
     """
     if wanted == DEFAULT:
         return versions.newest_minor()
@@ -105,24 +119,25 @@ def of_modules(wanted: str) -> str | None:
 
 
 def can_compile(wanted: str) -> bool:
-    """Return whether a version is new enough to be compiled. Nothing is asked."""
+    """Return whether a version is new enough to be compiled. No network request is sent."""
     if wanted in (DEFAULT, PREVIOUS):
         return True
     return number(versions.minor_of(wanted)) >= number(kubernetes_modules.OLDEST)
 
 
 def has_next(kubernetes: str) -> bool:
-    """Return whether a source is known to have the next minor version.
+    """Return whether any source is known to have the minor version after `kubernetes`.
 
-    Nothing outside this host is asked.
+    No network request is sent.
     """
+    # Appending '.0' lets `minor_of` handle a minor version as well as an exact one.
     following = versions.next_minor(versions.minor_of(f"{kubernetes}.0"))
     exact = (versions.FIXED[DEFAULT], *ready_made(ask=False))
     return following in (*versions.kubernetes_minors(), *map(versions.minor_of, exact))
 
 
 def newest(wanted: str, releases: Collection[str]) -> str | None:
-    """Return the newest of some exact versions that is the wanted one."""
+    """Return the newest of these exact versions that matches `wanted`, or None."""
     wanted = versions.FIXED.get(wanted, wanted)
     return _highest(release for release in releases if versions.covers(wanted, release))
 

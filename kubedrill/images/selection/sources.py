@@ -1,4 +1,18 @@
-"""The sources of nodes. A source is a table from each part to its origins."""
+"""Define the sources of nodes: where each part of a node's software comes from.
+
+A part is one piece of a node's software, such as Kubernetes, etcd or containerd. An origin is where
+one part comes from: upstream's official release, conda-forge, Debian's archive, the nodes' own
+distribution, or compilation from Go modules. A source, the value of `invoke build --source`, gives
+each part one or more origins:
+
+- 'packages' downloads the official binaries and images.
+- 'conda-forge' takes prebuilt Kubernetes from conda-forge, and the other parts from Debian or by
+  compiling them.
+- 'modules' compiles everything but the operating system.
+
+A list of parts (`Parts`, the parameter `listed`) fixes one origin for each part. `suite` is the
+nodes' operating system, which is the part BASE. Each part has a digest, a hash of its inputs.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +32,15 @@ PACKAGES = "packages"
 CONDA_FORGE = "conda-forge"
 MODULES = "modules"
 _CONDA = parts.CONDA_FORGE
-# As an origin below, this means: compiled from the component of this name. Every kubeadm before
-# 1.36 can start that etcd, as it can start Debian's.
+# A special origin: etcd 3.5, compiled from the directory of this name in images/components. Like
+# Debian's etcd, it works with every kubeadm before 1.36.
 _OLD_ETCD = "etcd-3.5"
 # The order in which `auto` tries the sources, and that of the columns below.
 NAMES = (PACKAGES, CONDA_FORGE, MODULES)
-# If a part is not available from its first origin, the next one replaces it. Parts are compiled in
-# this order.
+# {part: (its origins in 'packages', in 'conda-forge', in 'modules')}. If a part is not available
+# from its first origin, the next origin replaces it. Parts are compiled in this order.
+# OWN is kubedrill's own programs, such as its sample application. PROXY is the HTTP proxy through
+# which a remote Docker's nodes are reached.
 _ORIGINS: Mapping[str, tuple[tuple[str, ...], ...]] = {
     parts.BASE: ((DISTRIBUTION,), (DISTRIBUTION,), (DISTRIBUTION,)),
     parts.KUBERNETES: ((OFFICIAL,), (_CONDA,), (COMPILED,)),
@@ -52,24 +68,26 @@ _LOSSES = {
 
 
 def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
-    """Yield the lists of parts that a source can give, the best first.
+    """Yield every list of parts that a source allows, the best first.
 
-    Needs neither Go nor the network.
-
-    The official sites alone give a cluster, too: their last lists lack all that is compiled.
+    This needs neither Go nor the network. The last lists of 'packages' leave out all compiled
+    parts, so that the official sites alone still give a working cluster on a host without Go.
     """
     version = versions.kubernetes_version(kubernetes).removeprefix("v")
     column = NAMES.index(source)
-    # For each part, its alternatives.
-    options = []
-    for name, row in _ORIGINS.items():
-        options.append([_create_part(name, origin, version, suite) for origin in row[column]])
-    for combination in itertools.product(*options):
+    alternatives_per_part = []
+    for name, origins_per_source in _ORIGINS.items():
+        alternatives_per_part.append(
+            [_create_part(name, origin, version, suite) for origin in origins_per_source[column]]
+        )
+    for combination in itertools.product(*alternatives_per_part):
         etcd = parts.find(combination, parts.ETCD)
+        # Skip an etcd that this kubeadm cannot start. The official etcd has no version here,
+        # because kubeadm chooses it.
         if etcd and (not etcd.version or versions.etcd_serves(etcd.version, version)):
             yield combination
     if source == PACKAGES:
-        for combination in itertools.product(*options):
+        for combination in itertools.product(*alternatives_per_part):
             yield tuple(part for part in combination if part.origin != COMPILED)
 
 
@@ -96,7 +114,10 @@ def losses(listed: Parts) -> list[str]:
 
 
 def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
-    """Return the parts of VMs: the image store's, with the box's base and container runtime."""
+    """Return the parts of nodes that are VMs, given the parts of nodes that are containers.
+
+    A VM gets its operating system and container runtime from the Vagrant box, and needs no proxy.
+    """
     box_origins = {
         parts.BASE: DISTRIBUTION,
         parts.RUNC: DISTRIBUTION,
@@ -114,7 +135,7 @@ def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
 
 
 def component(part: NodePart) -> str:
-    """Return the name by which `components` compiles a part."""
+    """Return the name of the directory in images/components from which a part is compiled."""
     if part.name == parts.ETCD and part.version.startswith("3.5."):
         return _OLD_ETCD
     if part.name == parts.KUBERNETES:
@@ -140,9 +161,10 @@ def _create_part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -
 
 
 def _compiled_part(name: str, kubernetes: str) -> NodePart:
-    """Return a compiled part.
+    """Return the description of a compiled part.
 
-    Its digest covers the sources and not Go's release, so a build is found without Go.
+    Its digest covers the source code but not Go's version, so that a finished build can be found on
+    a host without Go.
     """
     if name == parts.KUBERNETES:
         inputs = kubernetes_modules.key(versions.parse(kubernetes))
@@ -156,11 +178,13 @@ def _compiled_part(name: str, kubernetes: str) -> NodePart:
 
 
 def _official_part(name: str, kubernetes: str) -> NodePart:
-    """Return an official part, in the version that images/components has."""
-    if name in (parts.ETCD, parts.COREDNS):  # kubeadm chooses them: the builder adds their versions
+    """Return the description of an official part, in the version that images/components pins."""
+    # kubeadm chooses the versions of these two, so they are filled in after its download.
+    if name in (parts.ETCD, parts.COREDNS):
         return NodePart(name, "", OFFICIAL)
     version = kubernetes
     if name != parts.KUBERNETES:
         version = components.load(name).version.removeprefix("v")
+    # The official volume provisioner also needs a helper image, which is part of its inputs.
     inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version
     return NodePart(name, version, OFFICIAL, official_downloads.key(name, inputs))

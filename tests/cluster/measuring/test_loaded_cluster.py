@@ -50,7 +50,7 @@ def test_up_needs_nothing_else(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     tarfile.open(tmp_path / saved_build.PROGRAMS, "w:gz").close()
     (paths.cache() / loaded.DIRECTORY).mkdir()
-    loading._record(
+    loading._fill_build_directory(
         place.docker,
         saved_builds.description(built),
         tmp_path,
