@@ -1,15 +1,19 @@
-"""Break a cluster on purpose, and undo the damage whatever happens.
+"""Faults: changes that break a cluster on purpose, and that are undone whatever happens.
 
-A fault is a frozen dataclass with a name and a plan: what to run, what undoes it, and what must
-hold before and after. Imports `clusters`. Start with `node/nodes.py`. docs/contributing.md says
-how to add a fault.
+Drills (kubedrill's failure tests) inject these faults. A fault is a frozen dataclass with a name
+and a plan: the commands that inject it, the commands that undo it, and the checks that must pass
+before and afterwards. This package builds on `kubedrill.clusters`. `node/nodes.py` has the simplest
+faults, and docs/contributing.md explains how to add one.
+
+This file only keeps old imports working, such as `from kubedrill.faults import KillNode`.
 """
 
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 
-# Released names that have moved to other modules.
+# Names that earlier releases exported here, with the module that defines each of them. The form
+# "MODULE:NAME" means that the object has another name in that module.
 _MOVED = {
     "BrokenJournal": "kubedrill.faults.errors",
     "ChangeConfigMap": "kubedrill.faults.control_plane.config",
@@ -57,6 +61,8 @@ _MOVED = {
     "heal": "kubedrill.faults.injection",
     "inject": "kubedrill.faults.injection",
 }
+# Import each name on first access. Type checkers must not see `__getattr__`, or they would accept
+# any name.
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)
     __all__ = list(_MOVED)

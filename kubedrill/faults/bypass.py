@@ -1,7 +1,10 @@
-"""Refuse a fault of the network that the user's network plugin would bypass.
+"""Refuse a network fault that would have no effect with the cluster's network plugin.
 
-These faults are rules of netfilter. Cilium, and Calico with eBPF, forward the packets of pods
-without it. Only a tunnel between nodes passes netfilter then, as packets of the nodes themselves.
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. Network faults are netfilter rules. Cilium, and Calico in eBPF mode, forward pod traffic
+without netfilter, so a drill would pass although nothing was broken. With these plugins, pod
+traffic passes netfilter only inside a tunnel between nodes. `require_effect` is called before a
+fault is injected.
 """
 
 from __future__ import annotations
@@ -14,18 +17,19 @@ from kubedrill.faults.model import Fault
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.providers.base import KUBERNETES, ClusterNodes
 
-# Each plugin that forwards with eBPF, by a network device that it creates on all nodes.
-_WITH_EBPF = {"cilium_host": "Cilium", "bpfin.cali": "Calico"}
-_TUNNELS = {"cilium_vxlan", "cilium_geneve"}
-# The rules for a headless Service know the packets of pods by this bridge.
+# An eBPF plugin is recognized by a network device that it creates on every node.
+_EBPF_PLUGIN_BY_DEVICE = {"cilium_host": "Cilium", "bpfin.cali": "Calico"}
+_TUNNEL_DEVICES = {"cilium_vxlan", "cilium_geneve"}
+# The rules that delay a headless Service recognize pod traffic by this bridge.
 _BRIDGE = "cni0"
-_BETWEEN_NODES = (Partition, PacketLoss, SlowNetwork)
-_OF_PODS = (DropForward, SlowService)
+# Faults that match packets by node address, and faults that match the pods' own packets.
+_NODE_TRAFFIC_FAULTS = (Partition, PacketLoss, SlowNetwork)
+_POD_TRAFFIC_FAULTS = (DropForward, SlowService)
 
 
 def name_ebpf_plugin(devices: Collection[str]) -> str:
     """Return the plugin that forwards with eBPF, given the nodes' devices; '' if there is none."""
-    for device, plugin in _WITH_EBPF.items():
+    for device, plugin in _EBPF_PLUGIN_BY_DEVICE.items():
         if device in devices:
             return plugin
     return ""
@@ -35,6 +39,7 @@ def list_devices(cluster: ClusterNodes) -> set[str]:
     """Return the names of the network devices of all running nodes."""
     devices: set[str] = set()
     for node in cluster.nodes:
+        # Load balancers and external etcd nodes run no network plugin.
         if node.role in KUBERNETES and node.state() == "running":
             listing = node.run(["ls", "/sys/class/net"], show=False).stdout
             devices.update(listing.split())
@@ -42,17 +47,18 @@ def list_devices(cluster: ClusterNodes) -> set[str]:
 
 
 def find_reason(fault: Fault, devices: Collection[str]) -> str:
-    """Return why a fault would miss the packets of pods; '' if it hits them.
+    """Return why a fault would not affect pod traffic, or '' if it would.
 
     Args:
         devices: the names of the nodes' network devices.
     """
     plugin = name_ebpf_plugin(devices)
-    if plugin and isinstance(fault, _OF_PODS):
+    if plugin and isinstance(fault, _POD_TRAFFIC_FAULTS):
         return f"{plugin} forwards the packets of pods with eBPF, past the rules of this fault"
-    if plugin and isinstance(fault, _BETWEEN_NODES) and _TUNNELS.isdisjoint(devices):
+    if plugin and isinstance(fault, _NODE_TRAFFIC_FAULTS) and _TUNNEL_DEVICES.isdisjoint(devices):
         return f"{plugin} routes pods with eBPF and without a tunnel, past the rules of this fault"
-    if isinstance(fault, SlowService) and fault.pods and _BRIDGE not in devices:
+    delays_headless_service = isinstance(fault, SlowService) and bool(fault.pods)
+    if delays_headless_service and _BRIDGE not in devices:
         return (
             f"the network plugin has no bridge {_BRIDGE}, "
             "at which this fault delays a headless Service"
@@ -62,7 +68,7 @@ def find_reason(fault: Fault, devices: Collection[str]) -> str:
 
 def require_effect(fault: Fault, cluster: ClusterNodes) -> None:
     """Raise FaultRefused if the plugin of a cluster would bypass a fault."""
-    if not isinstance(fault, (*_BETWEEN_NODES, *_OF_PODS)):
+    if not isinstance(fault, (*_NODE_TRAFFIC_FAULTS, *_POD_TRAFFIC_FAULTS)):
         return
     if reason := find_reason(fault, list_devices(cluster)):
         todo = ["choose a drill that kills, freezes or drains nodes"]

@@ -1,4 +1,15 @@
-"""Changes of files, of objects, or by any script."""
+"""General-purpose faults: edit a file or a Kubernetes object, run a script, or apply a manifest.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. The exercises of the course use these faults, too. A fault class runs nothing itself. It
+returns a `Plan`: preconditions (`before`), the commands that make the change (`inject`), the
+commands that revert it (`undo`), and checks that must pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
+random ID of one injection. `KeepEdits` is an undo step that merges edits made since the injection
+into the saved copy, so that restoring the copy keeps them.
+"""
 
 from __future__ import annotations
 
@@ -26,22 +37,26 @@ from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import SettingsClash
 from kubedrill.kube.components.static_pods import STATIC_PODS, stop
 
-_PATH = re.compile(r"(/[A-Za-z0-9][A-Za-z0-9._-]*)+")
-# The usual directory for copies of a system's files. Its name tells nobody what a fault changed.
-_COPIES = "/var/backups"
+_ABSOLUTE_PATH = re.compile(r"(/[A-Za-z0-9][A-Za-z0-9._-]*)+")
+# Where a node keeps the original version during a fault. The path is deliberately ordinary, so that
+# it does not reveal what the fault changed.
+_BACKUP_DIRECTORY = "/var/backups"
 
 
 @dataclass(frozen=True)
 class ChangeFile(OnNode):
-    """A file of a node with other content. The undo takes that change back, and keeps later edits.
+    """Edit, replace or remove a file on a node.
+
+    The undo reverts this change, and keeps edits that others have made since. Give exactly one of
+    `sed`, `text` and `gone`.
 
     Args:
-        path: absolute path.
-        sed: expression of `sed -E` that changes the file. If it changes nothing, the fault fails.
-        text: the whole new content, instead of `sed`. Then the file may be missing, and the undo
-            removes it.
-        gone: the file is removed instead.
-        restart: what reads the file, and is restarted: a systemd unit, or a static pod's container.
+        path: absolute path of the file.
+        sed: a `sed -E` expression that edits the file. The injection fails if it changes nothing.
+        text: the complete new content. If the file did not exist before, the undo removes it.
+        gone: True removes the file.
+        restart: the systemd unit or static pod that reads the file. It is restarted after the
+            change and after the undo.
     """
 
     name = "change a file"
@@ -55,14 +70,15 @@ class ChangeFile(OnNode):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not _PATH.fullmatch(self.path):
+        if not _ABSOLUTE_PATH.fullmatch(self.path):
             raise ValueError(f"{self.path!r} is no absolute path")
         if [bool(self.sed), bool(self.text), self.gone].count(True) != 1:
             raise ValueError("give one of: an expression of sed, a text, gone")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        saved_copy = f"{_COPIES}/{mark}"
+        saved_copy = f"{_BACKUP_DIRECTORY}/{mark}"
+        # A copy of the file as the fault wrote it. The undo compares with it to find later edits.
         written_copy = "" if self.gone else f"{saved_copy}.written"
         # Exists if the file was missing before the fault.
         missing_marker = f"{saved_copy}.none"
@@ -92,7 +108,7 @@ class ChangeFile(OnNode):
         plan = Plan(
             before=tuple(before),
             inject=(
-                Command.shell(node, f"set -e; mkdir -p {_COPIES}; {save}"),
+                Command.shell(node, f"set -e; mkdir -p {_BACKUP_DIRECTORY}; {save}"),
                 Command.shell(node, f"set -e; {change}; {restart}", stdin=self.text),
             ),
             undo=(
@@ -118,19 +134,23 @@ class ChangeFile(OnNode):
         return f"{copy} 2>/dev/null || true; cat >{temporary_file}; {install}"
 
     def _build_repair_check(self, node: NodeHandle, saved: str) -> str:
-        """Return the command that succeeds if a static pod runs as before the fault.
+        """Return a shell test that succeeds if the static pod already runs as before the fault.
 
-        The undo then skips the restart, because each restart delays the next one.
+        That is the case if somebody has repaired the manifest by hand. The undo then skips the
+        restart, because each restart lengthens the kubelet's back-off. The test compares the
+        manifest with its copy at `saved`. It also compares the command line of the process, because
+        the kubelet may have missed the repair.
 
-        The kubelet may have missed that its manifest was repaired, so the process must have all of
-        its flags.
+        The test is the shell command `false` (always restart) if the file is no static pod
+        manifest.
         """
         if self.path != static_manifest.path_of(self.restart):
             return "false"
         try:
             words = static_manifest.read(node, self.restart).words
-        except SettingsClash:  # a lab may begin with a manifest that is broken
+        except SettingsClash:  # an exercise may begin with an unreadable manifest
             return "false"
+        # This is the format of /proc/PID/cmdline.
         command_line = "".join(f"{word}\0" for word in words)
         digest = hashlib.sha256(command_line.encode()).hexdigest()
         return (
@@ -139,16 +159,14 @@ class ChangeFile(OnNode):
         )
 
     def _build_restart(self) -> str:
-        """Return the command that restarts what reads the file."""
+        """Return the command that restarts the unit or static pod named in `restart`."""
         if self.restart not in STATIC_PODS:
             return f"systemctl restart {self.restart}"
-        # The script stops the containers itself: the kubelet gives an API server half a minute.
-        #
-        # For etcd, it stops the API server, too. An API server without etcd does not respond for a
-        # minute, and the kubelet waits for it before it starts etcd.
-        #
-        # If the kubelet was restarted while the API was down, it replaces no static pod until the
-        # API responds, and so never the API server's. Another restart ends that wait.
+        # Stop the containers directly, because the kubelet would give an API server 30 s to exit.
+        # For etcd, stop the API server, too. Without etcd it hangs for a minute, and the kubelet
+        # waits for it before starting etcd.
+        # Finally, restart the kubelet. A kubelet that was started while the API was down replaces
+        # no static pod, not even the API server, until the API responds. A restart ends that wait.
         pattern = "(etcd|kube-apiserver)" if self.restart == "etcd" else self.restart
         list_containers = f'crictl ps --quiet --name "^{pattern}\\$"'
         stop_containers = f"for i in $({list_containers}); do {stop('$i')}; done"
@@ -157,17 +175,16 @@ class ChangeFile(OnNode):
 
 @dataclass(frozen=True)
 class ChangeObject(OnNode):
-    """An object of the cluster with other fields.
+    """Edit a Kubernetes object by running `sed` over its YAML.
 
-    The undo takes that change back, and keeps later edits.
-
-    If the object is missing by then, the undo creates it again.
+    The undo reverts this change, and keeps edits that others have made since. If the object was
+    deleted meanwhile, the undo creates it again.
 
     Args:
-        node: the control plane that keeps the old object meanwhile.
-        resource: the object as kubectl names it: configmap/coredns.
-        sed: expression of `sed -E` that changes the object's YAML.
-        restart: the workload that reads the object, such as deployment/coredns; '' for none.
+        node: the control plane that runs kubectl and stores the original object.
+        resource: the object as kubectl names it, such as configmap/coredns.
+        sed: a `sed -E` expression that edits the object's YAML.
+        restart: the workload to restart after the change, such as deployment/coredns; '' for none.
     """
 
     name = "change an object"
@@ -189,7 +206,7 @@ class ChangeObject(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        saved_copy = f"{_COPIES}/{mark}"
+        saved_copy = f"{_BACKUP_DIRECTORY}/{mark}"
         written_copy = f"{saved_copy}.written"
         kubectl = f"kubectl --request-timeout=10s --namespace {self.namespace}"
         read_object = f"{kubectl} get --ignore-not-found {self.resource} -o yaml"
@@ -204,7 +221,7 @@ class ChangeObject(OnNode):
             )
 
         change = (
-            f"set -e; mkdir -p {_COPIES}; "
+            f"set -e; mkdir -p {_BACKUP_DIRECTORY}; "
             f"{kubectl} get {self.resource} -o yaml >{saved_copy}.new; "
             f"mv {saved_copy}.new {saved_copy}; "
             f"{print_saved} | sed -E {shlex.quote(self.sed)} | {kubectl} replace -f -; "
@@ -223,7 +240,7 @@ class ChangeObject(OnNode):
             before=(StateIs(node, "running"), object_exists),
             inject=(Command.shell(node, change, timeout=90),),
             undo=(
-                KeepEdits(node, self.resource, saved_copy, written_copy, mark, read_object),
+                KeepEdits(node, self.resource, saved_copy, written_copy, mark, read=read_object),
                 Command.shell(node, restore, timeout=90),
             ),
             healed=(Command(node, ("test", "!", "-e", saved_copy)),),
@@ -233,13 +250,15 @@ class ChangeObject(OnNode):
 
 @dataclass(frozen=True)
 class Script(OnNode):
-    """Any change by a shell script of a node, with the script that undoes it.
+    """Run any shell script on a node, and a second script as the undo.
 
     Args:
-        run: the change.
-        undo: must be safe to run twice, and after only a part of `run`.
-        healed: succeeds once everything is as before.
-        creates: paths that `undo` removes. If one exists already, the fault is refused.
+        run: the script that makes the change.
+        undo: the script that reverts it. It must be safe to run twice, and after `run` failed
+            half-way.
+        healed: a script that succeeds once the node is as before.
+        creates: paths that `run` creates and `undo` removes. If one of them exists already, the
+            fault is refused.
     """
 
     name = "run a script"
@@ -263,9 +282,9 @@ class Script(OnNode):
 
 @dataclass(frozen=True)
 class Objects(Described):
-    """Objects in the cluster, which are applied.
+    """Apply a manifest to the cluster, and delete its objects as the undo.
 
-    The undo deletes them, and with a namespace all that is in it.
+    If the manifest has a Namespace, the undo deletes everything in that namespace.
 
     Args:
         manifest: YAML. If one of its objects exists already, the fault is refused.

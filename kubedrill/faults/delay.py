@@ -1,9 +1,16 @@
-"""Faults that make the network slow: between nodes, or towards a Service.
+"""Faults that add network latency: between nodes, or on the way to a Service.
 
-Rules of iptables put packets into a queue, in which kubedrill-delay holds them
-(images/components/network-policies). Only one direction waits, so each round trip takes the delay
-once. A packet that leaves a queue skips the other rules of its table. So the rules are in the table
-`security`, which nothing else uses, and which sees packets after their DNAT.
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `mark` is a random ID of one injection. `until_boot=True` says that
+a reboot ends the fault, so the step is skipped on a stopped node. `needs` lists the capabilities
+that are tested on a node before the injection.
+
+iptables rules send packets to an NFQUEUE, where the daemon kubedrill-delay holds them (its source
+is in images/components/network-policies). Only one direction is delayed, so each round trip takes
+the delay once. A packet that leaves a queue skips the remaining rules of its table. The rules are
+therefore in the table `security`, which nothing else uses, and which sees packets after DNAT.
 """
 
 from __future__ import annotations
@@ -27,23 +34,21 @@ from kubedrill.faults.model import (
 )
 from kubedrill.providers.base import KUBERNETES, ClusterNodes
 
-# Milliseconds. With more, TCP gives up, and a partition is the same.
+# Milliseconds. With a longer delay TCP gives up, so the effect would be that of a partition.
 MAX_DELAY = 10_000
 _IPTABLES_BY_VERSION = {4: "iptables", 6: "ip6tables"}
-# Begins a loop over iptables and ip6tables. A kernel without IPv6 gets only the first.
+# Opens a shell loop that sets $ipt to iptables and then, if the kernel has IPv6, to ip6tables.
 EACH_FAMILY = "for ipt in iptables $([ ! -e /proc/net/if_inet6 ] || echo ip6tables); do"
 
 
 @dataclass(frozen=True)
 class SlowNetwork(OnNodes):
-    """A slow link between some nodes and others, such as two zones.
+    """Delay the packets that `nodes` send to `others`, such as between two zones.
 
-    Packets of their pods wait, too.
-
-    The path from this machine to the nodes stays fast.
+    Traffic between their pods is delayed, too. Traffic from the user's machine to the nodes is not.
 
     Args:
-        others: the nodes at the far end; the load balancer may be one.
+        others: the nodes at the far end, which may include the load balancer.
         milliseconds: how much longer each round trip takes.
         jitter: each packet waits up to this many milliseconds more or less, so packets may overtake
             each other.
@@ -72,9 +77,10 @@ class SlowNetwork(OnNodes):
         if not addresses:
             raise ValueError(f"{self.subject} cannot be far from itself")
         rules = []
+        # `ipv6.address` gives the IPv6 address of the node that has an IPv4 address.
         for address in (*addresses, *map(ipv6.address, addresses)):
-            # With flannel's host-gw, packets for pods keep their addresses, and have the node as
-            # their next hop.
+            # Also match the pod networks that are routed through the node. With flannel's host-gw
+            # backend, packets are addressed to the pod, and the node is only their next hop.
             version = ip_address(address).version
             pod_networks = (
                 f"$(ip -{version} route show via {address} 2>/dev/null | cut -d ' ' -f 1 | "
@@ -87,19 +93,17 @@ class SlowNetwork(OnNodes):
 
 @dataclass(frozen=True)
 class SlowService(Described):
-    """A Service whose clients wait longer for each round trip.
+    """Delay the packets that clients send to a Service. Create it with `SlowService.of`.
 
-    A request over a new connection takes at least two round trips.
-
-    `SlowService.of` fills in the fields. The kubelet's probes are not delayed, so the pods stay
-    ready.
+    A request over a new connection takes at least two round trips. The kubelet's probes are not
+    delayed, so the pods stay ready.
 
     Args:
         service: NAMESPACE/NAME.
-        nodes: all nodes on which clients run or arrive.
-        addresses: its cluster IPs and those of its load balancer.
-        node_ports: its ports on the nodes, as (port, 'tcp' or 'udp').
-        pods: the addresses of its pods if it is headless. Pods that start later are not slow.
+        nodes: all Kubernetes nodes; a client's packets may enter at any of them.
+        addresses: the Service's cluster IPs and load balancer IPs.
+        node_ports: its node ports, as (port, 'tcp' or 'udp').
+        pods: its pod IPs, if the Service is headless. Pods that start later are not affected.
     """
 
     name = "slow Service"
@@ -151,8 +155,9 @@ def service_matches(
     addresses: Sequence[str], node_ports: Sequence[tuple[int, str]], pods: Sequence[str]
 ) -> list[str]:
     """Return 'iptables MATCH' or 'ip6tables MATCH' for each path from clients to a Service."""
-    # Only the first node of a connection knows its original address. A pod's address stays, so
-    # there the rule is for packets from the node's own pods.
+    # Each packet must match on one node only. A Service IP does: only the node that does the DNAT
+    # knows the original destination. A pod IP is the same on every node, so that rule is limited to
+    # packets from the node's own pods (the bridge cni0).
     matches = [_match_destination(address) for address in addresses]
     matches += [_match_destination(address, source="-i cni0 ") for address in pods]
     for port, protocol in node_ports:
@@ -189,16 +194,19 @@ def _describe_delay(milliseconds: float, jitter: float) -> str:
 def _plan_delay(
     nodes: Sequence[str], rules: Sequence[str], milliseconds: float, jitter: float, mark: str
 ) -> Plan:
-    """Return the plan that delays packets on nodes.
+    """Return the plan that starts the delay daemon on each node, and sends packets to it.
 
-    `rules` are lines of a script that call `delay COMMAND MATCH`.
+    `rules` are shell lines that call the function `delay`, which is defined here. Its arguments are
+    'iptables' or 'ip6tables', and then the options that match packets.
     """
     unit = f"kubedrill-delay-{mark}"
     chain = f"KUBEDRILL-DELAY-{mark}"
+    # Derive the 16-bit queue number from the random ID, so that simultaneous faults are unlikely to
+    # share a queue.
     queue = 1000 + int(mark, 16) % 60_000
     iptables = "$ipt -w -t security"
 
-    # Without priority, busy cores would add to the delay.
+    # Give the daemon a high CPU priority, or a busy host would add to the delay.
     start_queue = (
         f"systemd-run --quiet --collect --unit {unit} "
         "-p Type=notify -p Nice=-20 -p CPUWeight=10000 "
@@ -231,5 +239,5 @@ def _plan_delay(
         undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
         healed=tuple(Command.shell(node, is_undone, until_boot=True) for node in nodes),
         needs=tuple((node, "delay") for node in nodes),
-        at_once=True,
+        at_once=True,  # undo on all nodes in parallel
     )

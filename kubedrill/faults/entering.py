@@ -1,4 +1,10 @@
-"""Notice a fault that a drill makes but never enters: without `with`, it breaks nothing."""
+"""Detect a mistake in a drill: calling `lab.fault(...)` without a `with` statement.
+
+A drill is a failure test, and it breaks its cluster with `with lab.fault(...):`. Without `with`,
+the call injects nothing, and the drill would pass without having tested anything. So such functions
+are decorated with `must_be_entered`. The drill runner collects their calls with `recording`, and
+afterwards looks for calls whose context manager was never entered.
+"""
 
 from __future__ import annotations
 
@@ -24,22 +30,23 @@ class FaultCall:
     entered: bool = False
 
 
-# Not a context variable: a drill may start threads, and a process runs one drill at a time.
-_records: list[list[FaultCall]] = []
+# One list of calls for each open `recording` block. This is a global rather than a ContextVar,
+# because a drill may start threads, and a process runs only one drill at a time.
+_active_recordings: list[list[FaultCall]] = []
 
 
 @contextlib.contextmanager
 def recording() -> Iterator[list[FaultCall]]:
-    """Yield a list that gets the calls made in the block."""
-    _records.append([])
+    """Yield a list that collects each call of a `must_be_entered` function during the block."""
+    _active_recordings.append([])
     try:
-        yield _records[-1]
+        yield _active_recordings[-1]
     finally:
-        _records.pop()
+        _active_recordings.pop()
 
 
 def must_be_entered(generator: Callable[P, Iterator[T]]) -> Callable[P, AbstractContextManager[T]]:
-    """Do what `contextlib.contextmanager` does, and let `recording` see each call."""
+    """Decorate a generator like `contextlib.contextmanager`, and record whether it is entered."""
 
     @contextlib.contextmanager
     def enter(call: FaultCall, steps: Iterator[T]) -> Iterator[T]:
@@ -48,10 +55,11 @@ def must_be_entered(generator: Callable[P, Iterator[T]]) -> Callable[P, Abstract
 
     @functools.wraps(generator)
     def record_call(*args: P.args, **kwargs: P.kwargs) -> AbstractContextManager[T]:
+        # The stack has two frames here: the caller, and this function.
         caller = traceback.extract_stack(limit=2)[0]
         call = FaultCall(generator.__name__, caller.filename, caller.lineno or 0)
-        for record in _records:
-            record.append(call)
+        for calls in _active_recordings:
+            calls.append(call)
         return enter(call, generator(*args, **kwargs))
 
     return record_call

@@ -1,4 +1,12 @@
-"""Errors of faults: a fault is refused, an undo fails, or the journal is unreadable."""
+"""Exceptions for faults that are refused, or that cannot be undone.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. To "heal" a fault is to run its undo. The journal is a directory on the user's machine
+that stores the undo of every active fault, so that `invoke heal` can run it after a crash.
+
+Like every KubedrillError, these have a one-line message (`what`), lines of detail (`evidence`), and
+suggested next steps (`todo`).
+"""
 
 from __future__ import annotations
 
@@ -7,7 +15,7 @@ from collections.abc import Sequence
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.needs import Lack
 
-# `heal` knows the entries, and prints this advice for each of them.
+# Generic advice with the placeholder ENTRY. `invoke heal` prints it once for each journal entry.
 DROP = "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
 
 
@@ -19,6 +27,7 @@ class Unsupported(FaultRefused):
     """The nodes, or their future kernel, lack what a fault needs; nothing was changed."""
 
     def __init__(self, what: str, lacks: Sequence[Lack], *, todo: Sequence[str]) -> None:
+        # A `Lack` is one missing capability of a node. List each reason once, in order.
         reasons = dict.fromkeys(lack.reason for lack in lacks)
         super().__init__(what, evidence=list(reasons), todo=todo)
         self.lacks = tuple(lacks)

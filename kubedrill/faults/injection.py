@@ -1,15 +1,23 @@
-"""Inject a fault, and undo it whatever happens in between.
+"""Inject a fault, and make sure that it is undone whatever happens in between.
 
-What happens when:
-- An error, Ctrl-C, or an injection that fails half-way: the undo runs, then the error continues.
-- SIGTERM, a closed terminal, output that nobody reads any more, or the death of the command that
-  started the drill: the same as Ctrl-C (see system/endings.py).
-- Ctrl-C while a command of the injection runs in a node: the signal waits until the command has
-  ended, or the command would go on beside its undo.
-- Ctrl-C while the undo runs: the signal waits until the undo is complete. So pressing Ctrl-C twice
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. It provides one or more alternative `Plan`s, each with preconditions (`before`),
+commands (`inject`, `undo`), and checks that must pass after the undo (`healed`). To "heal" a fault
+is to run its undo. The journal is a directory on the user's machine that stores the undo of every
+active fault, so that `invoke heal` can run it after a crash. An entry is written before the first
+command runs. `mark` is a random ID of one injection.
+
+How each kind of interruption is handled:
+- An exception, Ctrl-C, or an injection that fails half-way: the undo runs, then the exception
+  propagates.
+- SIGTERM, a closed terminal, a broken output pipe, or the death of the command that started the
+  drill: the same as Ctrl-C. system/endings.py turns these into exceptions.
+- Ctrl-C while an injection command runs on a node: the signal is delayed until the command has
+  ended, or the command would keep running during its own undo.
+- Ctrl-C during the undo: the signal is delayed until the undo is complete, so a second Ctrl-C
   leaves nothing half done. The undo always ends, because each of its steps has a time limit.
-- kill -9, a power cut, or a signal between the end of the block and the first line of the undo: the
-  undo is on disk, and `invoke heal` runs it.
+- kill -9, a power cut, or a signal just before the undo begins: the undo stays in the journal, and
+  `invoke heal` runs it.
 """
 
 from __future__ import annotations
@@ -64,8 +72,9 @@ def inject(
     """Inject a fault for as long as the block runs, then undo it.
 
     Args:
-        note: gets what the user must know of the undo, such as where a file was kept. By default,
-            `tell` gets it.
+        tell: receives progress messages.
+        note: receives notices from the undo that the user must see, such as where an edited file
+            was saved. By default, `tell` receives them.
 
     Yields:
         The journal entry: the fault in words, and how it is done.
@@ -81,15 +90,17 @@ def inject(
     _require_no_leftovers(journal)
     mark = secrets.token_hex(4)
     plan = _choose_plan(fault, cluster, mark, is_nested=not journal.is_empty())
+    # `evicts` names a node that loses all its pods. Refuse if that would delete a user's data.
     if plan.evicts:
         from kubedrill.faults import user_data
 
         user_data.require_evictable(cluster, plan.evicts, str(fault))
+    # Do not start a fault if a termination signal has already arrived.
     endings.raise_if_requested()
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
     skips_undo = False
     block_error = None
-    with endings.heeded():
+    with endings.heeded():  # termination signals raise an exception in this block
         try:
             journal.write(entry)
             for action in plan.inject:
@@ -97,6 +108,8 @@ def inject(
                     perform(cluster, action)
             means = f" (by {entry.means})" if entry.means else ""
             tell(f"injected: {entry.fault}{means}")
+            # A plan may ask to stay in place (`NotUndone`). That applies only after a complete
+            # injection, so the flag is set here and no earlier.
             skips_undo = plan.left_out
             yield entry
         except BaseException as error:
@@ -116,8 +129,9 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
     """Allow a change of the whole cluster for as long as the block runs, then undo the change.
 
     Args:
-        whole: the undo that `invoke heal` runs if this process is killed.
-        back: runs the same undo in this process.
+        whole: describes the undo, such as restoring a checkpoint. It is written to the journal, so
+            that `invoke heal` can run it if this process is killed.
+        back: the function that runs the same undo in this process, at the end of the block.
 
     Yields:
         The journal entry.
@@ -163,9 +177,10 @@ def heal(
     If one undo fails, the others still run.
 
     Args:
-        whole: runs undos of the whole cluster (see kubedrill.faults.undo.whole_cluster); without it
-            they fail.
-        note: gets where a file was kept. By default, that is among the returned sentences.
+        whole: the function that runs a cluster-wide undo, such as restoring a checkpoint (see
+            kubedrill.faults.undo.whole_cluster). Without it, such entries fail.
+        note: receives notices, such as where an edited file was saved. By default, they are added
+            to the returned sentences.
 
     Returns:
         A sentence for each fault that was undone; empty if there was nothing to undo.
@@ -212,18 +227,17 @@ def _require_no_leftovers(journal: Journal) -> None:
 
 
 def require_no_clash(cluster: ClusterNodes, *faults: Fault) -> None:
-    """Raise FaultRefused if a setting of the user's is in the way of one of these faults.
+    """Raise FaultRefused if the cluster's configuration conflicts with one of these faults.
 
-    Nothing is changed.
-
-    A drill with several faults calls this first, so that it does not stop half-way.
+    Nothing is changed: building a fault's plans detects the conflict. A drill with several faults
+    calls this first, so that it does not stop half-way.
     """
     for fault in faults:
         _list_plans_or_refuse(fault, cluster, secrets.token_hex(4))
 
 
 def _list_plans_or_refuse(fault: Fault, cluster: ClusterNodes, mark: str) -> tuple[Plan, ...]:
-    """Return the plans of a fault. Raise FaultRefused if a setting of the user's is in the way."""
+    """Return a fault's plans. Raise FaultRefused if the cluster's configuration conflicts."""
     try:
         return list_plans(fault, cluster, mark)
     except SettingsClash as clash:
@@ -263,6 +277,7 @@ def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: b
         Unsupported: no plan is possible.
         FaultRefused: the target is broken already, or a setting of the user's is in the way.
     """
+    # A `Lack` is a capability, such as a kernel feature, that a plan needs and a node is missing.
     lacks: list[needs.Lack] = []
     for plan in _list_plans_or_refuse(fault, cluster, mark):
         _require_intact_target(fault, cluster, plan)
@@ -271,6 +286,7 @@ def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: b
             _require_healable(fault, cluster, plan, is_nested=is_nested)
             return plan
         lacks += plan_lacks
+    # No plan is possible. Choose the advice by what is missing: a kernel feature, or a VM.
     unmet_needs = {lack.need for lack in lacks if lack.is_certain}
     todo = []
     if unmet_needs & needs.OF_KERNEL.keys():
@@ -358,6 +374,7 @@ def _try_undo(
             if whole is None:
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
+        # An older release may have written the entry, so update its steps first.
         actions = older_entries.renew_undo(cluster, entry.undo, entry.mark)
         _run_steps(undo, actions, at_once=at_once)
         checks = map(older_entries.renew_check, entry.healed)

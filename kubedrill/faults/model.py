@@ -1,4 +1,13 @@
-"""Building blocks of faults: `Fault`, `Plan`, and actions that can be written to the journal."""
+"""The data model of faults: the `Fault` protocol, its base classes, `Plan`, and a plan's steps.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault runs nothing itself: it returns a `Plan` made of actions (which change
+something) and checks (which only test). perform.py executes them.
+
+Actions and checks are plain data, because they are stored as JSON. The journal is a directory on
+the user's machine that stores the undo of every active fault, so that `invoke heal` can run it
+after a crash. To "heal" a fault is to run its undo.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +25,14 @@ from kubedrill.providers.base import State
 from kubedrill.providers.text_files import Runs
 
 PowerChange = Literal["kill", "stop", "start", "pause", "resume"]
-# Runs a command on the first running control plane on which the command works. Node names are DNS
-# labels, so no node has this name.
+# Special values for the `node` of a step. Node names are DNS labels, so none begins with '@'.
+# Try the running control planes in turn, until the command succeeds on one.
 ANY_CONTROL_PLANE = "@control-plane"
-# The same for nodes with a member of etcd: those of an external etcd, or else the control planes.
+# Likewise for the nodes that run etcd: the external etcd nodes, or else the control planes.
 ANY_MEMBER = "@etcd"
 # Runs a command on every running control plane.
 CONTROL_PLANES = "@control-planes"
-_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9@._:-]*")
+_SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9@._:-]*")
 
 
 @dataclass(frozen=True)
@@ -52,10 +61,11 @@ class Together:
 
 @dataclass(frozen=True)
 class Evictions:
-    """`kubectl drain` on any control plane, as one step of an injection.
+    """Action that runs `kubectl drain` for a node. Only an injection can have it, not an undo.
 
     Args:
-        limit: seconds; None for as long as the pods may need.
+        flags: further flags of `kubectl drain`.
+        limit: timeout in seconds; None derives it from the pods' grace periods.
     """
 
     node: str
@@ -74,7 +84,8 @@ class Command:
     Args:
         node: host name, or ANY_CONTROL_PLANE, ANY_MEMBER or CONTROL_PLANES.
         timeout: seconds; slow nodes get more.
-        until_boot: the effect ends when the node boots. So a stopped node needs no undo.
+        until_boot: the fault does not survive a reboot, so skip this undo step or check if the
+            node is stopped.
     """
 
     node: str
@@ -117,8 +128,12 @@ Check = StateIs | Command | RunsAsWritten
 
 @dataclass(frozen=True)
 class PutBack:
-    """Undo of a whole cluster: restore a checkpoint, then remove the checkpoint."""
+    """Cluster-wide undo: restore a checkpoint (a saved copy of all nodes), then delete it.
 
+    The string form describes the change that this undoes, because logs show it as the fault.
+    """
+
+    # A drill may do this to a user's own cluster only if the user allows it.
     needs_consent = True
     checkpoint: str
 
@@ -128,7 +143,10 @@ class PutBack:
 
 @dataclass(frozen=True)
 class ShrinkBack:
-    """Undo of a whole cluster: remove nodes until the cluster has its old size."""
+    """Cluster-wide undo: remove nodes until the cluster has its old size.
+
+    The string form describes the change that this undoes, because logs show it as the fault.
+    """
 
     needs_consent = True
     control_planes: int
@@ -144,25 +162,28 @@ ClusterUndo = PutBack | ShrinkBack
 
 @dataclass(frozen=True)
 class Plan:
-    """Steps of a fault: the injection, the undo, and the checks before and afterwards.
+    """The steps of a fault: the injection, the undo, and the checks before and afterwards.
 
     Args:
-        undo: the actions that repair, in order. Each must be safe to run twice, and after only a
-            part of `inject`.
-        healed: checks that must hold after the undo. A command holds if its exit status is 0. If
-            one does not hold before the injection, the fault is refused, because its undo could
-            never end.
-        before: checks that must hold before the injection. If the target is broken already, the
+        inject: the actions that cause the fault, in order.
+        undo: the actions that revert it, in order. Each is retried until it succeeds. Each must be
+            safe to run twice, and after only a part of `inject`.
+        healed: checks that must pass after the undo. A command passes if its exit status is 0. If
+            one fails even before the injection, the fault is refused, because its undo could never
+            finish.
+        before: checks that must pass before the injection. If the target is broken already, the
             fault is refused, because its undo would repair damage that the fault did not cause.
-        needs: pairs of a node and a key of needs.TRIALS: what must be possible on that node.
-        means: how the fault is done, if there are several ways.
-        left_out: the undo does not run at the end of the block, but stays in the journal: for a
-            negative control.
-        interruptible: Ctrl-C need not wait for a command of `inject`, because nothing of it runs on
-            beside the undo.
-        evicts: the node whose pods are all evicted. The fault is refused if users would lose data
-            by that.
-        at_once: the steps of `undo` and of `healed` are each on another node, and need no order.
+        needs: pairs of a node and a capability that it must have, such as 'nftables'. The
+            capabilities are the keys of `needs.TRIALS`.
+        means: the technique in words, such as 'netem', if the fault has several plans.
+        left_out: skip the undo at the end of the `with` block, and leave it in the journal. See
+            `NotUndone`.
+        interruptible: Ctrl-C may interrupt a command of `inject`, because that command cannot keep
+            running during the undo.
+        evicts: the name of a node from which the fault evicts all pods, or ''. The fault is refused
+            if the evictions would delete a user's data.
+        at_once: run the steps of `undo` in parallel, and then those of `healed`. Each step must be
+            on a different node.
     """
 
     inject: tuple[Action | Together | Evictions, ...]
@@ -183,7 +204,7 @@ class Target:
 
     Args:
         role: the node's role at that moment, such as 'etcd leader'.
-        why: where the role was read.
+        why: the source of that information, such as the command that reported it.
     """
 
     node: str
@@ -221,7 +242,10 @@ class ClusterView(Protocol):
 
 
 class Text:
-    """A template that is filled from the fields of its fault: `name = Text("stop {self.unit}")`."""
+    """A class attribute that is formatted with the fields of its fault when it is read.
+
+    Example: `name = Text("stop {self.unit}")`.
+    """
 
     def __init__(self, template: str) -> None:
         self._template = template
@@ -231,9 +255,10 @@ class Text:
 
 
 class Described:
-    """Base of faults that describe themselves by the template in `sentence`.
+    """Base class of faults whose string form is the template in `sentence`.
 
-    Fields that commands contain are listed in `safe_fields`: their values must be plain names.
+    `safe_fields` lists the fields that become part of shell commands. Their values are validated as
+    plain names.
     """
 
     sentence = Text("{self.name} on {self.subject}")
@@ -307,11 +332,12 @@ class Fault(Protocol):
         """Return plans with the same effect, the best one first. The call changes nothing.
 
         Args:
-            mark: eight hexadecimal digits, unique to this injection.
+            mark: a random ID of this injection (eight hexadecimal digits), for the names of the
+                files and rules that it creates.
 
         Raises:
             NotFound: the cluster has no such node.
-            SettingsClash: a setting of the user's is in the way.
+            SettingsClash: the cluster's configuration conflicts with the fault.
         """
         ...
 
@@ -372,7 +398,11 @@ def parse_cluster_undo(data: Any) -> ClusterUndo | None:
 
 
 def _parse(data: Any, *kinds: type[Any]) -> Any:
-    """Convert data from JSON to an object of one of these kinds."""
+    """Convert data from JSON to an object of one of these kinds.
+
+    The key "kind" has the name of the class, as `to_data` writes it. Raise ValueError if the data
+    fits no class.
+    """
     for kind in kinds:
         if not isinstance(data, Mapping) or data.get("kind") != kind.__name__:
             continue
@@ -395,10 +425,11 @@ def _require_list(data: Any) -> list[Any]:
 
 @dataclass(frozen=True)
 class NotUndone:
-    """A fault that is not undone at the end of its block, for a negative control.
+    """Wrap a fault so that it is not undone at the end of its `with` block.
 
-    The fault stays in the journal until `invoke heal`. If the injection fails half-way, the undo
-    runs at once, as for any other fault.
+    This is for negative controls: variants of a drill that must fail, to prove that the drill can
+    detect a failure. The fault stays in the journal until `invoke heal`. If the injection fails
+    half-way, the undo runs immediately, as for any other fault.
     """
 
     fault: Fault
@@ -425,8 +456,8 @@ class NotUndone:
 
 
 def require_safe_name(name: str, what: str) -> None:
-    """Raise if a name is not safe in a command line."""
-    if not _NAME.fullmatch(name):
+    """Raise ValueError if a name is unsafe in a shell command. `what` says what it names."""
+    if not _SAFE_NAME.fullmatch(name):
         raise ValueError(f"{name!r} is no name of a {what}")
 
 

@@ -1,8 +1,13 @@
-"""What faults need of their nodes, and whether a kernel or a node has it.
+"""Test whether nodes have the capabilities that a fault needs, such as nftables or netem.
 
-An event or a drill lists its needs as `kernel=[...]`. Before there are nodes, the files of a host's
-kernel may show that a need is missing. A trial in the node itself decides, because a VM or a pod
-has another kernel and other binaries.
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A "need" is the name of one capability, and a `Lack` is a need that is not met. A drill,
+or an event of a rehearsal, declares its needs as `kernel=[...]`.
+
+Needs are tested in two ways. Before a cluster exists, the features of the host's kernel may show
+that a need cannot be met. Once there are nodes, a "trial" decides: a short script that uses the
+capability inside a node. Only the trial is reliable, because a VM or a pod has another kernel and
+other binaries than the host.
 """
 
 from __future__ import annotations
@@ -16,7 +21,9 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.kernel import Feature
 from kubedrill.providers.base import Node
 
+# The need for a node that is a VM rather than a container.
 OWN_MACHINE = "own_machine"
+# Building blocks of the nftables trials: a chain, and a command that adds it with one rule.
 _POSTROUTING = "add chain inet kd c { type filter hook postrouting priority raw; }"
 _NFT = "nft 'add table inet kd; {chain}; add rule inet kd c {rule}'"
 # For each need, a script that succeeds on a node that meets the need.
@@ -38,8 +45,8 @@ TRIALS = {
     "left=$(ss -Hlt); kill $!; "
     '[ -z "$left" ] || { echo the kernel cannot close sockets: '
     "it lacks CONFIG_INET_DIAG_DESTROY; false; }",
-    # Only a node with a size has this flag (bootstrap/kubeadm_config.py), and only a limit protects
-    # the host.
+    # The node must have a memory limit, or filling its memory would exhaust the host's. Only such
+    # nodes have this kubelet flag (bootstrap/kubeadm_config.py).
     "memory_size": "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
     "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
     "{ echo the node has no size: set its memory in the configuration; false; }",
@@ -49,8 +56,8 @@ TRIALS = {
         "and this fault needs a VM; false; }"
     ),
 }
-# The needs that depend on the kernel, each with its features in host/kernel.py. The other needs
-# follow from the settings of a cluster.
+# For each need that depends on the kernel, the names of its kernel features in host/kernel.py. The
+# remaining needs depend on the cluster's configuration.
 OF_KERNEL = {
     "iptables": (),
     "nftables": ("nftables",),
@@ -62,6 +69,7 @@ OF_KERNEL = {
     "delay": ("nfqueue",),
     "close_sockets": ("inet_diag_destroy",),
 }
+# Advice for an error message.
 OTHER_KERNEL = "use a host with another kernel, such as that of Debian or Ubuntu"
 
 
@@ -70,7 +78,7 @@ class Lack:
     """A need that is not met.
 
     Args:
-        is_certain: False if the trial gave no result.
+        is_certain: False if the trial timed out or could not be run.
     """
 
     need: str
@@ -79,7 +87,7 @@ class Lack:
 
 
 def declared(needs: Iterable[str]) -> tuple[str, ...]:
-    """Return the needs in the argument `kernel` of an event or a drill; raise if one is unknown."""
+    """Validate the `kernel=[...]` argument of a drill or an event, and return it as a tuple."""
     names = tuple(needs)
     if not OF_KERNEL.keys() >= set(names):
         raise ValueError(f"kernel takes a list of these: {', '.join(OF_KERNEL)}; not {needs!r}")
@@ -103,7 +111,10 @@ def lacks_of_kernel(features: Sequence[Feature], needs: Iterable[str]) -> list[L
 
 
 def lacks_of_nodes(nodes: Sequence[Node], needs: Iterable[str], *, one_kernel: bool) -> list[Lack]:
-    """Return the needs that some node cannot meet. A trial without a result does not count."""
+    """Return the needs that some node cannot meet. A trial that could not be run is ignored.
+
+    With `one_kernel`, all nodes share a kernel, so only the first node is tested.
+    """
     lacks = []
     for need in needs:
         for node in nodes[:1] if one_kernel else nodes:
@@ -120,7 +131,12 @@ def describe(lacks: Iterable[Lack]) -> str:
 
 
 def lacks_of_plan(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[Lack]:
-    """Return the needs of a fault's plan that are not met, or could not be tested."""
+    """Return the needs of a fault's plan that are not met, or could not be tested.
+
+    Args:
+        find: returns a node by its name.
+        needs: pairs of a node's name and a need.
+    """
     lacks = []
     for node_name, need in needs:
         lack = try_need(find(node_name), need)
@@ -130,12 +146,15 @@ def lacks_of_plan(find: Callable[[str], Node], needs: Sequence[tuple[str, str]])
 
 
 def try_need(node: Node, need: str) -> Lack | None:
-    """Run the trial of a need in a network namespace of its own. Return None if it works."""
+    """Run the trial of a need on a node. Return None if the need is met.
+
+    The trial runs in a new network namespace, so its rules affect no real traffic.
+    """
     subject = f"{need} on {node.name}"
     command = ["unshare", "--net", "--", "sh", "-c", TRIALS[need]]
     try:
         result = node.run(command, check=False, timeout=60, show=False)
-    except CommandFailed:
+    except CommandFailed:  # with check=False, this means a timeout
         return Lack(need, f"{subject}: '{TRIALS[need]}' did not end", is_certain=False)
     except KubedrillError as error:
         return Lack(need, f"{subject}: could not be tested: {error}", is_certain=False)
@@ -144,6 +163,7 @@ def try_need(node: Node, need: str) -> Lack | None:
     output = " ".join(result.output.split())[:160]
     if need in ("close_sockets", "memory_size"):  # these trials explain their failure
         return Lack(need, f"on {node.name}, {output}")
+    # The script of 'delay' is too long to quote in a message.
     trial = "the check" if need == "delay" else f"'{TRIALS[need]}'"
     return Lack(need, f"{subject}: {trial} says: {output}")
 

@@ -1,8 +1,17 @@
-"""Faults of the network: partition, packet loss, a FORWARD chain that drops packets.
+"""Network faults: partitions, packet loss, dropped forwarding, and silenced API connections.
 
-A 'drop' in any table of nftables is final, whatever the rules of kube-proxy and flannel accept.
-Neither of them changes rules that are not its own. The rules vanish with the node's network, so a
-node that is off needs no undo.
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`mark` is a random ID of one injection. `needs` lists the capabilities that are tested on a node
+before the injection.
+
+Most of these faults add an nftables table of their own. A 'drop' in any table is final, whatever
+the rules of kube-proxy and flannel accept, and neither of them touches foreign rules. The rules do
+not survive a reboot, so the undo is skipped on a stopped node (`until_boot=True`).
 """
 
 from __future__ import annotations
@@ -26,15 +35,15 @@ from kubedrill.faults.model import (
 from kubedrill.kube.network import API_PORT
 
 Direction = Literal["both", "in", "out"]
-# Handle of the fault's qdisc: 'kd' in hexadecimal. By this handle the undo spares all other qdiscs.
-_HANDLE = "6b64:"
+# Identifies the fault's qdisc, so that the undo removes no other. 6b64 is 'kd' in hexadecimal.
+_QDISC_HANDLE = "6b64:"
 _DIRECTION_REMARKS = {
     "both": "",
     "in": " (incoming packets only)",
     "out": " (outgoing packets only)",
 }
-# The network cards of a node: eth0, ens5.
-_CARDS = '"e*"'
+# An nftables pattern for a node's network interfaces, such as eth0 or ens5.
+_INTERFACES = '"e*"'
 
 
 @dataclass(frozen=True)
@@ -50,7 +59,7 @@ class Partition(OnNode):
     The path from this host to the node (the published API) is not cut.
 
     Args:
-        others: from which nodes; the load balancer may be one.
+        others: the nodes to cut it off from, which may include the load balancer.
         direction: `in` drops what the others send to the node, `out` what the node sends to them.
     """
 
@@ -72,7 +81,7 @@ class Partition(OnNode):
         addresses = sorted({other.address for other in others if other.name != node})
         if not addresses:
             raise ValueError(f"{node} cannot be cut off from itself")
-        # Without IPv6, no packet has these addresses.
+        # Always block the nodes' IPv6 addresses, too. In an IPv4 cluster these rules match nothing.
         ipv6_addresses = [ipv6.address(address) for address in addresses]
         incoming_rules = []
         outgoing_rules = []
@@ -86,6 +95,7 @@ class Partition(OnNode):
             chains.append(_format_chain("arriving", "prerouting priority raw", *incoming_rules))
         if self.direction != "in":
             chains.append(_format_chain("leaving", "postrouting priority raw", *outgoing_rules))
+        # The outgoing rules match the next hop, which needs nftables' `rt` expression.
         need = "nftables" if self.direction == "in" else "nft_rt"
         return (_plan_table(node, mark, chains, needs=[need]),)
 
@@ -115,10 +125,11 @@ class PacketLoss(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return two plans: netem, and an nftables rule that draws a number for each packet."""
         node = node_name(cluster, self.node)
-        rule = f"iifname {_CARDS} numgen random mod 10000 < {round(self.percent * 100)} drop"
-        # nft refuses to compare the draw with 10000, which is always greater.
+        # Draw a number from 0 to 9999 for each packet, so that one step is 0.01 %.
+        rule = f"iifname {_INTERFACES} numgen random mod 10000 < {round(self.percent * 100)} drop"
+        # nft rejects the comparison "< 10000", because it is always true.
         if self.percent == 100:
-            rule = f"iifname {_CARDS} drop"
+            rule = f"iifname {_INTERFACES} drop"
         # Before routing, so that packets for pods and node ports are lost, too.
         chain = _format_chain("arriving", "prerouting priority raw", rule)
         with_netem = self._plan_netem(node, cluster.node(node).address)
@@ -130,8 +141,8 @@ class PacketLoss(OnNode):
     def _plan_netem(self, node: str, address: str) -> Plan:
         pattern = address.replace(".", "[.]")
         find_device = f"dev=$(ip -o -4 addr show | awk '$4 ~ /^{pattern}[/]/ {{ print $2 }}')"
-        has_qdisc = f'tc qdisc show dev "$dev" | grep -q "qdisc netem {_HANDLE}"'
-        add = f'tc qdisc add dev "$dev" root handle {_HANDLE} netem loss {self.percent:g}%'
+        has_qdisc = f'tc qdisc show dev "$dev" | grep -q "qdisc netem {_QDISC_HANDLE}"'
+        add = f'tc qdisc add dev "$dev" root handle {_QDISC_HANDLE} netem loss {self.percent:g}%'
         delete = f'if {has_qdisc}; then tc qdisc del dev "$dev" root; fi'
         return Plan(
             before=(StateIs(node, "running"),),
@@ -147,9 +158,9 @@ class PacketLoss(OnNode):
 class DropForward(OnNodes):
     """Nodes that do not forward packets: their pods lose contact, but the nodes stay Ready.
 
-    The nodes stay Ready because their own traffic is not forwarded. Every course on Kubernetes by
-    hand has this trap: Docker on the same host sets the policy of FORWARD to DROP, and no earlier
-    rule accepts the packets of pods.
+    The nodes stay Ready because their own traffic is not forwarded. This imitates a common mistake
+    in clusters that are set up by hand: Docker on the same host sets the policy of FORWARD to DROP,
+    and no earlier rule accepts the packets of pods.
 
     With today's flannel, the policy alone (iptables -P FORWARD DROP) has no effect: flannel's chain
     FLANNEL-FWD accepts packets of the pod network, and flannel writes a deleted rule again within a
@@ -162,7 +173,7 @@ class DropForward(OnNodes):
     to the outside world, to the API and to other Services.
 
     Args:
-        comment: begins the rule's comment.
+        comment: prefix of the iptables rule's comment, which a user sees when listing the rules.
     """
 
     name = "drop forwarding"
@@ -209,7 +220,8 @@ class SilenceConnections(OnNodes):
     sentence = Text("silence the open connections to the API on {self.subject}")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        # A connection that begins under these rules gets a mark, which differs for each injection.
+        # Tag each new connection with a conntrack mark, and drop packets without it: those belong
+        # to connections from before the fault. The value differs for each injection.
         ct_mark = f"0x{mark}"
         spare_loopback = ("ip saddr 127.0.0.1 accept", "ip6 saddr ::1 accept")
         mark_new = f"tcp dport {API_PORT} tcp flags & (syn | ack) == syn ct mark set {ct_mark}"
@@ -227,7 +239,7 @@ class SilenceConnections(OnNodes):
 
 
 def join_plans(plans: Sequence[Plan]) -> Plan:
-    """Return one plan for the same change on several nodes."""
+    """Combine the plans of one change on several nodes. Only the first plan's needs are tested."""
     return Plan(
         before=tuple(check for plan in plans for check in plan.before),
         inject=tuple(action for plan in plans for action in plan.inject),
@@ -238,7 +250,7 @@ def join_plans(plans: Sequence[Plan]) -> Plan:
 
 
 def drop_arriving(node: str, mark: str, matches: Sequence[str]) -> Plan:
-    """Return the plan that drops the arriving packets which meet one of nftables' conditions."""
+    """Return a plan that drops a node's incoming packets if they fit one of the nft `matches`."""
     rules = [f"{match} drop" for match in matches]
     chain = _format_chain("arriving", "prerouting priority raw", *rules)
     return _plan_table(node, mark, [chain], needs=["nftables"])
@@ -246,8 +258,8 @@ def drop_arriving(node: str, mark: str, matches: Sequence[str]) -> Plan:
 
 def isolation(node: str, mark: str) -> Plan:
     """Return the plan that drops all packets which a node gets or sends."""
-    arriving = _format_chain("arriving", "prerouting priority raw", f"iifname {_CARDS} drop")
-    leaving = _format_chain("leaving", "postrouting priority raw", f"oifname {_CARDS} drop")
+    arriving = _format_chain("arriving", "prerouting priority raw", f"iifname {_INTERFACES} drop")
+    leaving = _format_chain("leaving", "postrouting priority raw", f"oifname {_INTERFACES} drop")
     return _plan_table(node, mark, [arriving, leaving], needs=["nftables"])
 
 

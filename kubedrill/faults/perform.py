@@ -1,4 +1,13 @@
-"""Run the actions of a plan, and check that they worked."""
+"""Execute the steps of a fault's plan on the nodes of a cluster.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. Its plan consists of actions, which change something, and checks, which only test.
+`perform` runs an action once, and `mend` retries an undo action until it succeeds. `holds`
+evaluates a check once, and `verify` waits until it passes.
+
+A step's `node` is a node's name, or one of ANY_CONTROL_PLANE, ANY_MEMBER (of etcd) and
+CONTROL_PLANES (all of them). `speed.limit` lengthens a timeout for clusters with slow nodes.
+"""
 
 from __future__ import annotations
 
@@ -31,15 +40,16 @@ from kubedrill.providers.control_planes import running_control_planes as running
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
-# Seconds. Before commands work again, a node that was off must boot, and a control plane that was
-# cut off must find its quorum. This is a limit, not an expectation: when a host had 30 % of the
-# cores, an API server needed more than two minutes.
-_WITHIN = 240
+# Seconds for which an undo step is retried. A stopped node may have to boot first, or etcd may have
+# to regain its quorum. The limit is generous: on a host with 30 % of the usual CPU time, an API
+# server needed more than two minutes.
+_UNDO_TIMEOUT = 240
 # Seconds between two tries of an undo, or between two checks of its result. Each check takes CPU
 # time from the components that must recover.
 _RETRY_INTERVAL = 1.0
-# Seconds within which the checks of an undo must hold before their fault.
+# The checks that follow an undo are also tried before the injection, for this many seconds.
 _PRECHECK_SECONDS = 30
+# The state of a node after each power action.
 _STATE_AFTER = {
     "kill": "stopped",
     "stop": "stopped",
@@ -58,7 +68,7 @@ def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str
     Raises:
         CommandFailed: the exit status was not 0, or the time ran out.
         DrainFailed: the application keeps pods on a node.
-        NotYet: a step has not worked.
+        NotYet: a `FaultStep` failed, but may succeed later.
         NotFound: the node is missing or not running.
         KubedrillError: the provider refused the action.
     """
@@ -79,6 +89,7 @@ def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str
 
 
 def _perform_step(cluster: ClusterNodes, step: FaultStep) -> str:
+    """Run a step that is Python code. For ANY_CONTROL_PLANE, try each until one succeeds."""
     if step.node != ANY_CONTROL_PLANE:
         return step.perform(cluster.node(step.node))
     *others, last = running_control_planes(cluster)
@@ -108,17 +119,17 @@ def _change_power(cluster: ClusterNodes, action: Power) -> None:
 
 
 def mend(cluster: ClusterNodes, action: Action) -> str:
-    """Run an action of an undo, repeat it until it works, and return what `perform` returns.
+    """Retry an undo action until it succeeds, and return its note for the user (see `perform`).
 
-    Nothing happens if the node is missing, or if the node is stopped and the damage ended with
-    that.
+    The action is skipped if its node no longer exists, or if the node is stopped and the fault does
+    not survive a reboot.
     """
     if _is_needless(cluster, action):
         return ""
     return until(
         lambda: perform(cluster, action),
-        lambda _: (True, "done"),
-        within=speed.limit(_WITHIN, cluster.slow),
+        lambda _: (True, "done"),  # any try that does not raise is a success
+        within=speed.limit(_UNDO_TIMEOUT, cluster.slow),
         every=_RETRY_INTERVAL,
         what=f"undo ({action})",
         transient=(CommandFailed, NoControlPlane, NotYet),
@@ -126,19 +137,18 @@ def mend(cluster: ClusterNodes, action: Action) -> str:
 
 
 def verify(cluster: ClusterNodes, check: Check) -> None:
-    """Wait until a check holds.
+    """Wait until a check passes after an undo, or raise TimedOut.
 
-    Nothing is checked if the node is missing, or if the node is stopped and the damage ended with
-    that.
+    The check is skipped under the same conditions as an action in `mend`.
     """
     if not _is_needless(cluster, check):
-        _await_check(cluster, check, _WITHIN, f"after the undo ({check})")
+        _await_check(cluster, check, _UNDO_TIMEOUT, f"after the undo ({check})")
 
 
 def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
-    """Return whether a check holds before a fault.
+    """Return whether a check passes before the injection, and what was seen.
 
-    A component may just be starting, so it gets some seconds.
+    The check is retried for a while, because a component may just be starting.
     """
     try:
         return _await_check(cluster, check, _PRECHECK_SECONDS, str(check))
@@ -165,7 +175,7 @@ def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
         state = cluster.node(check.node).state()
         return state == check.state, f"{check.node} is {state}"
     if isinstance(check, RunsAsWritten):
-        try:
+        try:  # this check is a `FaultStep`, which reports failure by raising
             perform(cluster, check)
         except NotYet as error:
             return False, f"{check.component} on {check.node}: {error.what}"
@@ -225,7 +235,7 @@ def _run_on_node(node: Node, command: Command, check: bool) -> Result:
 
 
 def _is_needless(cluster: ClusterNodes, action: Action | Check) -> bool:
-    """Return whether a step's node is missing, or is stopped and the damage ended with that."""
+    """Return whether to skip a step: its node is gone, or stopping the node ended the fault."""
     if action.node in (ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES):
         return False
     try:

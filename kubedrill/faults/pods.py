@@ -1,4 +1,16 @@
-"""Faults of pods: static pods, and a pod whose process dies."""
+"""Faults of pods: remove or add a static pod, kill a container, or freeze a pod.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
+random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the step is
+skipped on a stopped node. `KeepEdits` is an undo step that merges edits made since the injection
+into the saved copy, so that restoring the copy keeps them.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +29,19 @@ from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
 
-# On a node, for the files that faults move out of the way or save for their undo.
+# The directory on a node in which faults keep the files that their undo needs.
 REMOVED = "/etc/kubernetes/kubedrill-removed"
-# kubeadm creates the directory of manifests only on control planes. This file marks a directory
-# that a fault created.
+# This file exists if a fault created the static pod directory, so that the undo removes it again.
+# kubeadm creates that directory only on control planes.
 _CREATED_MARKER = f"{REMOVED}/made-manifests"
 
 
 @dataclass(frozen=True)
 class RemoveStaticPod(OnNode):
-    """A static pod whose manifest is missing: the kubelet shuts the pod down.
+    """Move a static pod's manifest away, so that the kubelet stops the pod.
 
-    The undo restores the manifest.
-
-    If somebody has written the manifest again meanwhile, that one stays.
+    The undo moves the manifest back. If somebody has written a new manifest meanwhile, the new
+    manifest stays.
 
     Args:
         component: etcd, kube-apiserver, kube-controller-manager or kube-scheduler.
@@ -42,9 +53,11 @@ class RemoveStaticPod(OnNode):
     component: str
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
+        """Return the result of `plan`, with a first undo step that protects a new manifest."""
         (plan,) = super().plans(cluster, mark)
-        node = cluster.node(self.subject)
-        # This raises if a copy lies beside the manifest, because the pod would keep running.
+        node = cluster.node(self.subject)  # `subject` is the node's name
+        # Called only for its exception: it raises SettingsClash if a second file in the directory
+        # defines the same pod, which would then keep running.
         static_manifest.find(node, self.component)
         manifest = static_manifest.path_of(self.component)
         moved_manifest = f"{REMOVED}/{self.component}.yaml"
@@ -166,6 +179,7 @@ class KillPod(OnNode):
         )
 
 
+# Succeeds if none of the containers in $ids has its main process in the state T (stopped).
 _NONE_IS_STOPPED = (
     "for id in $ids; do pid=$(crictl inspect --output go-template --template '{{.info.pid}}' $id); "
     "if grep -qs '^State:.T' /proc/$pid/status; then exit 1; fi; done"

@@ -1,4 +1,15 @@
-"""Fault that takes a Service away from its clients, and leaves its pods and their data alone."""
+"""The fault that makes a Service unreachable, without touching its pods or their data.
+
+To clients it looks like a restart of the server. A fault is a change that a drill (a failure test)
+makes to a cluster on purpose, and undoes afterwards. A fault class runs nothing itself. It returns
+a `Plan`: preconditions (`before`), the commands that make the change (`inject`), the commands that
+revert it (`undo`), and checks that must pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`mark` is a random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the
+step is skipped on a stopped node. `needs` lists the capabilities that are tested on a node before
+the injection. EACH_FAMILY opens a shell loop that sets $ipt to iptables, and then to ip6tables.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +33,19 @@ from kubedrill.faults.model import (
 from kubedrill.faults.targets import ServiceAddresses
 from kubedrill.providers.base import KUBERNETES, ClusterNodes
 
-# In a script, $ipt is iptables or ip6tables.
+# iptables or ip6tables, for the table `nat`.
 _NAT = "$ipt -w -t nat"
 
 
 @dataclass(frozen=True)
 class ServiceDown(Described):
-    """A Service whose server restarts: open connections are reset, and new ones refused.
+    """Reset the open connections to a Service, and refuse new ones.
 
     Its pods keep running and stay ready. `ServiceDown.of` fills in the fields.
 
     Args:
         service: NAMESPACE/NAME.
-        nodes: all nodes on which clients run or arrive.
+        nodes: all Kubernetes nodes; a client's packets may enter at any of them.
         at: the addresses and ports of the Service.
     """
 
@@ -59,7 +70,8 @@ class ServiceDown(Described):
         nodes = [node_name(cluster, node) for node in self.nodes]
         chain = f"KUBEDRILL-DOWN-{mark}"
         inject = [_on_all(nodes, _build_refuse_script(self.at, chain))]
-        # Connections are closed only once no node admits a new one.
+        # Close open connections only after all nodes refuse new ones, or clients would reconnect.
+        # `listeners` are the pod IPs and TCP ports behind the Service.
         if self.at.listeners:
             inject.append(_on_all(nodes, _build_close_script(self.at)))
         undo = (
@@ -79,7 +91,7 @@ class ServiceDown(Described):
             needs=((nodes[0], "close_sockets"),),
             undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
             healed=tuple(Command.shell(node, chains_are_gone, until_boot=True) for node in nodes),
-            at_once=True,
+            at_once=True,  # undo on all nodes in parallel
         )
         return (plan,)
 
@@ -89,15 +101,18 @@ def _on_all(nodes: Sequence[str], script: str) -> Together:
 
 
 def _build_refuse_script(service: ServiceAddresses, chain: str) -> str:
-    """Return a script that adds a chain, which rejects all packets to a Service."""
+    """Return a script that rejects all packets to a Service.
+
+    It creates three chains. In the table `filter`, `chain` matches the Service's packets, and jumps
+    to `chain`-NO, which rejects them. In the table `nat`, `chain` exempts them from DNAT.
+    """
     add_chains = (
         f"{EACH_FAMILY} $ipt -w -N {chain}; $ipt -w -N {chain}-NO\n"
         f"$ipt -w -A {chain}-NO -p tcp -j REJECT --reject-with tcp-reset; "
         f"$ipt -w -A {chain}-NO -j REJECT\n"
         f"$ipt -w -I OUTPUT -j {chain}; $ipt -w -I FORWARD -j {chain}\n"
-        # New connections skip the DNAT. A reset goes straight out of the pods' bridge, with the
-        # address of the packet that it refuses, and a client ignores one from a pod that it never
-        # called.
+        # New connections must skip the DNAT. Otherwise the reset would leave the pods' bridge with
+        # the pod IP as its source, and the client, which called the Service IP, would ignore it.
         f"{_NAT} -N {chain}; {_NAT} -I OUTPUT -j {chain}; {_NAT} -I PREROUTING -j {chain}; done"
     )
     define_refuse = (
@@ -117,6 +132,7 @@ def _build_close_script(service: ServiceAddresses) -> str:
     sources = [f"src [{ip_address(address)}]:{port:d}" for address, port in service.listeners]
     socket_filter = " or ".join(sources)
     close = f"ss --kill --tcp state connected '{socket_filter}' >/dev/null"
-    # A pod may end meanwhile, and its network namespace with it.
+    # Repeat the command in each pod's network namespace. Ignore a failure if the pod has ended
+    # meanwhile.
     in_pods = f'for pod in /run/netns/*; do nsenter --net="$pod" {close} || [ ! -e "$pod" ]; done'
     return "\n".join(["set -e", close, in_pods])

@@ -1,4 +1,9 @@
-"""Find the targets of faults: the etcd leader, a lease's holder, a zone's nodes, a Service."""
+"""Find what a fault should hit: etcd's leader, a Lease's holder, a zone's nodes, a Service.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. These functions query the running cluster. Most return a `Target`: a node's name, the
+role for which it was chosen, and the source of that information. The report shows all three.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +22,7 @@ from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.providers.base import ClusterNodes
 
+# HAProxy's statistics page, as seen from the load balancer's own node.
 _HAPROXY_STATISTICS = "http://127.0.0.1:8404/;csv"
 
 
@@ -55,12 +61,15 @@ def etcd_leader(cluster: ClusterNodes) -> Target:
 
 
 def leader_address(status: str) -> str:
-    """Return the address of the etcd leader, or '' if the members name none."""
+    """Return the IP address of etcd's leader, or '' if the members report none.
+
+    `status` is the output of `etcdctl endpoint status --cluster -w json`.
+    """
     try:
         members: list[Any] = json.loads(status or "[]") or []
     except ValueError:
         return ""
-    addresses = {
+    address_by_member_id = {
         member["Status"]["header"]["member_id"]: urlsplit(member["Endpoint"]).hostname
         for member in members
     }
@@ -69,7 +78,7 @@ def leader_address(status: str) -> str:
     if not newest:
         return ""
     leader_id = newest["Status"].get("leader")
-    return addresses.get(leader_id) or ""
+    return address_by_member_id.get(leader_id) or ""
 
 
 def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
@@ -113,7 +122,9 @@ class ServiceAddresses:
     """Where clients reach a Service.
 
     Args:
-        pods: has addresses only if the Service is headless.
+        addresses: the cluster IPs and load balancer IPs.
+        node_ports: pairs of a node port and 'tcp' or 'udp'.
+        pods: the pod IPs if the Service is headless, and otherwise empty.
         listeners: the address and TCP port of each endpoint.
     """
 
@@ -147,7 +158,7 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
     output = _kubectl(cluster, *get, selector, "endpointslices")
     endpoints = list(_list_endpoints(json.loads(output)["items"]))
     pods = []
-    if not addresses:
+    if not addresses:  # a headless Service: clients connect to the pods directly
         pods = list(dict.fromkeys(address for address, _ in endpoints))
         if not pods:
             raise NoTarget(f"the Service {name} has neither an address nor pods")
@@ -195,6 +206,7 @@ def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
     statuses = backends(csv)
     in_use = [name for name, status in statuses.items() if status == "UP"]
     if not in_use:
+        # SPARED means up with the weight 0.
         # If all control planes that are up have the weight 0, the load balancer sends connections
         # to all of them.
         in_use = [name for name, status in statuses.items() if status == "SPARED"]
@@ -219,6 +231,8 @@ def backends(csv: str) -> dict[str, str]:
         if len(row) <= 18 or row[0] != "control-planes":
             continue
         name = row[1]
+        # Skip the summary row, and each server's second entry, which HAProxy uses only if all first
+        # entries have the weight 0.
         if name == "BACKEND" or name.endswith(loadbalancer.ANYWAY):
             continue
         status_words = row[17].split()

@@ -1,4 +1,14 @@
-"""Files, images and registries that a drill needs for a while."""
+"""Faults that only clean up after a drill: a temporary directory, image or registry.
+
+A drill is a failure test, and a fault is a change that it makes to a cluster. The faults here break
+nothing. They exist because a fault's undo is guaranteed to run, even after a crash. "Visiting"
+means present only for the duration of the fault.
+
+A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the commands that
+make the change (`inject`), the commands that revert it (`undo`), and checks that must pass after
+the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text` fills in
+the fault's fields.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +30,7 @@ from kubedrill.faults.model import (
     require_safe_name,
 )
 
+# The undo runs `rm -rf`, so only paths of this form are accepted.
 _DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
 # The part of the grammar of image names that drills need:
 # https://pkg.go.dev/github.com/distribution/reference
@@ -65,12 +76,10 @@ class PutFolder(OnNode):
 
 @dataclass(frozen=True)
 class VisitingImage(OnNodes):
-    """An image that nodes lack, and may get while the fault lasts.
+    """Allow a drill to put an image on nodes, and remove it from all of them as the undo.
 
-    The undo removes the image from all of them.
-
-    Nothing is injected, because the drill begins without the image. If a node has the image
-    already, the fault is refused, because the undo would remove it.
+    Nothing is injected: the drill loads or pulls the image itself. If a node has the image already,
+    the fault is refused, because the undo would remove it.
 
     Args:
         nodes: all nodes that may get the image.
@@ -113,17 +122,17 @@ def listed(image: str) -> str:
 
 @dataclass(frozen=True)
 class VisitingRegistry(OnNode):
-    """Registries on a node, and nodes that use them, while the fault lasts.
+    """Allow a drill to run image registries on a node, and remove them as the undo.
 
-    The undo removes all of it.
-
-    Nothing is injected: the drill itself starts the registries
-    (kubedrill.clusters.container_images.registry). If a part of them exists already, the fault is
-    refused, because the undo would remove that part.
+    Nothing is injected: the drill starts the registries and configures containerd itself
+    (kubedrill.clusters.container_images.registry). If any of their files exists already, the fault
+    is refused, because the undo would remove it.
 
     Args:
-        asking: all nodes that may get images from these registries.
-        source: the registry in the names of these images. Nodes ask the drill's registries first.
+        node: the node that runs the registries.
+        registries: the names of the registries.
+        asking: the nodes whose containerd may be configured to pull from them.
+        source: the registry host in image names for which they act as mirrors.
     """
 
     name = "visiting registry"
@@ -142,6 +151,7 @@ class VisitingRegistry(OnNode):
         server = node_name(cluster, self.node)
         clients = [node_name(cluster, node) for node in self.asking]
         units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)
+        # `registries` without `self.` is the module that knows a registry's paths on a node.
         config_files = [f"{registries.FOLDER}/{name}.yml" for name in self.registries]
         data_directories = [f"{registries.DATA}/{name}" for name in self.registries]
         server_paths = " ".join(config_files + data_directories)

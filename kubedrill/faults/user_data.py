@@ -1,4 +1,12 @@
-"""Keep drills from deleting the data of other pods. A drill may run on any cluster that fits."""
+"""Keep drills from deleting the data of a user's pods.
+
+A drill is a failure test, and it may run on an existing cluster that has the user's own workloads.
+Two of its actions can destroy data. Evicting pods deletes their emptyDir volumes, and pods without
+a controller ("lone pods") never come back. Restoring a checkpoint, a saved copy of all nodes, rolls
+back every volume. This module finds such data beforehand, and words the refusal.
+
+A `Survey` is a listing of the cluster's pods and volumes, read from the API.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +22,7 @@ from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube import namespaces
 from kubedrill.providers.base import ClusterNodes
 
-# The namespaces of drills and of their probes.
+# kubedrill's own namespaces, whose data may always be deleted.
 OWN = (namespaces.DRILLS, namespaces.PROBES)
 _FRESH_ADVICE = "run the drill on a new cluster: invoke scenario NAME --fresh"
 _LONE_POD_ADVICE = "give each pod a controller, such as a Deployment"
@@ -22,7 +30,13 @@ _LONE_POD_ADVICE = "give each pod a controller, such as a Deployment"
 
 @dataclass(frozen=True)
 class DataPolicy:
-    """What a command allows its drills to delete, and what a refusal advises; '' for no advice."""
+    """What a command allows its drills to delete, and the advice that it gives with a refusal.
+
+    Args:
+        allows_empty_dirs: whether evictions may delete files in emptyDir volumes.
+        empty_dir_advice: how the user can allow that; '' for no advice.
+        fresh_advice: how the user can run the drill on a new cluster instead; '' for no advice.
+    """
 
     allows_empty_dirs: bool = False
     empty_dir_advice: str = ""
@@ -31,7 +45,7 @@ class DataPolicy:
 
 @dataclass(frozen=True)
 class Refusal:
-    """What evictions would delete without the user's consent, and the ways out."""
+    """Why evictions are refused: the data that would be `lost`, and what the user can do."""
 
     lost: Sequence[str]
     todo: Sequence[str]
@@ -71,7 +85,10 @@ def find_refusal(
     node: str,
     pods: Collection[str] | None = None,
 ) -> Refusal | None:
-    """Return why the evictions of `evicted` are not allowed; None if they are."""
+    """Return why the current policy forbids evicting a node's pods; None if it allows that.
+
+    `pods` limits the evictions as in `evicted`.
+    """
     policy = _policy.get()
     empty_dirs, lone_pods = _find_losses(cluster, node, pods)
     if policy.allows_empty_dirs:
@@ -104,9 +121,9 @@ def _find_losses(
 
 
 def stored(cluster: Cluster) -> list[str]:
-    """Return the data of users that a restored checkpoint would roll back.
+    """Describe each piece of user data that restoring a checkpoint would roll back.
 
-    Without the API, disks are searched.
+    If the API does not respond, the nodes' disks are searched without its help.
     """
     try:
         survey = Survey.of(cluster.nodes, cluster.slow)
@@ -116,13 +133,14 @@ def stored(cluster: Cluster) -> list[str]:
     for node in cluster.nodes:
         for data in node_data.on_disk(cluster.spec, node, survey, OWN):
             claim_namespace = data.volume.claim.partition("/")[0] if data.volume else None
+            # `stops` is true for data that is important enough to stop a destructive command.
             if data.stops and claim_namespace not in OWN:
                 descriptions.append(f"{node.name}: {data}")
     return descriptions
 
 
 def summary(found: Sequence[str]) -> str:
-    """Return one line about the result of `evicted` or `stored`, with a way out."""
+    """Join the result of `evicted` or `stored` into one line, followed by advice."""
     if not found:
         return "none"
     advice = _policy.get().fresh_advice
@@ -130,7 +148,10 @@ def summary(found: Sequence[str]) -> str:
 
 
 def require_evictable(cluster: ClusterNodes, node: str, fault: str) -> None:
-    """Raise if evicting all pods of a node deletes something without the user's consent."""
+    """Raise if evicting all pods of a node deletes something without the user's consent.
+
+    `fault` describes the fault that would evict them, for the message of FaultRefused.
+    """
     if refusal := find_refusal(cluster, node):
         in_own_drill = "or allow it in a drill of your own: give the fault delete_data=True"
         raise FaultRefused(

@@ -1,4 +1,15 @@
-"""Fault that puts add-ons under the add-on manager for the time of a drill."""
+"""The fault that installs the add-on manager for the duration of a drill.
+
+The add-on manager is a static pod on each control plane. It keeps applying a directory of manifests
+(CoreDNS, kube-proxy, metrics-server), and so reverts manual changes. The drill `addon-manager`
+tests it.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `needs_consent` marks a risky fault, which a drill may inject into a
+user's own cluster only if the user allows it.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +34,7 @@ from kubedrill.faults.model import (
 from kubedrill.faults.undo.steps import KeepObjects
 from kubedrill.kube.network import to_yaml
 
-# Kinds of objects that may have the manager's label.
+# Kinds of objects that may have the label by which the manager recognizes its objects.
 _KINDS = (
     "apiservices,deployments,daemonsets,services,configmaps,serviceaccounts,"
     "roles,rolebindings,clusterroles,clusterrolebindings"
@@ -32,17 +43,18 @@ _KINDS = (
 
 @dataclass(frozen=True)
 class ManageAddOns:
-    """The add-on manager on all control planes, with its directory of manifests.
+    """Run the add-on manager on all control planes.
 
-    The undo stops the manager everywhere, and removes what the manager created. Then the undo
-    restores every object that the manager took over, and keeps a copy of those that were edited.
-    Missing objects are created again.
+    The undo stops the manager everywhere, and deletes the objects that it created. Then it restores
+    the objects that the manager took over, even deleted ones. If somebody has edited such an
+    object, a copy of the edited version is saved first.
 
     Args:
         control_planes: all control planes.
-        files: pairs of a file's name and its text, for the manager's directory.
-        found: YAML of the objects that the manager takes over, as they were before.
-        managed: False applies the manifests once and starts no manager: for a negative control.
+        files: (file name, text) of each manifest for the manager's directory.
+        found: YAML of the objects that the manager takes over, as they were before the fault.
+        managed: False applies the manifests once and starts no manager. A drill uses this to prove
+            that it fails without the manager.
     """
 
     needs_consent = True
@@ -86,6 +98,8 @@ class ManageAddOns:
         for node in nodes:
             for name, text in self.files:
                 steps.append(_write_file(node, f"{manifests.DIRECTORY}/{name}", text))
+        # CREDENTIALS is a script that creates the manager's kubeconfig. The binding grants that
+        # user its permissions.
         steps.extend(_on_each(nodes, CREDENTIALS))
         steps.append(_kubectl("apply -f -", to_yaml([manifests.binding()])))
         if self.managed:
@@ -102,11 +116,13 @@ class ManageAddOns:
         original_objects = self.found
         return (
             *_on_each(nodes, f"rm -f {manifests.STATIC_POD}"),
-            # A manager that still runs could create again what the next actions remove.
+            # Wait until the manager has exited (an undo retries each action until it succeeds). A
+            # running manager would recreate what the next actions delete.
             *_on_each(nodes, f"! pgrep -x {manifests.NAME}"),
             # The APIService goes first: without its Service, it blocks the deletion of namespaces.
             _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
             _kubectl(f"{delete} -f -", created_objects),
+            # Save a copy of each object that was edited since, before it is overwritten.
             KeepObjects(ANY_CONTROL_PLANE, original_objects),
             Command.shell(ANY_CONTROL_PLANE, _RESTORE, stdin=original_objects),
             *_on_each(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
@@ -116,14 +132,15 @@ class ManageAddOns:
     ways = OldName("plans")
 
 
+# Shell scripts for the plan above. Each check succeeds if its name is true.
 _NOTHING_IS_INSTALLED = (
     f"test ! -e {manifests.DIRECTORY} && "
     f"found=$({KUBECTL} get deployment --namespace kube-system {metrics_server.NAME} "
     '--ignore-not-found --output name) && test -z "$found"'
 )
 _FILES_ARE_GONE = f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}"
-# Creates missing objects and replaces existing ones. Both are in one action, because an undo
-# repeats whole actions.
+# Reads objects from stdin, creates the missing ones, and replaces the existing ones. Both commands
+# are in one action, so that a retry of the undo repeats both.
 _RESTORE = (
     f"found=$(cat); printf '%s\\n' \"$found\" | {KUBECTL} create -f - >/dev/null 2>&1; "
     f"printf '%s\\n' \"$found\" | {KUBECTL} replace -f -"

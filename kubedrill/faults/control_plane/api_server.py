@@ -1,4 +1,15 @@
-"""Fault that restarts API servers with additional flags."""
+"""The fault that restarts API servers with additional flags, such as those for an audit log.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`mark` is a random ID of one injection. `KeepEdits` is an undo step that merges edits made since the
+injection into the saved copy, so that restoring the copy keeps them. `needs_consent` marks a risky
+fault, which a drill may inject into a user's own cluster only if the user allows it.
+"""
 
 from __future__ import annotations
 
@@ -23,31 +34,34 @@ from kubedrill.providers import text_files
 
 _API_SERVER = "kube-apiserver"
 _MANIFEST = static_manifest.path_of(_API_SERVER)
-# The API server merges the keys of these flags if they occur twice.
+# Flags whose value is a list of KEY=VALUE. If such a flag occurs twice, the API server merges the
+# lists, so an existing flag conflicts only if a key gets two different values.
 _MAP_FLAGS = ("feature-gates", "runtime-config")
-# With open watches, an API server takes its whole grace period to end, and accepts no request
-# meanwhile.
+# Shell fragments that kill the old API server. With open watches, it would otherwise use its whole
+# grace period to exit, and accept no request meanwhile.
 _FIND_OLD_CONTAINERS = "old=$(crictl ps --quiet --name '^kube-apiserver$')"
 _STOP_OLD_CONTAINERS = "for id in $old; do crictl stop --timeout 0 $id || true; done"
-# Without the API, the controller manager and the scheduler may exit. The kubelet waits twice as
-# long after each exit, up to five minutes, and forgets that only when it restarts itself.
+# Restarting the kubelet resets its crash back-off. The controller manager and the scheduler may
+# exit while the API is down, and the back-off doubles with each exit, up to five minutes.
 _RESET_BACKOFF = ("systemctl", "restart", "kubelet")
 
 
 def name_directory(purpose: str) -> str:
-    """Return the directory that the API servers of `ApiServerFlags` share with their nodes."""
+    """Return the path of the directory that `ApiServerFlags` mounts into the API servers."""
     return f"/etc/kubernetes/kubedrill-{purpose}"
 
 
 @dataclass(frozen=True)
 class ApiServerFlags(OnNodes):
-    """API servers with further flags. Both the change and its undo restart them.
+    """Add flags to the API servers of `nodes`. The change and its undo both restart them.
 
     Args:
-        purpose: a word that names the change, and its directory.
-        file: content for the file named 'file' in that directory. A flag may refer to this file.
-        exclusive: a prefix, such as 'audit-'. The API servers must have no flag with this prefix,
-            because such a flag would change the effect of `flags`.
+        purpose: one word that names the change, such as 'audit'. It is part of the name of a
+            directory that is mounted into the API server's pod.
+        flags: the flags to add, each as --NAME=VALUE.
+        file: text to store in that directory under the name 'file', for a flag to refer to.
+        exclusive: a prefix of flag names, such as 'audit-'. The fault is refused if an API server
+            has such a flag already, because it would change the effect of `flags`.
     """
 
     needs_consent = True
@@ -62,7 +76,8 @@ class ApiServerFlags(OnNodes):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         manifests = []
         for node_ref in self.nodes:
-            handle = cluster.node(join_names(node_ref))
+            node_name = join_names(node_ref)  # accepts a name or a Target
+            handle = cluster.node(node_name)
             manifests.append(static_manifest.read(handle, _API_SERVER))
         for manifest in manifests:
             self._require_no_clash(manifest)
@@ -96,14 +111,17 @@ class ApiServerFlags(OnNodes):
             undo=tuple(undo),
             healed=(
                 *(Command(node, ("test", "!", "-e", directory)) for node in nodes),
+                # Each API server is healthy, and runs with the flags of its restored manifest.
                 *(as_written(node, _API_SERVER) for node in nodes),
             ),
         )
         return (plan,)
 
     def _require_no_clash(self, manifest: Manifest) -> None:
+        """Raise SettingsClash if a flag in the manifest conflicts with the flags to add."""
         new_flags = dict(flag.removeprefix("--").split("=", 1) for flag in self.flags)
-        # A flag that kubedrill sets is named before one that only gets in the way.
+        # Check the flags that this fault sets first, so that the error names a direct conflict
+        # rather than a flag that only matches `exclusive`.
         for name, value in sorted(manifest.flags, key=lambda flag: flag[0] not in new_flags):
             if name in _MAP_FLAGS:
                 clashes = name in new_flags and _disagree(value, new_flags[name])
@@ -120,7 +138,11 @@ class ApiServerFlags(OnNodes):
                 )
 
     def _build_rewrite(self, manifest: Manifest, saved: str, written: str) -> Command:
-        """Return the command that saves a manifest, adds the flags, and stops the old server."""
+        """Return the command that saves a manifest, adds the flags, and stops the old server.
+
+        The original is copied to the path `saved`, and the new text to the path `written`. The
+        command fails if the manifest on the node has changed since it was read.
+        """
         directory = name_directory(self.purpose)
         new_text = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
         script = f"""set -e
@@ -150,5 +172,8 @@ def _parse_pairs(text: str) -> dict[str, str]:
 
 
 def list_restart_steps(node: str) -> tuple[Action, ...]:
-    """Return the commands that finish a restart. Each must be repeated until it works."""
+    """Return the steps that wait for a restarted API server, and reset the kubelet's back-off.
+
+    The caller must retry each step until it succeeds.
+    """
     return as_written(node, _API_SERVER), Command(node, _RESET_BACKOFF)

@@ -1,6 +1,16 @@
-"""Faults of certificates and tokens: certificates that expire soon, and tokens to join.
+"""Faults for the drill `certificates`: short-lived certificates, and a bootstrap token.
 
-No clock is changed: the certificates are issued for a short time. See
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`mark` is a random ID of one injection. `needs_consent` marks a risky fault, which a drill may
+inject into a user's own cluster only if the user allows it. REMOVED is the directory on a node in
+which faults keep files for their undo.
+
+No clock is changed: the certificates are issued with a short validity. See
 https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/ (certificateValidityPeriod)
 and https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
 """
@@ -28,25 +38,26 @@ from kubedrill.kube.components.static_pods import restart as restart
 from kubedrill.kube.components.static_pods import stop as stop
 
 KUBELET_PKI = "/var/lib/kubelet/pki"
-# The link to the kubelet's client certificate, and the short-lived certificate of a drill.
+# Paths on a node: the symlink to the kubelet's client certificate, and the drill's short-lived
+# certificate.
 CURRENT = f"{KUBELET_PKI}/kubelet-client-current.pem"
 SHORT = f"{KUBELET_PKI}/kubelet-client-short.pem"
-# kubeadm's configuration for a join, with the token.
+# Path at which the drill writes kubeadm's JoinConfiguration, which contains the token.
 JOIN = f"{REMOVED}/join.yaml"
 _KUBE_DIR = "/etc/kubernetes"
 # Kubeconfigs that `kubeadm certs renew all` writes. The kubelet's own is not among them.
 _KUBECONFIGS = "admin.conf super-admin.conf controller-manager.conf scheduler.conf"
-# A certificate expires soon if it has fewer seconds left than this: a day and some hours.
-_SOON = 100000
-# The shell function `long` succeeds if no certificate expires soon.
+# A certificate "expires soon" if it has less time left than this, about 28 hours.
+_SOON_SECONDS = 100000
+# Defines the shell function `long`, which succeeds if all certificates are long-lived.
 _DEFINE_LONG = f"""long() {{
     for f in {_KUBE_DIR}/pki/*.crt {_KUBE_DIR}/pki/etcd/*.crt; do
-        openssl x509 -checkend {_SOON} -noout -in "$f" >/dev/null || return 1
+        openssl x509 -checkend {_SOON_SECONDS} -noout -in "$f" >/dev/null || return 1
     done
     for c in {_KUBECONFIGS}; do
         [ -e {_KUBE_DIR}/$c ] || continue
         sed -n 's/^ *client-certificate-data: //p' {_KUBE_DIR}/$c | base64 -d |
-            openssl x509 -checkend {_SOON} -noout >/dev/null || return 1
+            openssl x509 -checkend {_SOON_SECONDS} -noout >/dev/null || return 1
     done
 }}"""
 
@@ -57,9 +68,9 @@ _DEFINE_RESTORE_SHORT = f"""restore_short() {{
         key=${{f%.crt}}.key
         if [ "${{f%.conf}}" != "$f" ]; then
             sed -n 's/^ *client-certificate-data: //p' {_KUBE_DIR}/$f | base64 -d |
-                openssl x509 -checkend {_SOON} -noout >/dev/null && continue
+                openssl x509 -checkend {_SOON_SECONDS} -noout >/dev/null && continue
         else
-            openssl x509 -checkend {_SOON} -noout -in {_KUBE_DIR}/$f >/dev/null && continue
+            openssl x509 -checkend {_SOON_SECONDS} -noout -in {_KUBE_DIR}/$f >/dev/null && continue
             if tar -tf "$1" "$key" >/dev/null 2>&1; then tar -C {_KUBE_DIR} -xpf "$1" "$key"; fi
         fi
         tar -C {_KUBE_DIR} -xpf "$1" "$f"
@@ -70,17 +81,17 @@ _DEFINE_RESTORE_SHORT = f"""restore_short() {{
 @old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class RenewCertificates(OnNode):
-    """The certificates of a control plane, all renewed by kubeadm with a given configuration.
+    """Renew all certificates of a control plane with kubeadm, possibly with a short validity.
 
-    If all certificates are valid for more than a day, the undo keeps them, because they are as good
-    as the old ones. For each certificate that expires sooner, the undo restores the saved one. Then
-    it restarts the static pods.
+    The undo keeps new certificates that are valid for more than a day, because they are as good as
+    the old ones. If any certificate expires sooner, the undo restores its saved copy and restarts
+    the static pods.
 
     Args:
-        config: YAML with kubeadm's InitConfiguration of that node and the ClusterConfiguration.
-        load_balancer: its name, or '' if there is none. It sends no new connections to this control
-            plane meanwhile. The drill admits the control plane again once it serves
-            (loadbalancer.set_state); the undo does so in any case.
+        config: YAML with kubeadm's InitConfiguration of the node, and the ClusterConfiguration.
+        load_balancer: name of the load balancer's node, or '' if there is none. The fault stops new
+            connections to this control plane. The drill may allow them again once the API server is
+            ready; the undo always does.
     """
 
     needs_consent = True
@@ -115,13 +126,14 @@ class RenewCertificates(OnNode):
         none_expires_soon = Command.shell(node, f"{_DEFINE_LONG}\nlong")
         api_serves = Command.shell(node, serving(cluster.node(node).address))
         renew = ("kubeadm", "certs", "renew", "all", "--config", "/dev/stdin")
+        # Both are empty if the cluster has no load balancer.
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
 
         undo = [Command.shell(node, restore_script, timeout=120)]
         if self.load_balancer:
-            # This check is an action, because the undo repeats actions until they work. So the
-            # load balancer sends no connections to an API server that does not serve.
+            # Wait for the API server before the load balancer uses it again. The check can serve as
+            # a wait, because an undo retries each action until it succeeds.
             undo += [api_serves, *readmit]
         plan = Plan(
             before=(StateIs(node, "running"), none_expires_soon),
@@ -141,12 +153,14 @@ class RenewCertificates(OnNode):
 
 @dataclass(frozen=True)
 class ShortKubeletCertificate(OnNode):
-    """A kubelet whose client certificate a drill may replace with one that expires soon.
+    """Let a drill replace a kubelet's client certificate with one that expires soon.
 
-    The drill writes the new certificate to SHORT, links CURRENT to it, and restarts the kubelet.
-    The fault does not do this itself, because the private key does not belong in a journal. If the
-    kubelet has got another certificate by itself since, the undo keeps that one. Otherwise the undo
-    restores the old one.
+    The injection only records the path of the current certificate. The drill itself writes the new
+    one to SHORT, links CURRENT to it, and restarts the kubelet. The fault cannot do that, because
+    its steps may be stored on disk, and the private key must not be.
+
+    If the kubelet has rotated to a long-lived certificate meanwhile, the undo keeps it. Otherwise
+    the undo links the old certificate again.
     """
 
     name = "short kubelet certificate"
@@ -158,7 +172,7 @@ class ShortKubeletCertificate(OnNode):
         node = node_name(cluster, self.node)
         # This file holds the path of the old certificate.
         path_file = f"{REMOVED}/kubelet-client.{mark}"
-        check_expiry = f"openssl x509 -checkend {_SOON} -noout -in {CURRENT}"
+        check_expiry = f"openssl x509 -checkend {_SOON_SECONDS} -noout -in {CURRENT}"
         save_path = (
             f"mkdir -p {REMOVED} && readlink -f {CURRENT} >{path_file}.new && "
             f"mv {path_file}.new {path_file}"
@@ -184,12 +198,10 @@ class ShortKubeletCertificate(OnNode):
 
 @dataclass(frozen=True)
 class JoinToken(OnNode):
-    """A token with which a node can join for ten minutes.
+    """Create a bootstrap token with which a node can join for ten minutes.
 
-    The token is found by its description, and never printed.
-
-    The undo deletes the token, and the file that the drill wrote with it on the joining node
-    (JOIN).
+    The token is never printed; it is found again by its description. The undo deletes the token,
+    and the file JOIN on the joining node.
     """
 
     name = "join token"

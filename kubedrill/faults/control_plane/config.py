@@ -1,4 +1,16 @@
-"""Faults of configuration: ConfigMaps, replicas, and flags of control plane components."""
+"""Faults that change configuration: a ConfigMap, a replica count, or control plane flags.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
+random ID of one injection. `KeepEdits` is an undo step that merges edits made since the injection
+into the saved copy, so that restoring the copy keeps them. `needs_consent` marks a risky fault,
+which a drill may inject into a user's own cluster only if the user allows it.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +46,13 @@ _PHASE = {name: name.removeprefix("kube-") for name in STATIC_PODS if name != "e
 
 @dataclass(frozen=True)
 class ChangeConfigMap(Described):
-    """A ConfigMap with another value for one key.
+    """Set one key of a ConfigMap to another value.
 
-    The undo takes that change back, and keeps later edits.
+    The undo reverts this change, and keeps edits that others have made since.
 
     Args:
         before: the current value. If the key has another value, the fault is refused.
+        after: the value to set.
     """
 
     name = Text("change {self.config_map}")
@@ -63,7 +76,8 @@ class ChangeConfigMap(Described):
         has_old_value = Command.shell(
             ANY_CONTROL_PLANE, f"{read_value} | sha256sum | grep -q ^{old_digest}"
         )
-        # Only a value that was read counts, so the pipe must not hide a failure of kubectl.
+        # Read the value twice: the first read fails if kubectl fails. In the pipe alone, a failure
+        # of kubectl would look like a changed value.
         lacks_new_value = Command.shell(
             ANY_CONTROL_PLANE,
             f"{read_value} >/dev/null && ! {read_value} | sha256sum | grep -q ^{new_digest}",
@@ -71,6 +85,8 @@ class ChangeConfigMap(Described):
         undo = TakeBackKey(
             ANY_CONTROL_PLANE, self.namespace, self.config_map, self.key, self.before, self.after
         )
+        # The undo keeps later edits, so the old value need not return. It is enough that the new
+        # value is gone, unless both are equal.
         plan = Plan(
             before=(has_old_value,),
             inject=(self._patch(self.after),),
@@ -89,14 +105,10 @@ class ChangeConfigMap(Described):
 
 @dataclass(frozen=True)
 class Scale(Described):
-    """A Deployment with another number of pods.
+    """Scale a Deployment from `before` to `after` replicas.
 
-    The undo sets the old number, unless somebody has set a third one since. It waits until the pods
-    are available.
-
-    Args:
-        before: the current number of pods. If the Deployment has another number, the fault is
-            refused.
+    The undo scales back, unless somebody has set a third number since, and waits until the pods are
+    available. If the Deployment does not have `before` replicas, the fault is refused.
     """
 
     name = Text("scale {self.deployment}")
@@ -135,20 +147,21 @@ class Scale(Described):
 @old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class Reconfigure(OnNode):
-    """A component of one control plane that runs with another kubeadm configuration.
+    """Rewrite the manifest of a control plane component from another kubeadm configuration.
 
-    The steps are those of
-    https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-reconfigure/: the manifest
-    is saved, and `kubeadm init phase control-plane` writes a new one. That drops edits by hand: see
-    `require_no_edits`. The undo restores the saved manifest, with later edits. It is complete when
-    the component runs with the flags of that manifest and is healthy.
+    The fault saves the manifest, and lets `kubeadm init phase control-plane` write a new one, as in
+    https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-reconfigure/
+
+    kubeadm drops manual edits of the manifest, so call `require_no_edits` first. The undo restores
+    the saved manifest, and keeps edits made since the injection. It is complete when the component
+    is healthy and runs with the flags of that manifest.
 
     Args:
         component: kube-apiserver, kube-controller-manager or kube-scheduler.
-        config: YAML with kubeadm's InitConfiguration of that node and the ClusterConfiguration.
-        load_balancer: its name, or '' if there is none. It sends no new connections to this control
-            plane during the change. The drill admits the control plane again once the component is
-            healthy (loadbalancer.set_state); the undo does so in any case.
+        config: YAML with kubeadm's InitConfiguration of the node, and the ClusterConfiguration.
+        load_balancer: name of the load balancer's node, or '' if there is none. The fault stops new
+            connections to this control plane. The drill may allow them again once the component is
+            healthy; the undo always does.
     """
 
     needs_consent = True
@@ -168,7 +181,8 @@ class Reconfigure(OnNode):
         saved_copy = saved_manifest(self.component, mark)
         written_copy = f"{saved_copy}.written"
         config_file = f"{REMOVED}/kubeadm.{mark}.yaml"
-        # This raises if a copy lies beside the manifest, because the copy would hide the change.
+        # Called only for its exception: it raises SettingsClash if a second file in the directory
+        # defines the same pod. The kubelet might run that file and ignore the change.
         static_manifest.find(cluster.node(node), self.component)
 
         # The copy gets its final name in one step, so the undo never restores half a copy.
@@ -194,8 +208,8 @@ class Reconfigure(OnNode):
             Command.shell(node, restore),
         ]
         if self.load_balancer:
-            # This check is an action, because the undo repeats actions until they work. So the
-            # load balancer sends no connections to a component that is not healthy.
+            # Wait for the component before the load balancer uses this node again. The check can
+            # serve as a wait, because an undo retries each action until it succeeds.
             undo += [runs_as_written, *readmit]
         plan = Plan(
             before=(StateIs(node, "running"), Command(node, ("test", "-e", manifest))),
@@ -219,7 +233,11 @@ class Reconfigure(OnNode):
 def at_balancer(
     cluster: ClusterView, load_balancer: str, order: tuple[str, ...]
 ) -> tuple[Command, ...]:
-    """Return the step that runs the command `order` on the load balancer, if there is one."""
+    """Return the step that runs the command `order` on the load balancer, if there is one.
+
+    `load_balancer` is the name of its node; with '' the result is empty. The step is skipped if
+    that node is stopped.
+    """
     if not load_balancer:
         return ()
     node = cluster.node(load_balancer).name
@@ -246,7 +264,7 @@ def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
             not give it.
     """
     current = static_manifest.read(node, component)
-    # kubeadm writes into a directory that only this command sees.
+    # Let kubeadm write into a tmpfs in a private mount namespace, so the real manifest stays.
     script = (
         f"mount -t tmpfs tmpfs {MANIFESTS} && "
         f"kubeadm init phase control-plane {_PHASE[component]} --config /dev/stdin >&2 && cat "
@@ -258,6 +276,7 @@ def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
     current_settings = _list_settings(current)
     kubeadm_settings = _list_settings(Manifest(component, result.stdout))
     edits = [setting for setting in current_settings if setting not in kubeadm_settings]
+    # A flag that the user has removed is an edit, too: kubeadm would add it again.
     for setting in kubeadm_settings:
         if setting.startswith("--") and setting not in current_settings:
             edits.append(f"no {setting}")
@@ -270,6 +289,7 @@ def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
 
 
 def _list_settings(manifest: Manifest) -> list[str]:
+    """Return a manifest's flags, mounts and environment variables, worded for an error message."""
     container = manifest.container
     return [
         *(f"--{name}={value}" for name, value in manifest.flags),

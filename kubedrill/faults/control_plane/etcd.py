@@ -1,21 +1,25 @@
-"""Faults of etcd: lose a member, lose the quorum, and restore a snapshot.
+"""Faults of etcd: take a snapshot, lose a member, lose the quorum, and restore the snapshot.
 
-See https://etcd.io/docs/v3.6/op-guide/recovery/
-and https://kubernetes.io/docs/tasks/administer-cluster/configure-upgrade-etcd/
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
+fills in the fault's fields. `needs_consent` marks a risky fault, which a drill may inject into a
+user's own cluster only if the user allows it. An undo retries each of its steps until it succeeds,
+and may be run again from the start, so every script here is safe to repeat.
 
-A member whose data is lost cannot return under its old identity: it is removed, and a new member
-takes its place. Without a quorum, no member can be added. Then one member forms a new cluster
-from a snapshot, and the others join that cluster.
+A member that has lost its data cannot return under its old ID: it is removed, and a new member is
+added. Without a quorum no member can be added. Then one member forms a new cluster from a snapshot,
+and the others join it. See https://etcd.io/docs/v3.6/op-guide/recovery/ and
+https://kubernetes.io/docs/tasks/administer-cluster/configure-upgrade-etcd/
 
-etcd starts an empty member only if its manifest names exactly the current members of the cluster.
-kubeadm's manifest may not do so: `kubeadm init` and `kubeadm upgrade` name only the member itself,
-and then an empty member starts a second cluster. So if the manifest of a new member has another
-list than the other members, it gets theirs, as `kubeadm join` would write it. The manifest keeps
-this list: an etcd that has data ignores it, and restoring the old text would restart the member
-once more.
+An empty member joins only if its --initial-cluster lists exactly the current members. `kubeadm
+init` and `kubeadm upgrade` list only the member itself, which would start a second cluster. So the
+undo writes the current members into the manifest, as `kubeadm join` would. That edit stays: etcd
+ignores the flag once it has data, and reverting it would cause another restart.
 
-Where a member has its data is read from its manifest before the fault. Nothing is deleted at any
-other path.
+The data directory is read from the member's manifest, and nothing is deleted outside it.
+`data.quote(NAME)` is the shell-quoted path of a file in that directory.
 """
 
 from __future__ import annotations
@@ -50,21 +54,20 @@ from kubedrill.kube.components import etcd, static_manifest
 from kubedrill.kube.components.etcd import END_API_SERVER, ETCDCTL, ETCDUTL, DataDirectory
 from kubedrill.kube.network import etcd_client, etcd_peer
 
-_SNAPSHOT = "kubedrill-snapshot.db"
-# kubeadm's default directory of the data, and the snapshot in it. Only users' drills need these
-# constants: kubedrill reads the real directory with `data_of`.
+_SNAPSHOT_NAME = "kubedrill-snapshot.db"
+# kubeadm's default data directory, and the snapshot's path in it. These two constants exist only
+# for drills that users write. kubedrill reads the real directory with `data_of`.
 DATA = "/var/lib/etcd"
-SNAPSHOT = f"{DATA}/{_SNAPSHOT}"
-# Clients that watch have seen revisions that the restored store does not have. The restored store
-# starts far beyond those, so that no revision number is used twice and all clients must start their
-# watches again.
+SNAPSHOT = f"{DATA}/{_SNAPSHOT_NAME}"
+# A restore raises etcd's revision by this much. Clients have seen revisions that the snapshot
+# lacks; the jump ensures that no revision number is used twice, and that all watches restart.
 # https://etcd.io/docs/v3.6/op-guide/recovery/#restoring-with-revision-bump
 BUMP = 1_000_000_000
 _MANIFEST = f"{MANIFESTS}/etcd.yaml"
 _MOVED_MANIFEST = f"{REMOVED}/etcd.yaml"
-_HEALTHY = f"[ -e {_MANIFEST} ] && {ETCDCTL} endpoint health --command-timeout=3s"
-# The kubelet stops a pod whose manifest is missing. The script waits until the process has ended.
-_STOP = (
+_IS_HEALTHY = f"[ -e {_MANIFEST} ] && {ETCDCTL} endpoint health --command-timeout=3s"
+# Moves the manifest away, so that the kubelet stops etcd, and waits until the process has exited.
+_STOP_MEMBER = (
     f"mkdir -p {REMOVED} && "
     f"if [ -e {_MANIFEST} ]; then mv {_MANIFEST} {_MOVED_MANIFEST}; fi && "
     "if pid=$(pgrep -x etcd); then timeout 50 tail --pid=$pid -f /dev/null; fi && ! pgrep -x etcd"
@@ -76,15 +79,15 @@ _START_API_SERVER = (
     """[ -n "$(crictl ps --quiet --name '^kube-apiserver$')" ] || """
     "systemctl restart kubelet; }"
 )
-# A running member tells its status with or without a leader.
+# Arguments of etcdctl that tell whether a member runs. They succeed even without a quorum.
 _STATUS = "endpoint status --command-timeout=3s"
-# Names in the directory of the data.
+# Names inside the data directory: a file that exists while a restore is due, and the directory in
+# which the snapshot is unpacked.
 _LOST_MARKER = "kubedrill-lost"
 _RESTORE_DIRECTORY = "kubedrill-restore"
 # The most members of etcd that a cluster can have. They are on nodes of one role, numbered from 1.
-_MOST_MEMBERS = 5
-# Without this member, the others must still have a quorum. Otherwise no new member could replace
-# it.
+_MAX_MEMBERS = 5
+# Fails unless the other members keep a quorum without this one. They need it to add a replacement.
 _QUORUM_WOULD_REMAIN = (
     f"all=$({ETCDCTL} member list | wc -l); "
     f"rest=$(($({ETCDCTL} endpoint health --cluster --command-timeout=3s 2>&1 | grep -c ' is "
@@ -104,12 +107,12 @@ class EtcdSnapshot(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         data = data_of(cluster.node(node))
-        file = data.quote(_SNAPSHOT)
-        path_in_container = shlex.quote(f"{data.in_container}/{_SNAPSHOT}")
+        file = data.quote(_SNAPSHOT_NAME)
+        path_in_container = shlex.quote(f"{data.in_container}/{_SNAPSHOT_NAME}")
         file_is_absent = _shell(node, f"test ! -e {file}")
         return (
             Plan(
-                before=(StateIs(node, "running"), _shell(node, _HEALTHY), file_is_absent),
+                before=(StateIs(node, "running"), _shell(node, _IS_HEALTHY), file_is_absent),
                 inject=(_shell(node, f"{ETCDCTL} snapshot save {path_in_container}"),),
                 undo=(_shell(node, f"rm -f {file} {file}.part"),),
                 healed=(file_is_absent,),
@@ -131,7 +134,7 @@ class LoseMember(OnNode):
         plan = Plan(
             before=(
                 StateIs(node, "running"),
-                _shell(node, _HEALTHY),
+                _shell(node, _IS_HEALTHY),
                 _shell(node, _QUORUM_WOULD_REMAIN),
             ),
             inject=(_shell(node, destroy_data),),
@@ -152,7 +155,8 @@ class LoseQuorum(Described):
 
     Args:
         survivor: the node of the last member. It must have a snapshot (EtcdSnapshot).
-        bump: whether the restored store gets a bump_flags revision, as it should.
+        lost: the nodes whose data is destroyed.
+        bump: whether the restore raises the revision by BUMP, as it should.
     """
 
     needs_consent = True
@@ -187,13 +191,13 @@ class LoseQuorum(Described):
         plan = Plan(
             before=(
                 *(StateIs(node, "running") for node in all_nodes),
-                *(_shell(node, _HEALTHY) for node in all_nodes),
-                _shell(survivor, f"test -s {data.quote(_SNAPSHOT)}"),
+                *(_shell(node, _IS_HEALTHY) for node in all_nodes),
+                _shell(survivor, f"test -s {data.quote(_SNAPSHOT_NAME)}"),
             ),
             inject=tuple(inject),
             undo=tuple(undo),
             healed=(
-                _shell(survivor, _HEALTHY),
+                _shell(survivor, _IS_HEALTHY),
                 *(_shell(node, _build_membership_check(cluster, node)) for node in lost_nodes),
                 *(Command(node, ("test", "!", "-e", _MOVED_MANIFEST)) for node in lost_nodes),
                 _shell(survivor, f"test ! -e {data.quote(_RESTORE_DIRECTORY)}"),
@@ -204,9 +208,10 @@ class LoseQuorum(Described):
 
 @dataclass(frozen=True)
 class RestoreSnapshot(LoseQuorum):
-    """An etcd of any size that goes back to its snapshot.
+    """Roll an etcd cluster of any size back to the snapshot on `survivor`.
 
-    The restore is the undo, as in `LoseQuorum`.
+    The steps are those of `LoseQuorum`, so the restore happens during the undo. `lost` lists all
+    other members, and may be empty.
     """
 
     name = "restore etcd"
@@ -234,12 +239,12 @@ def data_of(node: NodeHandle) -> DataDirectory:
 
 def snapshot_of(node: NodeHandle) -> str:
     """Return the path on a node of the file that `EtcdSnapshot` writes."""
-    return f"{data_of(node).on_node}/{_SNAPSHOT}"
+    return f"{data_of(node).on_node}/{_SNAPSHOT_NAME}"
 
 
 def snapshot_status(node: NodeHandle) -> dict[str, Any]:
     """Return etcdutl's status of the file of `EtcdSnapshot`, such as revision and totalSize."""
-    script = f"{ETCDUTL} snapshot status {data_of(node).for_etcdutl(_SNAPSHOT)} -w json"
+    script = f"{ETCDUTL} snapshot status {data_of(node).for_etcdutl(_SNAPSHOT_NAME)} -w json"
     result = node.run(["sh", "-c", script], show=False, timeout=80)
     status: dict[str, Any] = json.loads(result.stdout)
     return status
@@ -267,19 +272,19 @@ def _find_replaceable_data(node: NodeHandle) -> DataDirectory:
 
 def _build_destroy_script(node: NodeHandle) -> str:
     """Return the script that stops a member, and deletes its data."""
-    return f"{_STOP} && rm -rf {_find_replaceable_data(node).quote('member')}"
+    return f"{_STOP_MEMBER} && rm -rf {_find_replaceable_data(node).quote('member')}"
 
 
 def restore(
     cluster: ClusterView, survivor: str, lost: Sequence[str], *, bump: bool = True
 ) -> tuple[Command, ...]:
-    """Return the commands that form a new cluster from the last member's snapshot.
+    """Return the commands that form a one-member cluster from the snapshot on `survivor`.
 
-    They are the first part of the undo of `LoseQuorum`. The commands do nothing if they ran before,
-    or if another member responds: two of three are a quorum.
+    They are the first part of the undo of `LoseQuorum`. They do nothing if they ran before, or if
+    one of the `lost` members still responds: two of three are a quorum.
 
-    The old process is suspended while its data is replaced, and then killed; the kubelet starts the
-    next one. The API server is stopped too, because it remembers data that no longer exists.
+    The old etcd process is suspended while its data is replaced, and then killed; the kubelet
+    starts a new one. The API server is stopped too, because it caches data that no longer exists.
     """
     peer = etcd_peer(cluster.node(survivor).address)
     lost_endpoints = " ".join(etcd_client(cluster.node(node).address) for node in lost)
@@ -288,7 +293,7 @@ def restore(
     marker = data.quote(_LOST_MARKER)
     restoring = data.quote(_RESTORE_DIRECTORY)
     member = data.quote("member")
-    source = data.for_etcdutl(_SNAPSHOT)
+    source = data.for_etcdutl(_SNAPSHOT_NAME)
     target = data.for_etcdutl(f"{_RESTORE_DIRECTORY}/new")
     script = f"""[ -e {marker} ] || {{ rm -rf {restoring}; exit 0; }}
 set -e
@@ -309,20 +314,21 @@ rm {marker}
 rm -rf {restoring}
 {END_API_SERVER}"""
     commands = [_shell(survivor, script)]
-    # If etcd has nodes of its own, all API servers run on other nodes.
-    if etcd.alone(survivor):
+    # With an external etcd, the API servers to stop run on other nodes than the script above.
+    has_external_etcd = etcd.alone(survivor)
+    if has_external_etcd:
         commands.append(_shell(CONTROL_PLANES, END_API_SERVER))
     return tuple(commands)
 
 
 def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
-    """Return the commands that replace a member whose data was destroyed.
+    """Return the steps that replace a member whose data was destroyed.
 
-    They do nothing if the member answers.
+    The steps clear the data directory, replace the member in etcd's member list, start the new
+    member, and wait until it is healthy. They do nothing if the member responds.
 
-    The old manifest stays where the fault moved it until the new member is healthy. If an undo
-    starts again, this file is the sign that existing data may belong to a member that has been
-    removed since.
+    The old manifest stays at `_MOVED_MANIFEST` until the new member is healthy. If the undo is run
+    again, that file shows that any existing data may belong to a member that has been removed.
     """
     handle = cluster.node(node)
     replace_member = _build_replace_script(node, handle.address)
@@ -365,10 +371,11 @@ def _build_replace_script(node: str, address: str) -> str:
 
 
 def renewed(cluster: ClusterView, undo: Sequence[Action]) -> tuple[Action, ...]:
-    """Return an undo from the journal, with an older version's steps of `rejoin` replaced.
+    """Return a stored undo, with the `rejoin` steps of an older kubedrill release replaced.
 
-    Older versions deleted a constant path. Some also started the new member with kubeadm's
-    manifest, which may start a second, empty cluster.
+    Undos are stored on disk, so `invoke heal` may find one from an older release. Those steps
+    deleted a hard-coded path, and some started the new member with kubeadm's manifest, which may
+    form a second, empty cluster.
     """
     # In older versions, the third of the four steps of `rejoin` began in one of these ways.
     old_beginnings = (
@@ -381,6 +388,7 @@ def renewed(cluster: ClusterView, undo: Sequence[Action]) -> tuple[Action, ...]:
     for index, action in enumerate(undo):
         if isinstance(action, Command) and action.argv[-1].startswith(old_beginnings):
             with contextlib.suppress(NotFound):  # a missing node needs no undo
+                # Replace all four steps: two before the recognized one, itself, and one after.
                 actions[index - 2 : index + 2] = rejoin(cluster, action.node)
     return tuple(actions)
 
@@ -393,7 +401,7 @@ def _build_membership_check(cluster: ClusterView, node: str) -> str:
     """
     endpoints = ",".join(etcd_client(other.address) for other in _list_other_members(cluster, node))
     return (
-        f"{_HEALTHY} && known=$({ETCDCTL} --endpoints={endpoints} member list) && "
+        f"{_IS_HEALTHY} && known=$({ETCDCTL} --endpoints={endpoints} member list) && "
         f"""echo "$known" | grep -qF ', started, {node}, ' && """
         f'[ "$known" = "$({ETCDCTL} member list)" ]'
     )
@@ -401,9 +409,10 @@ def _build_membership_check(cluster: ClusterView, node: str) -> str:
 
 def _list_other_members(cluster: ClusterView, node: str) -> list[NodeHandle]:
     """Return the other nodes that may have a member of etcd: those of the same role."""
+    # Node names end in a number, such as NAME-etcd-2 or NAME-control-plane-2.
     prefix, _, own_number = node.rpartition("-")
     members = []
-    for number in range(1, _MOST_MEMBERS + 1):
+    for number in range(1, _MAX_MEMBERS + 1):
         if str(number) != own_number:
             with contextlib.suppress(NotFound):
                 members.append(cluster.node(f"{prefix}-{number}"))

@@ -1,4 +1,23 @@
-"""Fault that lets a drill run the control plane on itself, and restores the static pods."""
+"""The fault behind the drill `selfhosting`, which moves the control plane into DaemonSets.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `mark` is a random ID of one injection. `KeepEdits` is an undo step
+that merges edits made since the injection into the saved copy, so that restoring the copy keeps
+them. `needs_consent` marks a risky fault, which a drill may inject into a user's own cluster only
+if the user allows it.
+
+The drill does the move itself. This fault saves the static pod manifests beforehand, and its undo
+restores them. Each control plane keeps these files in HOME/as-found:
+- COMPONENT.yaml: the original manifest.
+- COMPONENT.shared: the same with the flag SHARE, which lets two processes share a port.
+- kubelet.conf: the kubelet's original kubeconfig.
+
+The agent is a script on each control plane, which the systemd timer TIMER runs. It starts a
+component from a saved pod spec (its checkpoint) if no DaemonSet pod runs. `AGENT static-serves
+COMPONENT` succeeds if the component's static pod responds.
+"""
 
 from __future__ import annotations
 
@@ -35,11 +54,13 @@ from kubedrill.providers import text_files
 
 _AGENT = "/usr/local/sbin/kubedrill-selfhosted"
 _COMPONENT_NAMES = " ".join(COMPONENTS)
-_CHECKPOINT = "kubedrill.local/checkpoint"
+# A manifest that contains this text was written by the agent, and is no edit by the user.
+_CHECKPOINT_MARK = "kubedrill.local/checkpoint"
+# Path of a copy of the kubelet's kubeconfig as this fault wrote it.
 _KUBELET_WRITTEN = f"{HOME}/as-found/kubelet.written"
-# Saves the manifests as they are. Beside each lies a copy with the flags that let a second process
-# share the port.
-_SAVE = f"""set -e
+# Copies the original files to HOME/.new, which has the .shared manifests already. Then renames that
+# directory, so that as-found is either complete or missing.
+_SAVE_ORIGINALS = f"""set -e
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/kubelet.written
 for c in {_COMPONENT_NAMES}; do
@@ -55,7 +76,7 @@ _STOP_AGENT = f"""set -e
 systemctl disable --quiet --now {TIMER}
 systemctl stop kubedrill-selfhosted.service"""
 # Starts the static pods again, beside those of the DaemonSets. An unchanged manifest is left alone.
-_STATIC_AGAIN = f"""set -e
+_START_STATIC_PODS = f"""set -e
 [ -d {HOME}/as-found ] || exit 0
 for c in {_COMPONENT_NAMES}; do
     cmp -s {HOME}/as-found/$c.yaml {MANIFESTS}/$c.yaml && continue
@@ -64,9 +85,9 @@ for c in {_COMPONENT_NAMES}; do
 done"""
 # Checks the API server first, because it is the last to serve. Each check starts a dozen processes,
 # and the API server needs the CPU time.
-_LATEST_FIRST = " ".join(reversed(COMPONENTS))
-_SERVES = f"""[ -d {HOME}/as-found ] || exit 0
-for c in {_LATEST_FIRST}; do {_AGENT} static-serves $c || exit 1; done"""
+_API_SERVER_FIRST = " ".join(reversed(COMPONENTS))
+_STATIC_PODS_SERVE = f"""[ -d {HOME}/as-found ] || exit 0
+for c in {_API_SERVER_FIRST}; do {_AGENT} static-serves $c || exit 1; done"""
 _LABELS_TO_REMOVE = " ".join(f"{node_label(component)}-" for component in COMPONENTS)
 _DELETE_DAEMON_SETS = f"""\
 kubectl --namespace kube-system delete daemonset --selector {LABEL} --timeout=60s || exit 1
@@ -74,13 +95,13 @@ for _ in 1 2 3 4 5 6 7 8 9 10; do
     kubectl --namespace kube-system wait --for=delete pod --selector {LABEL} --timeout=5s && gone=yes && break
 done
 [ "$gone" ] && kubectl label nodes --all {_LABELS_TO_REMOVE}"""  # noqa: E501
-# Restores the manifests without the flags, on one control plane after the other: its API server is
-# unavailable until the new one serves. The kubelet's kubeconfig comes last, because until then the
-# kubelet needs the one in use.
-_AS_FOUND = f"""set -e
+# Restores the original manifests on one control plane, whose API server is down until the new one
+# responds. The kubelet's kubeconfig is restored last, because until then the kubelet needs the load
+# balancer.
+_RESTORE_ORIGINALS = f"""set -e
 [ -d {HOME}/as-found ] || {{ rm -rf {HOME}; exit 0; }}
 {replace_static(COMPONENTS, "yaml")}
-for c in {_LATEST_FIRST}; do
+for c in {_API_SERVER_FIRST}; do
     pid=$(pgrep -o -f "^$c ") && ! tr '\\0' ' ' <"/proc/$pid/cmdline" | grep -q -e '{SHARE}'
     {_AGENT} static-serves $c
 done
@@ -95,16 +116,15 @@ rm -rf {HOME}"""
 @old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class SelfHosted(OnNodes):
-    """A control plane that a drill may move from static pods to DaemonSets.
+    """Let a drill move the control plane from static pods to DaemonSets.
 
-    The fault only saves the manifests before the move; the drill itself does the move. The undo
-    restores the static pods, wherever the drill ended.
+    The undo restores the static pods, however far the drill got.
 
     Args:
         nodes: all control planes.
-        load_balancer: the node through which kubelets reach the API meanwhile, or '' for each
-            node's own API server. A kubelet that must first start its own API server has to reach
-            another one.
+        load_balancer: name of the load balancer's node, or '' if there is none. The kubelets of the
+            control planes use it during the fault, because a kubelet needs another API server to
+            learn that it should start its own.
     """
 
     needs_consent = True
@@ -139,10 +159,10 @@ class SelfHosted(OnNodes):
             steps += _list_keep_steps(node, mark)
         # One node at a time: three API servers that start at once leave each other no CPU time.
         for node in nodes:
-            steps += self._list_drained_steps(cluster, node, _STATIC_AGAIN, _SERVES)
+            steps += self._list_drained_steps(cluster, node, _START_STATIC_PODS, _STATIC_PODS_SERVE)
         steps.append(Command.shell(ANY_CONTROL_PLANE, _DELETE_DAEMON_SETS, timeout=130))
         for node in nodes:
-            steps += self._list_drained_steps(cluster, node, _AS_FOUND)
+            steps += self._list_drained_steps(cluster, node, _RESTORE_ORIGINALS)
         return tuple(steps)
 
     def _list_drained_steps(self, cluster: ClusterView, node: str, *scripts: str) -> list[Command]:
@@ -152,8 +172,8 @@ class SelfHosted(OnNodes):
         """
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         commands = [Command.shell(node, script) for script in scripts]
-        # The service that told the load balancer this node's weight ended with the timer. So the
-        # weight must be set, too.
+        # Set the node's weight as well as its state: the service that reports the weight to the
+        # load balancer was stopped together with the agent's timer.
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.take_in(node))
         return [*drain, *commands, *readmit]
 
@@ -172,7 +192,7 @@ def _list_save_steps(cluster: ClusterView, nodes: list[str]) -> list[Command]:
             write = text_files.write_script(f"{HOME}/.new/{component}.shared", shared_text)
             script = f"mkdir -p -m 700 {HOME}/.new && {write}"
             commands.append(Command.shell(manifest.node, script, stdin=shared_text))
-    return [*commands, *(Command.shell(node, _SAVE) for node in nodes)]
+    return [*commands, *(Command.shell(node, _SAVE_ORIGINALS) for node in nodes)]
 
 
 def _list_keep_steps(node: str, mark: str) -> list[KeepEdits]:
@@ -183,7 +203,9 @@ def _list_keep_steps(node: str, mark: str) -> list[KeepEdits]:
         path = static_manifest.path_of(component)
         saved_copy = f"{HOME}/as-found/{component}.yaml"
         written_copy = f"{HOME}/as-found/{component}.shared"
-        steps.append(KeepEdits(node, path, saved_copy, written_copy, mark, own_mark=_CHECKPOINT))
+        steps.append(
+            KeepEdits(node, path, saved_copy, written_copy, mark, own_mark=_CHECKPOINT_MARK)
+        )
     return steps
 
 

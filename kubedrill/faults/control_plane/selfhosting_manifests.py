@@ -1,9 +1,12 @@
-"""Build DaemonSets for the control plane from its static pods. Pure functions.
+"""Convert the static pod manifests of the control plane into DaemonSets, without side effects.
 
-While one process of a component takes over from another, both share their port
-(--permit-port-sharing, SO_REUSEPORT). So the API stays available: when a DaemonSet replaces the
-static pods, at each rollout, and when a checkpoint steps aside.
-images/files/usr/local/sbin/kubedrill-selfhosted explains the checkpoint.
+The drill `selfhosting` uses these functions to let Kubernetes run its own API server, scheduler and
+controller manager. While one process of a component takes over from another, both listen on the
+same port (--permit-port-sharing, SO_REUSEPORT), so the API stays available.
+
+The "checkpoint" is a script on each control plane, which the systemd timer TIMER runs. It starts a
+component as a static pod if no DaemonSet pod can run, such as after a cold boot, and removes that
+static pod afterwards. See images/files/usr/local/sbin/kubedrill-selfhosted.
 """
 
 from __future__ import annotations
@@ -17,8 +20,8 @@ import yaml
 from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 
-# etcd stays a static pod, as in kubeadm's own self-hosting: the store of the cluster's state cannot
-# be part of that state.
+# The components to move, with their ports. etcd stays a static pod, as in kubeadm's own
+# self-hosting: the store of the cluster's state cannot depend on that state.
 PORTS: Mapping[str, int] = {
     "kube-scheduler": 10259,
     "kube-controller-manager": 10257,
@@ -26,15 +29,18 @@ PORTS: Mapping[str, int] = {
 }
 # The API server comes last: while it is a static pod, kubectl can repair a mistake with the others.
 COMPONENTS: Sequence[str] = tuple(PORTS)
+# Label of the DaemonSets and their pods. Its value is the component's name.
 LABEL = "kubedrill.local/selfhosted"
+# Readiness gate of these pods. The checkpoint script sets it once the pod's own process responds.
 GATE = "kubedrill.local/serves"
 SHARE = "--permit-port-sharing=true"
-# An API server that is told to end waits up to 60 s for clients that watch, but its pod is killed
-# after 30 s. With this flag the API server ends the watches, and is gone in about a second (both
-# measured with v1.37.2).
+# Further flags by component. A terminating API server waits up to 60 s for open watches, but is
+# killed after 30 s. With this flag it closes the watches and exits in about a second (both measured
+# with v1.37.2).
 EXTRA: Mapping[str, Sequence[str]] = {
     "kube-apiserver": ("--shutdown-watch-termination-grace-period=3s",)
 }
+# Directory on each control plane for the saved manifests (in as-found/) and the checkpoint.
 HOME = "/etc/kubernetes/selfhosted"
 TIMER = "kubedrill-selfhosted.timer"
 
@@ -66,11 +72,12 @@ def require_movable(manifests: Sequence[Manifest]) -> None:
 
 
 def _require_same_settings(manifest: Manifest, reference: Manifest) -> None:
+    """Raise SettingsClash if two nodes' manifests of a component differ in a flag or hostPath."""
     settings = _list_shared_settings(manifest)
     differences = settings ^ _list_shared_settings(reference)
     if not differences:
         return
-    setting = min(differences)
+    setting = min(differences)  # report one difference, and always the same one
     with_setting = manifest if setting in settings else reference
     without_setting = reference if setting in settings else manifest
     raise SettingsClash(
@@ -95,11 +102,12 @@ def _list_shared_settings(manifest: Manifest) -> set[str]:
 def replace_static(components: Sequence[str], suffix: str) -> str:
     """Return a script that replaces static pods by their saved manifests, if these differ.
 
-    The saved manifests are the files as-found/COMPONENT.SUFFIX.
+    The saved manifests are the files HOME/as-found/COMPONENT.SUFFIX. The suffix is 'yaml' for the
+    originals, and 'shared' for the versions with the flag SHARE.
 
-    Left to itself, the kubelet would give an old API server 30 s to end its watches, and would
-    notice the end of an old pod up to 15 s late (allowPodStart in pkg/kubelet/pod_workers.go). A
-    new kubelet starts the new pods at once.
+    To save time, the script stops the old containers and restarts the kubelet. Otherwise the
+    kubelet would give an old API server 30 s to exit, and would notice its exit up to 15 s late
+    (allowPodStart in pkg/kubelet/pod_workers.go).
     """
     return f"""set -e
 old=
@@ -137,6 +145,7 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     component = pod["metadata"]["name"]
     spec = copy.deepcopy(pod["spec"])
     container = spec["containers"][0]
+    # `words` is the manifest's `command` followed by its `args`.
     container["command"] = Manifest(component, manifest).words
     container.pop("args", None)
     if SHARE not in container["command"]:
@@ -160,8 +169,8 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     # The components use certificates and kubeconfigs of the node. To get a token, they would need
     # the API that they themselves provide.
     spec["automountServiceAccountToken"] = False
-    # Either process may answer a probe on a shared port. The checkpoint's script tells which one
-    # answered, and sets this gate.
+    # On a shared port, the other process may respond to this pod's readiness probe. So readiness
+    # also depends on a gate, which the checkpoint script sets.
     spec["readinessGates"] = [{"conditionType": GATE}]
     labels = {LABEL: component, "tier": "control-plane"}
     return {
@@ -185,6 +194,7 @@ def daemon_set(manifest: str) -> dict[str, Any]:
 
 
 def _adapt_probe(kind: str, probe: Mapping[str, Any], component: str) -> dict[str, Any]:
+    """Return a kubelet probe of the static pod, changed to work on every control plane."""
     request = {**probe["httpGet"], "port": PORTS[component]}
     if component == "kube-apiserver":
         # Without a host, the kubelet probes the pod's own address, which is the node's.

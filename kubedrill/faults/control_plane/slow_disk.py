@@ -1,4 +1,12 @@
-"""A slow disk under etcd."""
+"""The fault that simulates a slow disk under etcd, by delaying its sync calls with strace.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
+fills in the fault's fields. `until_boot=True` says that a reboot ends the fault, so the step is
+skipped on a stopped node.
+"""
 
 from __future__ import annotations
 
@@ -6,26 +14,29 @@ from dataclasses import dataclass
 
 from kubedrill.faults.model import Command, OnNode, Plan, StateIs, Text
 
+# The transient systemd unit that runs strace.
 _UNIT = "kubedrill-slow-disk"
-_CALLS = "fsync,fdatasync"
+_SYSCALLS = "fsync,fdatasync"
 _MAX_MILLISECONDS = 10_000
-# Finds etcd by its pod, because a user's own etcd may run on the same node.
+# Sets $pid to etcd's process ID. It searches by pod, because a user's own etcd may run on the same
+# node.
 _FIND_ETCD = (
     "container=$(crictl ps --quiet --name '^etcd$' --label io.kubernetes.pod.namespace=kube-system)"
     " && pid=$(crictl inspect --output go-template --template '{{.info.pid}}' "
     "${container:?no etcd})"
 )
+# Succeeds if at least one thread of process $pid has no tracer attached.
 _IS_UNTRACED = "grep -qs '^TracerPid:.0$' /proc/$pid/task/*/status"
 
 
 @dataclass(frozen=True)
 class SlowDisk(OnNode):
-    """Each sync of the node's etcd takes longer. The fault lapses if etcd restarts.
+    """Delay each fsync and fdatasync of etcd on one node. The delay ends if etcd restarts.
 
-    strace delays the system calls. The disk itself may be the host's, and stays as it is.
+    The disk itself is not touched, because it may be the host's.
 
     Args:
-        milliseconds: from 0 to 10000. With 0, etcd bears only the cost of strace.
+        milliseconds: from 0 to 10000. With 0, etcd has only the overhead of strace.
     """
 
     name = Text("slow disk")
@@ -42,16 +53,18 @@ class SlowDisk(OnNode):
             )
 
     def plan(self, node: str) -> Plan:
-        delay_option = f"inject={_CALLS}:delay_enter={max(1, self.milliseconds * 1000)}"
-        strace = f"strace -f -qq -o /dev/null -e trace={_CALLS} -e {delay_option} -p $pid"
+        microseconds = max(1, self.milliseconds * 1000)
+        delay_option = f"inject={_SYSCALLS}:delay_enter={microseconds}"
+        strace = f"strace -f -qq -o /dev/null -e trace={_SYSCALLS} -e {delay_option} -p $pid"
         strace_runs = f"systemctl --quiet is-active {_UNIT}"
+        # Start strace, and wait until it has attached to all threads. Print its log if it exits.
         start = (
             f"{_FIND_ETCD} && {_IS_UNTRACED} || {{ echo 'etcd is missing or traced'; exit 1; }}; "
             f"systemd-run --quiet --collect --unit={_UNIT} {strace}; "
             f"while {_IS_UNTRACED} && {strace_runs}; do sleep 0.05; done; "
             f"{strace_runs} || {{ journalctl --unit={_UNIT} --lines=5 --output=cat; exit 1; }}"
         )
-        # 5 means: no such unit. The kernel lets etcd go on when its tracer ends.
+        # Exit status 5 means that the unit does not exist. etcd continues when strace ends.
         stop = f"systemctl stop {_UNIT} || [ $? = 5 ]"
         return Plan(
             before=(StateIs(node, "running"),),

@@ -1,4 +1,10 @@
-"""Run the drain of the fault `Drain`: choose its time limit, and explain why it does not end."""
+"""Run `kubectl drain` for the fault `Drain`, and explain a drain that does not finish.
+
+A drill (a failure test) drains a node to see how applications cope. This module derives the drain's
+timeout from the pods. It also separates two kinds of failure: the application keeps its pods on the
+node (a PodDisruptionBudget, a finalizer, a long grace period), or something else went wrong. A
+"budget" is a PodDisruptionBudget.
+"""
 
 from __future__ import annotations
 
@@ -39,11 +45,13 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
     pods, budgets = _read_pods_and_budgets(control_planes, evictions)
     _require_possible(node, pods, budgets)
 
+    # `speed.limit` lengthens a timeout by the factor by which the cluster's nodes are slow.
     limit = evictions.limit
     if limit is None:
         limit = speed.limit(drain_time.estimate_seconds(pods, budgets), cluster.slow)
     argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
     try:
+        # Show a "waiting for ..." status line in the terminal meanwhile.
         with live_line.running(f"the pods to leave {node}, for up to {limit:g} s"):
             _run_drain(
                 control_planes, argv, timeout=limit + speed.limit(_EXIT_SECONDS, cluster.slow)
@@ -53,7 +61,7 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
             raise
         pods, budgets = _read_pods_and_budgets(control_planes, evictions)
         reasons = _explain_remaining(pods, budgets)
-        if not reasons:
+        if not reasons:  # the application is not the cause
             raise
         message = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
         raise DrainFailed(message, evidence=reasons[1:], is_hopeless=False) from error
@@ -70,7 +78,7 @@ def _read_pods_and_budgets(
     for control_plane in control_planes:
         with contextlib.suppress(CommandFailed, NotFound):
             pod_names = drain.name_evicted_pods(control_plane, evictions.node, evictions.flags)
-            if not pod_names:
+            if not pod_names:  # nothing to evict
                 break
             pods = drain.read_pods(control_plane, evictions.node, pod_names)
             return pods, drain.list_budgets(control_plane)
@@ -78,7 +86,7 @@ def _read_pods_and_budgets(
 
 
 def _require_possible(node: str, pods: Sequence[Object], budgets: Sequence[Budget]) -> None:
-    """Raise if a PodDisruptionBudget would keep a pod even with all its pods ready."""
+    """Raise DrainFailed if a budget forbids an eviction even when all its pods are ready."""
     blocked_pods = drain.select_blocked_pods(pods, budgets, hopeless=True)
     if blocked_pods:
         raise DrainFailed(
@@ -94,7 +102,7 @@ def _run_drain(control_planes: Sequence[Node], argv: list[str], *, timeout: floa
     for control_plane in control_planes[:-1]:
         try:
             control_plane.run(argv, timeout=timeout)
-        except NotFound:
+        except NotFound:  # this control plane has stopped
             continue
         except CommandFailed as error:
             if _has_timed_out(error):
@@ -105,18 +113,21 @@ def _run_drain(control_planes: Sequence[Node], argv: list[str], *, timeout: floa
 
 
 def _has_timed_out(error: CommandFailed) -> bool:
+    """Return whether kubectl was killed for taking too long, or reported its own timeout."""
     return error.status is None or bool(_TIMED_OUT.search(error.output))
 
 
 def _explain_remaining(pods: Sequence[Object], budgets: Sequence[Budget]) -> list[str]:
-    """Return a line for each pod that the application keeps on its node.
+    """Return the reasons why the application keeps these pods on their node.
 
-    A pod that outlasts its grace period without a finalizer gets none: its kubelet is late.
+    A pod that outlasts its grace period without a finalizer is not listed, because then the kubelet
+    is at fault and not the application.
     """
     reasons = []
     for pod in pods:
         metadata = pod["metadata"]
-        # The API sets this time to the end of the grace period.
+        # deletionTimestamp is the end of the grace period. `moment` converts it to a Unix
+        # timestamp, or to 0 if the pod is not being deleted.
         deadline = objects.moment(metadata.get("deletionTimestamp"))
         period = f"its grace period of {grace_period(pod['spec'])} s"
         if deadline > time.time():

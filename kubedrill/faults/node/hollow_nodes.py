@@ -1,4 +1,12 @@
-"""Fault that silences hollow nodes: Node objects without a machine, which kwok keeps alive."""
+"""The fault that simulates the death of hollow nodes.
+
+A hollow node is a Node object without a machine: the simulator kwok sends its heartbeats and the
+status of its pods. A fault is a change that a drill (a failure test) makes to a cluster on purpose,
+and undoes afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions
+(`before`), the commands that make the change (`inject`), the commands that revert it (`undo`), and
+checks that must pass after the undo (`healed`). `name` and `sentence` describe the fault in logs
+and reports; `Text` fills in the fault's fields.
+"""
 
 from __future__ import annotations
 
@@ -23,14 +31,15 @@ class SilenceHollowNodes(OnNodes):
     nodes: tuple[str, ...]
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        label = (*_KUBECTL, "label", "--overwrite", "node", *self.nodes)
+        # PLAYED is the key of the label by which kwok selects its nodes. "KEY-" removes a label.
+        kubectl_label = (*_KUBECTL, "label", "--overwrite", "node", *self.nodes)
         resources = [f"node/{name}" for name in self.nodes]
         wait = (*_KUBECTL, "wait", "--for=condition=Ready", "--timeout=90s", *resources)
         are_ready = Command(ANY_CONTROL_PLANE, wait, timeout=120)
         plan = Plan(
             before=(are_ready,),
-            inject=(Command(ANY_CONTROL_PLANE, (*label, f"{hollow_parts.PLAYED}-")),),
-            undo=(Command(ANY_CONTROL_PLANE, (*label, f"{hollow_parts.PLAYED}=runs")),),
+            inject=(Command(ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.PLAYED}-")),),
+            undo=(Command(ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.PLAYED}=runs")),),
             healed=(are_ready,),
         )
         return (plan,)

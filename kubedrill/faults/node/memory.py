@@ -1,4 +1,14 @@
-"""Fault that fills the memory of a node."""
+"""The fault that fills a node's memory, so that its kubelet evicts pods.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`mark` is a random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the
+step is skipped on a stopped node.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +16,11 @@ from dataclasses import dataclass
 
 from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, StateIs, Text, node_name
 
-# MiB that stay available. The kubelet evicts below 100; with much less, the kernel would kill
-# before the kubelet looks.
+# MiB of the node's memory that the fault leaves available. The kubelet evicts below 100 MiB. With
+# much less than this, the kernel's OOM killer would act before the kubelet notices.
 LEFT = 60
 # MiB that the host must still have available when the node is full.
-_HOST_KEEPS = 512
+_HOST_RESERVE_MIB = 512
 # The shell function `look` sets `available` as the kubelet computes it, in MiB: capacity less the
 # working set of the root cgroup
 # (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#memory-signals).
@@ -25,8 +35,9 @@ look() {
         print int(of["MemTotal:"] / 1024 - (used - idle) / 1048576) }' memory.stat /proc/meminfo)
 }
 """
-# Each dd holds its buffer, since nobody reads more than the first byte, which shows that the buffer
-# is full.
+# Every 0.5 s, allocates the memory that is available beyond LEFT, in chunks of 4 to 512 MiB. Each
+# chunk is the buffer of a dd that blocks forever, because only its first byte is read. That byte
+# shows that the buffer is full, and SIGUSR1 then ends the `wait`.
 _FILL = f"""{_DEFINE_LOOK}\
 trap : USR1
 while sleep 0.5; do
@@ -40,27 +51,29 @@ while sleep 0.5; do
     fi
 done
 """
-# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory. The
-# need 'memory_size' refuses a container without a limit.
+# Fails if filling the node would leave the host too little memory. This applies only to a container
+# with a memory limit, which has /run/kubedrill-meminfo. There, /proc/meminfo shows the limit, and a
+# newly mounted /proc shows the host's memory. A container without a limit is refused by the plan's
+# `needs`.
 _HOST_HAS_ROOM = f"""{_DEFINE_LOOK}\
 [ -e /run/kubedrill-meminfo ] || exit 0
 look
 host=$(unshare --mount-proc awk '/^MemAvailable:/ {{ print int($2 / 1024) }}' /proc/meminfo)
-echo "the node takes $available MiB more, and the host has $host MiB available; {_HOST_KEEPS} MiB must be left"
-[ $((host - available)) -ge {_HOST_KEEPS} ]
+echo "the node takes $available MiB more, and the host has $host MiB available; {_HOST_RESERVE_MIB} MiB must be left"
+[ $((host - available)) -ge {_HOST_RESERVE_MIB} ]
 """  # noqa: E501
 
 
 @dataclass(frozen=True)
 class FillMemory(OnNode):
-    """A process outside of Kubernetes that takes a node's memory, and whatever evictions free.
+    """Run a process outside Kubernetes that takes a node's free memory, also after evictions.
 
-    The undo ends it.
+    In the end, the kubelet has evicted all pods except critical ones. The fault is refused if the
+    node has no `memory` limit in the cluster's configuration, or if the host cannot spare that
+    much. If memory runs out anyway, the kernel kills this process first.
 
-    In the end the kubelet has evicted all pods but critical ones. The fault is refused if the node
-    has no `memory`, or if the host could not spare what the node may take. If memory runs out all
-    the same, the kernel kills this process first. The undo also restarts the kubelet, which would
-    keep pods off the node for five more minutes.
+    The undo stops the process and restarts the kubelet, which would otherwise report memory
+    pressure for five more minutes.
     """
 
     name = "fill memory"
@@ -82,10 +95,10 @@ class FillMemory(OnNode):
         return (
             Plan(
                 needs=((node, "memory_size"),),
-                before=(StateIs(node, "running"), Command(node, ("sh",), _HOST_HAS_ROOM)),
+                before=(StateIs(node, "running"), Command(node, ("sh",), stdin=_HOST_HAS_ROOM)),
                 inject=(Command.shell(node, start, stdin=_FILL),),
                 undo=(Command.shell(node, stop, until_boot=True),),
                 healed=(Command.shell(node, f"! {is_active}", until_boot=True),),
-                evicts=node,
+                evicts=node,  # refuse the fault if evictions would delete a user's data
             ),
         )

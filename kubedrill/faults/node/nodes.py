@@ -1,4 +1,14 @@
-"""Faults of whole nodes: kill, stop, pause, power off several nodes, stop Docker."""
+"""Faults of whole nodes: kill, stop or pause a node, power off several, or stop Docker.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+A node is a container or a VM, and a `Power` action changes its state through Docker or the
+hypervisor. `name` and `sentence` describe the fault in logs and reports; `Text` fills in the
+fault's fields. `mark` is a random ID of one injection.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +35,11 @@ from kubedrill.faults.model import (
 from kubedrill.faults.needs import OWN_MACHINE
 from kubedrill.faults.network import isolation
 
-# The signal that stops a container bypasses logind, and so the kubelet's graceful shutdown. A VM
-# needs no help.
-# A container that ends by itself is started again, so the extra unit holds the shutdown until the
-# provider stops it.
-_THROUGH_LOGIND = """set -e
+# Starts the shutdown of a container node through logind, so that the kubelet's graceful node
+# shutdown runs. Docker's stop signal would bypass logind. On a VM the script does nothing.
+# Docker would restart a container that exits by itself. So a transient unit delays the end of the
+# shutdown by 3 s, in which the next action stops the container through Docker.
+_SHUT_DOWN_THROUGH_LOGIND = """set -e
 systemctl --quiet is-active systemd-logind && systemd-detect-virt --quiet --container || exit 0
 systemd-run --quiet --remain-after-exit --property='ExecStop=/bin/sleep 3' true
 systemctl poweroff
@@ -51,7 +61,7 @@ class KillNode(OnNode):
     sentence = Text("kill the node {self.node}")
 
     def plan(self, node: str) -> Plan:
-        return outage([node], [Power(node, "kill")], [Power(node, "start")])
+        return outage([node], inject=[Power(node, "kill")], undo=[Power(node, "start")])
 
 
 @dataclass(frozen=True)
@@ -65,8 +75,8 @@ class StopNode(OnNode):
     sentence = Text("shut the node {self.node} down")
 
     def plan(self, node: str) -> Plan:
-        end_pods = Command.shell(node, _THROUGH_LOGIND, timeout=_LONGEST_SHUTDOWN)
-        return outage([node], [end_pods, Power(node, "stop")], [Power(node, "start")])
+        end_pods = Command.shell(node, _SHUT_DOWN_THROUGH_LOGIND, timeout=_LONGEST_SHUTDOWN)
+        return outage([node], inject=[end_pods, Power(node, "stop")], undo=[Power(node, "start")])
 
 
 @dataclass(frozen=True)
@@ -80,18 +90,18 @@ class PauseNode(OnNode):
     sentence = Text("pause the node {self.node}")
 
     def plan(self, node: str) -> Plan:
-        return outage([node], [Power(node, "pause")], [Power(node, "resume")])
+        return outage([node], inject=[Power(node, "pause")], undo=[Power(node, "resume")])
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return a plan for VMs, and one for containers.
+        """Return a plan for VMs and one for containers. The first possible plan is used.
 
-        A paused container also gets isolated, because its kernel would go on responding and
-        forwarding.
+        The container's plan also drops all its packets, because the host's kernel would go on
+        responding and forwarding for a paused container.
         """
         node = node_name(cluster, self.node)
         pause = self.plan(node)
         isolate = isolation(node, mark)
-        vm_plan = replace(pause, needs=((node, OWN_MACHINE),))
+        vm_plan = replace(pause, needs=((node, OWN_MACHINE),))  # possible only on a VM
         container_plan = replace(
             isolate,
             inject=isolate.inject + pause.inject,
@@ -144,13 +154,14 @@ class PowerOff:
 
 @dataclass(frozen=True)
 class StopDocker(OnNodes):
-    """A stopped Docker daemon, which ends all nodes that it runs.
+    """Cover a drill that stops the Docker daemon, and with it all nodes.
 
-    The drill stops Docker and starts it again, because no node can do that. The journal says only
-    that the nodes must run. When Docker starts, it also starts the nodes that ran before. So the
-    undo starts only the nodes that did not come back.
+    This fault injects nothing: the drill stops and starts Docker itself, because no command on a
+    node can. The fault only provides the undo, which starts any node that Docker did not start
+    again by itself.
 
-    While Docker is off, no undo works: run `invoke setup` first, then `invoke heal`.
+    The undo cannot work while Docker is down. In that case, run `invoke setup` and then `invoke
+    heal`.
     """
 
     name = "Docker off"
@@ -158,7 +169,7 @@ class StopDocker(OnNodes):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node_ref) for node_ref in self.nodes]
-        return (outage(nodes, [], [Power(name, "start") for name in nodes]),)
+        return (outage(nodes, inject=[], undo=[Power(name, "start") for name in nodes]),)
 
 
 def outage(

@@ -1,4 +1,14 @@
-"""Faults of systemd units and processes of a node."""
+"""Faults of a node's systemd units and processes: stop, kill, freeze, or disable at boot.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`).
+
+`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
+`safe_fields` are validated as plain names, because they become part of shell commands.
+`until_boot=True` says that a reboot ends the fault, so the step is skipped on a stopped node.
+"""
 
 from __future__ import annotations
 
@@ -64,9 +74,10 @@ class KillProcess(OnNode):
 
 @dataclass(frozen=True)
 class FreezeProcess(OnNode):
-    """A process that stands still (SIGSTOP), with all others of the same name.
+    """Suspend all processes of a program with SIGSTOP. The undo sends SIGCONT.
 
-    The undo lets them go on.
+    Args:
+        program: the binary's name, with or without its directory, such as 'kubelet'.
     """
 
     name = Text("freeze {self.program}")
@@ -76,6 +87,7 @@ class FreezeProcess(OnNode):
 
     def plan(self, node: str) -> Plan:
         pattern = _build_pattern(self.program)
+        # T is the state of a stopped process.
         none_is_frozen = Command.shell(
             node, f"! pgrep --runstates T -f '{pattern}'", until_boot=True
         )

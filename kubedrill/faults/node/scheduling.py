@@ -1,4 +1,15 @@
-"""Faults that Kubernetes itself carries out: cordon, taint, drain."""
+"""Faults that use Kubernetes' own node operations: cordon, taint and drain.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
+fills in the fault's fields.
+
+A plan's `evicts` names a node that loses all its pods. Such a fault is refused if the evictions
+would delete a user's data. kubedrill's "probe pod" measures downtime from inside the cluster, so a
+drain leaves it alone.
+"""
 
 from __future__ import annotations
 
@@ -109,26 +120,28 @@ class Drain(OnNode):
         plan = _plan_cordon(node, Evictions(node, tuple(flags), self.limit))
 
         undo = plan.undo
-        # In a node the command outlives its caller. A drain of certain pods may run on the user's
-        # host instead, where it ends with its caller, and where other drains are the user's own.
+        # A full drain runs on a control plane, and keeps running there if kubedrill is interrupted,
+        # so the undo kills it first. A drain with `only` may run on the user's machine instead.
+        # There it ends with kubedrill, and pkill could hit a drain that the user started.
         if not self.only:
             end_drain = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
             undo = (end_drain, *undo)
         evicts = "" if self.only or self.delete_data else node
+        # Ctrl-C need not wait for the drain, because the undo or the interruption itself ends it.
         return replace(plan, undo=undo, interruptible=True, evicts=evicts)
 
 
 def _plan_cordon(node: str, inject: Command | Evictions) -> Plan:
     """Return the plan of a fault that cordons a node."""
-    # The assignment is a command of its own. So if kubectl fails, the node does not count as
-    # uncordoned.
+    # Assign kubectl's output first and test it afterwards, so that a failure of kubectl fails the
+    # check. Otherwise its empty output would look like a schedulable node.
     check_script = (
         f"found=$({_KUBECTL_LINE} get node {node} -o jsonpath={{.spec.unschedulable}}) && "
         'test -z "$found"'
     )
     is_schedulable = Command.shell(ANY_CONTROL_PLANE, check_script)
-    # `kubectl uncordon` ends with status 0 even if its write has failed. With the check, the undo
-    # is repeated then.
+    # `kubectl uncordon` exits with 0 even if its write has failed. Append the check, so that the
+    # undo is retried in that case.
     uncordon = Command.shell(
         ANY_CONTROL_PLANE, f"{_KUBECTL_LINE} uncordon {node} && {check_script}"
     )

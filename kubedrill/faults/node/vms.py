@@ -1,4 +1,15 @@
-"""Faults that only VMs can have: clock, disk, kernel, power."""
+"""Faults that need a VM: a wrong clock, a full disk, a real power cut, and a kernel panic.
+
+A container shares clock, disk and kernel with its host. So each fault here declares the need
+OWN_MACHINE, and is refused on a container.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
+commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
+pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
+fills in the fault's fields. `mark` is a random ID of one injection. `until_boot=True` says that a
+reboot ends the fault, so the step is skipped on a stopped node.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +30,15 @@ from kubedrill.faults.node.nodes import outage
 
 # The hardware clock. The hypervisor keeps it right, whatever the VM's own clock says.
 _RTC = "/sys/class/rtc/rtc0/since_epoch"
-# Succeeds if the VM's clock is within 5 s of the hardware clock.
+# A shell check that succeeds if the VM's clock is within 5 s of the hardware clock.
 RIGHT = (
     f'off=$(($(date +%s) - $(cat {_RTC}))); echo "off by $off s"; '
     '[ "$off" -ge -5 ] && [ "$off" -le 5 ]'
 )
+# A shell command that sets the VM's clock from the hardware clock.
 SET_RIGHT = f'date --utc --set "@$(cat {_RTC})"'
-# Takes all free space, in ever smaller pieces. This includes the space that only root may use,
-# because etcd runs as root.
+# Grows {file} until the disk is full, in steps of 1 GiB, 64 MiB, 1 MiB and 4 KiB. It also takes the
+# blocks reserved for root, because etcd runs as root.
 _FILL = (
     "at=0; for step in 1073741824 67108864 1048576 4096; do "
     'while fallocate --offset "$at" --length "$step" {file} 2>/dev/null; do at=$((at + step)); '
@@ -99,16 +111,17 @@ class FillDisk(OnNode):
 
 @dataclass(frozen=True)
 class PowerCut(OnNode):
-    """A power cut at a VM. The undo starts the VM.
+    """Cut the power of a VM. The undo starts the VM.
 
-    Data that was not synced to the disk is lost. In a container it is not.
+    Data that was not synced to disk is lost. Killing a container would not lose it, because the
+    host's page cache survives.
     """
 
     name = "cut power"
     sentence = Text("cut the power of {self.node}")
 
     def plan(self, node: str) -> Plan:
-        plan = outage([node], [Power(node, "kill")], [Power(node, "start")])
+        plan = outage([node], inject=[Power(node, "kill")], undo=[Power(node, "start")])
         return replace(plan, needs=((node, OWN_MACHINE),))
 
 
@@ -124,14 +137,16 @@ class KernelPanic(OnNode):
 
     def plan(self, node: str) -> Plan:
         is_running = StateIs(node, "running")
+        responds = Command(node, ("true",))
+        # Delay the panic, so that the command can return first. kernel.panic=0 prevents a reboot.
         panic_in_a_second = "setsid sh -c 'sleep 1; echo c >/proc/sysrq-trigger' >/dev/null 2>&1 &"
         crash = f"echo 0 >/proc/sys/kernel/panic; {panic_in_a_second}"
         return Plan(
             needs=((node, OWN_MACHINE),),
-            before=(is_running, Command(node, ("true",))),
+            before=(is_running, responds),
             inject=(Command.shell(node, crash),),
             undo=(Power(node, "kill"), Power(node, "start")),
-            healed=(is_running, Command(node, ("true",))),
+            healed=(is_running, responds),
         )
 
 

@@ -1,6 +1,10 @@
-"""Journal of faults: the undo of each fault, on disk before the fault is injected.
+"""The journal: the undo of every active fault, stored on the user's machine.
 
-Each fault has its own file: STATE/journal/CLUSTER/NUMBER-MARK.json.
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. Its undo is written here before the fault is injected, and removed once the undo has
+succeeded. So if kubedrill is killed, `invoke heal` can still repair the cluster.
+
+Each fault has its own file, journal/CLUSTER/NUMBER-MARK.json, in kubedrill's state directory.
 """
 
 from __future__ import annotations
@@ -36,12 +40,15 @@ class Entry:
 
     Args:
         number: position in the order of the cluster's faults.
-        mark: eight hexadecimal digits, unique to this entry.
+        mark: a random ID of the injection (eight hexadecimal digits).
         fault: the fault in words.
-        means: how the fault was done, if there are several ways.
+        means: the technique in words, such as 'netem', if the fault has several.
+        undo: the actions that revert the fault, in order.
         healed: checks that must hold after the undo.
-        at: when the entry was made, in seconds since 1970.
-        whole: undo of the whole cluster, for changes that actions on nodes cannot undo.
+        owner: the kubedrill process that injected the fault.
+        at: when the entry was made, as a Unix timestamp.
+        whole: a cluster-wide undo, such as restoring a checkpoint, for changes that actions on
+            nodes cannot revert.
     """
 
     number: int
@@ -90,7 +97,7 @@ class Entry:
 
 
 class Journal:
-    """Journal of one cluster."""
+    """The journal of one cluster, kept in `folder`. New entries belong to the process `owner`."""
 
     def __init__(self, folder: Path, owner: Owner) -> None:
         self.folder = folder
@@ -98,7 +105,7 @@ class Journal:
 
     @classmethod
     def of(cls, cluster: str) -> Journal:
-        """Return the journal of a cluster of this user. New entries belong to this process."""
+        """Return the journal of the named cluster, with the current process as the owner."""
         return cls(fault_journals.journal_folder(cluster), Owner.me())
 
     def entry(
@@ -174,7 +181,9 @@ class Journal:
         return not self._list_files()
 
     def claim(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
-        """Return the result of `read`, if no entry belongs to another running process.
+        """Return the result of `read`, after checking that no other process is using the journal.
+
+        Despite its name, this method takes no lock and changes nothing.
 
         Raises:
             Busy: another running process is breaking this cluster.
@@ -200,6 +209,7 @@ def _parse_number(path: Path) -> int:
 
 
 def _sync(directory: Path) -> None:
+    """Flush a directory to disk, so that added and removed files survive a power cut."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)

@@ -1,8 +1,12 @@
-"""Take a fault's change out of a text that somebody has edited since. Pure functions.
+"""A three-way merge that reverts a fault's change of a text, and keeps later edits by others.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. If a user has edited the same file or ConfigMap meanwhile, simply restoring the old text
+would lose those edits.
 
 There are three versions: `before` the fault, as `written` by the fault, and the `current` one. The
-result is the current version without the difference between the first two. If a value of the
-fault's was replaced since, the fault's change is gone already, and the newer value stays.
+result is the current version without the difference between the first two. If a value that the
+fault wrote has been replaced since, the newer value stays. No function here has side effects.
 """
 
 from __future__ import annotations
@@ -15,8 +19,9 @@ import yaml
 
 from kubedrill.kube import yaml_text
 
+# Stands for a key that a version does not have. None cannot, because it is a valid YAML value.
 _MISSING: Any = object()
-# A range of lines, and the lines that replace it.
+# (start, end, replacement): a slice of line numbers, and the lines that replace it.
 _Hunk = tuple[int, int, tuple[str, ...]]
 
 
@@ -37,21 +42,24 @@ def take_back(before: str, written: str, current: str) -> str:
         return before
     before_data = _load_mapping(before)
     written_data = _load_mapping(written)
+    # Merge by lines if the text is no YAML mapping, or if the fault changed only its formatting.
     if before_data is None or written_data is None or before_data == written_data:
         return _merge_lines(before, written, current)
     current_data = _load_mapping(current)
-    if current_data is None:
+    if current_data is None:  # the later edits have broken the YAML
         raise Overlap
     merged_data = _merge(before_data, written_data, current_data)
+    # Write the merged data into the current text, keeping its formatting. None means impossible.
     merged_text = yaml_text.edit(current, merged_data)
     if merged_text is None:
         raise Overlap
-    if _has_sound_volumes(before_data) and not _has_sound_volumes(merged_data):
+    # A later edit may depend on a volume that the fault added. Never return an invalid pod.
+    if _has_valid_volumes(before_data) and not _has_valid_volumes(merged_data):
         raise Overlap
     return merged_text
 
 
-def _has_sound_volumes(pod: Any) -> bool:
+def _has_valid_volumes(pod: Any) -> bool:
     """Return whether a pod's volumes and mounts fit together, as a kubelet demands."""
     try:
         spec = pod["spec"]
@@ -69,7 +77,7 @@ def _has_sound_volumes(pod: Any) -> bool:
         # A volume has two keys at most: its name and one source.
         has_single_sources = all(len(volume) <= 2 for volume in volumes)
         return has_paths and has_unique_names and has_single_sources
-    except (KeyError, TypeError, AttributeError):
+    except (KeyError, TypeError, AttributeError):  # not shaped like a pod
         return False
 
 
@@ -83,13 +91,13 @@ def _load_mapping(text: str) -> dict[Any, Any] | None:
 
 def _merge(before: Any, written: Any, current: Any) -> Any:
     """Return the current value without the fault's change. A value may be _MISSING."""
-    if before == written:
+    if before == written:  # the fault did not change this value
         return current
-    if current == written:
+    if current == written:  # only the fault changed it
         return before
     versions = (before, written, current)
     kinds = {type(version) for version in versions if version is not _MISSING}
-    if current is _MISSING:
+    if current is _MISSING:  # somebody has deleted it since
         return current
     if kinds == {dict}:
         mappings: list[Any] = [{} if version is _MISSING else version for version in versions]
@@ -97,9 +105,10 @@ def _merge(before: Any, written: Any, current: Any) -> Any:
     if kinds == {list}:
         lists: list[Any] = [[] if version is _MISSING else version for version in versions]
         return _merge_lists(*lists)
+    # A multi-line string is a file within the file, such as a value of a ConfigMap.
     if all(isinstance(version, str) for version in versions) and "\n" in before:
         return take_back(before, written, current)
-    return current
+    return current  # somebody has replaced the fault's value, so the newer value stays
 
 
 def _merge_mappings(before: Any, written: Any, current: Any) -> dict[Any, Any]:
@@ -120,7 +129,8 @@ def _merge_lists(before: list[Any], written: list[Any], current: list[Any]) -> l
     current_by_name = _index_by_name(current)
     if before_by_name is None or written_by_name is None or current_by_name is None:
         return _merge_by_value(before, written, current)
-    # An item that the fault added goes as a whole: its later edits alone would have no name.
+    # Remove an item that the fault added even if it was edited since. Merging it key by key would
+    # leave only the edited keys, without a name.
     for added_name in written_by_name.keys() - before_by_name.keys():
         current_by_name.pop(added_name, None)
     merged = _merge_mappings(before_by_name, written_by_name, current_by_name)
@@ -137,6 +147,7 @@ def _merge_by_value(before: list[Any], written: list[Any], current: list[Any]) -
     for index, item in enumerate(before):
         if item in written or _name_flag(item) in flags_set_since:
             continue
+        # Insert the item after the nearest of its original predecessors that is still present.
         predecessors = [other for other in before[:index] if other in merged]
         position = merged.index(predecessors[-1]) + 1 if predecessors else 0
         merged.insert(position, item)
@@ -163,6 +174,7 @@ def _merge_lines(before: str, written: str, current: str) -> str:
     previous_start = -1
     previous_end = 0
     for start, end, replacement in hunks:
+        # Two different changes overlap, or insert at the same position.
         if start < previous_end or (start, end) == (previous_start, previous_end):
             raise Overlap
         merged += lines[previous_end:start]

@@ -1,4 +1,13 @@
-"""Bring the undo of a journal entry up to date, if an older version of kubedrill wrote it."""
+"""Update a stored undo that an older release of kubedrill wrote, before it is run.
+
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. The journal is a directory on the user's machine that stores the undo of every active
+fault, so that `invoke heal` can run it after a crash. After an upgrade of kubedrill, the journal
+may still hold shell commands with known bugs. This module recognizes them by their script, which is
+the last argument of `sh -c SCRIPT`, and substitutes the current steps:
+- `KeepEdits` saves a file that was edited since the fault, before the undo overwrites it.
+- `RunsAsWritten` checks that a component is healthy and runs with the flags of its manifest.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +20,11 @@ from kubedrill.faults.model import Action, Check, ClusterView, Command
 from kubedrill.faults.undo.steps import KeepEdits, RunsAsWritten
 from kubedrill.kube.components import static_manifest
 
-# This old check read the flags of a manifest line by line, and never held if a flag had quotes.
+# Matches an old check of a component's flags, which always failed if a flag had quotes. The group
+# is the component.
 _OLD_FLAG_CHECK = re.compile(r"wanted=\$\(sed -n .*? /etc/kubernetes/manifests/([a-z-]+)\.yaml \|")
-# This old action restored a saved manifest, and overwrote all later edits.
+# Matches an old action that restored a manifest and overwrote later edits. The groups are the path
+# of the saved copy, and the component.
 _OLD_RESTORE = re.compile(
     r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manifests/([a-z-]+)\.yaml"
 )
@@ -21,22 +32,29 @@ _Item = TypeVar("_Item", Action, Check)
 
 
 def renew_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[Action]:
-    """Return the actions of an undo as this version would run them."""
+    """Return the actions of a stored undo, with outdated ones replaced or made safe.
+
+    `mark` is the ID of the fault's injection, which becomes part of the names of saved files.
+    """
     actions: list[Action] = []
-    is_older = not any(isinstance(action, KeepEdits) for action in undo)
+    lacks_keep_edits = not any(isinstance(action, KeepEdits) for action in undo)
+    # `etcd.renewed` replaces outdated steps that add a member to etcd.
     for action in etcd.renewed(cluster, undo):
         old_restore = _OLD_RESTORE.match(action.argv[-1]) if isinstance(action, Command) else None
-        if old_restore and is_older:
-            # Nobody knows what the fault wrote, so any other version than the saved one is kept.
+        if old_restore and lacks_keep_edits:
+            # The old entry has no copy of what the fault wrote, so later edits cannot be merged.
+            # Instead, set the current file aside if it differs from the saved copy.
             saved_copy, component = old_restore.groups()
             path = static_manifest.path_of(component)
-            actions.append(KeepEdits(action.node, path, saved_copy, "", mark, merges=False))
+            actions.append(
+                KeepEdits(action.node, path, saved_copy, written="", mark=mark, merges=False)
+            )
         actions.append(renew_check(action))
     return actions
 
 
 def renew_check(item: _Item) -> _Item | RunsAsWritten:
-    """Return a check, or an action that waits for one, as this version would run it."""
+    """Replace the outdated check of a component's flags. Return any other step unchanged."""
     old_check = _OLD_FLAG_CHECK.match(item.argv[-1]) if isinstance(item, Command) else None
     if old_check:
         return RunsAsWritten(item.node, component=old_check[1])

@@ -1,6 +1,13 @@
-"""Steps of an undo that must understand a file or an object, which a shell script cannot.
+"""Undo steps that run as Python code, because they must parse a file or an object.
 
-Like a command, each step is stored in the journal, and is safe to run twice.
+A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
+afterwards. Most undo steps are shell commands. Like those, the steps here are stored on disk (so
+that `invoke heal` can run them after a crash), are retried until they succeed, and must be safe to
+run twice.
+
+Most of these steps protect edits that a user has made while the fault was active. They compare
+three versions: `before` the fault, as `written` by the fault, and the `current` one. `Runs` is any
+node that can run commands.
 """
 
 from __future__ import annotations
@@ -21,7 +28,7 @@ from kubedrill.providers import text_files
 from kubedrill.providers.text_files import Runs
 from kubedrill.system import paths
 
-# On a node, for versions of files that an undo could not leave in their place.
+# The directory on a node that receives a version of a file which an undo has to displace.
 KEPT = "/etc/kubernetes/kubedrill-kept"
 _KUBECTL = ("kubectl", "--request-timeout=10s")
 _TIMEOUT = 120
@@ -42,10 +49,10 @@ class FaultStep:
     node: str
 
     def perform(self, node: Runs) -> str:
-        """Do the step, and return a note for the user; mostly ''.
+        """Run the step on a node. Return a notice for the user, or '' if there is none.
 
         Raises:
-            NotYet, CommandFailed: the step may work later.
+            NotYet, CommandFailed: the step failed, but may succeed later.
         """
         raise NotImplementedError
 
@@ -70,17 +77,21 @@ class RunsAsWritten(FaultStep):
 
 @dataclass(frozen=True)
 class KeepEdits(FaultStep):
-    """Carry edits that were made since the fault over into the saved copy of a file.
+    """Merge edits that were made since the fault into the saved copy of a file.
 
-    The undo then restores the saved copy, and so takes back only the fault's change. If that is
-    impossible, the edited version is kept in KEPT.
+    The next undo step restores the saved copy, and so reverts only the fault's own change. If the
+    edits cannot be merged, the edited version is stored in KEPT instead.
 
     Args:
-        saved: the path of the copy from before the fault. It is missing if the fault made the file.
-        written: the path of a copy of what the fault wrote; '' if the fault removed the file.
-        read: a script that prints the current version, if `path` names an object and no file.
-        own_mark: a current version that contains this text is kubedrill's own.
-        merges: False restores all of the saved copy. A lab must also undo the attempts to fix it.
+        path: the file that the fault changed, or the name of an object if `read` is given.
+        saved: path of the copy from before the fault. It does not exist if the fault created the
+            file.
+        written: path of a copy of what the fault wrote; '' if the fault removed the file.
+        mark: ID of the injection, which is appended to the file's name in KEPT.
+        read: for a Kubernetes object, a script that prints its current version.
+        own_mark: text that identifies a version as written by kubedrill, and so not as an edit.
+        merges: False never merges, so that the original is restored exactly. Course exercises use
+            this to also revert the student's attempts at a fix.
     """
 
     path: str
@@ -101,11 +112,13 @@ class KeepEdits(FaultStep):
     def perform(self, node: Runs) -> str:
         """Adjust the saved copy. Return where another version is kept, if there is one."""
         names = (self.path, self.saved, self.written, self._kept_path)
+        # Leave out an empty `written`, and a `path` that names an object.
         file_paths = [name for name in names if name.startswith("/")]
         files = text_files.read(node, *file_paths)
         before = files.get(self.saved)
         written = files.get(self.written)
-        is_kept = self._kept_path in files
+        is_kept = self._kept_path in files  # by an earlier try of this step
+        # Without either copy, the fault was never injected or is undone already.
         if before is not None or written is not None:
             current = self._run(node, self.read).encode() if self.read else files.get(self.path)
             if current and current not in (before, written) and not self._is_own(current):
@@ -136,6 +149,7 @@ class KeepEdits(FaultStep):
             with contextlib.suppress(merge.Overlap, UnicodeDecodeError):
                 merged = merge.take_back(before.decode(), written.decode(), current.decode())
                 text_files.write(node, self.saved, merged)
+                # Record the current text as handled, so that a retry does not merge again.
                 text_files.write(node, self.written, current.decode())
                 return False
         self._keep(node, print_command)
@@ -156,7 +170,12 @@ class KeepEdits(FaultStep):
 
 @dataclass(frozen=True)
 class TakeBackKey(FaultStep):
-    """Take a fault's change out of one key of a ConfigMap."""
+    """Revert a fault's change of one key of a ConfigMap, and keep later edits of its value.
+
+    Args:
+        before: the value before the fault.
+        written: the value that the fault wrote.
+    """
 
     namespace: str
     config_map: str
@@ -218,10 +237,13 @@ class KeepObjects(FaultStep):
 
 @dataclass(frozen=True)
 class StartMember(FaultStep):
-    """Restore the manifest of an etcd member without data, with the members that its peers know.
+    """Start an etcd member that has no data, by putting its manifest back.
+
+    An empty member can join only if --initial-cluster lists exactly the current members. So the
+    step asks the other members for that list, and corrects the flag if necessary.
 
     Args:
-        moved_to: where the fault has moved the manifest.
+        moved_to: the path to which the fault moved the manifest.
         peers: the peer URLs of the other members.
     """
 
@@ -235,21 +257,30 @@ class StartMember(FaultStep):
         """Write the manifest, unless it is in place. Return which flag has changed, if any."""
         path = static_manifest.path_of("etcd")
         files = text_files.read(node, self.moved_to, path)
+        # Nothing to do if the manifest is back already, or was never moved.
         if path in files or self.moved_to not in files:
             return ""
-        old = static_manifest.Manifest("etcd", files[self.moved_to].decode(), node.name)
-        own_url = old.flag("initial-advertise-peer-urls")
+        old_manifest = static_manifest.Manifest("etcd", files[self.moved_to].decode(), node.name)
+        own_url = old_manifest.flag("initial-advertise-peer-urls")
         members = self._read_members(node, own_url)
-        members[own_url] = old.flag("name")
-        listed_urls = {pair.partition("=")[2] for pair in old.flag("initial-cluster").split(",")}
-        new = old
-        if listed_urls != members.keys() or old.flag("initial-cluster-state") != "existing":
+        members[own_url] = old_manifest.flag("name")
+        listed_urls = {
+            pair.partition("=")[2] for pair in old_manifest.flag("initial-cluster").split(",")
+        }
+        new_manifest = old_manifest
+        if (
+            listed_urls != members.keys()
+            or old_manifest.flag("initial-cluster-state") != "existing"
+        ):
             pairs = ",".join(f"{name}={url}" for url, name in members.items())
             flags = [f"--initial-cluster={pairs}", "--initial-cluster-state=existing"]
-            new = old.with_flags(flags, without=("initial-cluster", "initial-cluster-state"))
-        script = f"{text_files.write_script(path, new.text)} && {etcd.END_API_SERVER}"
-        node.run(["sh", "-c", script], stdin=new.text, timeout=_TIMEOUT)
-        if new is old:
+            new_manifest = old_manifest.with_flags(
+                flags, without=("initial-cluster", "initial-cluster-state")
+            )
+        # Also stop the node's API server, if it has one; the kubelet starts it again.
+        script = f"{text_files.write_script(path, new_manifest.text)} && {etcd.END_API_SERVER}"
+        node.run(["sh", "-c", script], stdin=new_manifest.text, timeout=_TIMEOUT)
+        if new_manifest is old_manifest:
             return ""
         return f"--initial-cluster in {path} on {node.name} now names the current members of etcd"
 
@@ -263,7 +294,8 @@ class StartMember(FaultStep):
             result = node.run(request, check=False, show=False, timeout=_TIMEOUT)
             with contextlib.suppress(ValueError):
                 members = {member["peerURLs"][0]: member for member in json.loads(result.stdout)}
-                # A peer that lags behind may still know the old member, at the same address.
+                # Trust only a peer that lists this node as a new, unnamed member. A peer that lags
+                # behind may still list the old member at the same URL.
                 if own_url in members and not members[own_url].get("name"):
                     return {
                         url: member.get("name") or str(member["id"])
@@ -272,6 +304,7 @@ class StartMember(FaultStep):
         raise NotYet(f"no other member knows of a new one on {node.name}")
 
 
+# All step classes, for reading stored undos back from JSON.
 STEPS: tuple[type[FaultStep], ...] = (
     RunsAsWritten,
     KeepEdits,

@@ -1,8 +1,11 @@
-"""Undo a fault by restoring a checkpoint, or by removing nodes.
+"""Undo a cluster-wide change, by restoring a checkpoint or by removing added nodes.
 
-Most faults are undone by actions on nodes (kubedrill.faults.injection). These undos need the whole
-platform. A drill runs its undo itself; if the drill was killed, `invoke heal` runs the undo from
-the journal. Each undo may run twice, and continues wherever it was interrupted.
+Drills (failure tests) that upgrade or grow a cluster cannot be undone by commands on its nodes.
+Their undo needs the `Platform`, which creates and removes containers or VMs. A checkpoint is a
+saved copy of all nodes of a cluster, and `name` is always the cluster's name.
+
+A drill runs its undo itself. If the drill was killed, `invoke heal` runs the undo from the journal,
+where pending undos are stored. Each undo may run twice, and continues wherever it was interrupted.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
     def run_undo(undo: ClusterUndo) -> None:
         platform = cluster.local_platform(console)
         if isinstance(undo, PutBack):
-            _require_nothing_newer(platform.provider, name, undo.checkpoint)
+            _require_no_data_loss(platform.provider, name, undo.checkpoint)
             put_back(platform.provider, name, undo.checkpoint, console)
         else:
             shrink(platform, name, undo.control_planes, undo.workers, console)
@@ -35,19 +38,16 @@ def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
     return run_undo
 
 
-def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> None:
-    """Raise if users have data in a cluster.
+def _require_no_data_loss(provider: Provider, name: str, checkpoint: str) -> None:
+    """Raise DataInTheWay if restoring the checkpoint would roll back data of the user's pods.
 
-    They may have worked with it for days since a drill was killed.
-
-    Raises:
-        DataInTheWay: the checkpoint would replace such data.
+    The user may have worked with the cluster for days since the drill was killed.
     """
     attached = cluster.attach(provider, name)
-    if attached.restoring:
+    if attached.restoring:  # an interrupted restore has replaced the data already
         return
     saved_checkpoints = checkpoints.keeper_of(provider).saved(name)
-    if checkpoint not in [saved.name for saved in saved_checkpoints]:
+    if checkpoint not in [saved.name for saved in saved_checkpoints]:  # nothing will be restored
         return
     data_at_risk = user_data.stored(attached)
     if data_at_risk:
@@ -69,15 +69,16 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     Raises:
         KubedrillError: a step failed. Another call starts from the beginning.
     """
-    keeper = checkpoints.keeper_of(provider)
-    if checkpoints.valid_name(checkpoint) in [saved.name for saved in keeper.saved(name)]:
+    checkpoint_store = checkpoints.keeper_of(provider)
+    if checkpoints.valid_name(checkpoint) in [saved.name for saved in checkpoint_store.saved(name)]:
+        # forget=False keeps the journal, whose entry for this undo the caller removes.
         checkpoints.restore(provider, name, checkpoint, console, forget=False)
     else:
         attached = cluster.attach(provider, name)
         # Without a checkpoint, a cluster that is half upgraded cannot be restored.
         cluster.require_no_unfinished_upgrade(attached)
         lifecycle.start_and_wait(attached, console)
-    keeper.forget(name, checkpoint)
+    checkpoint_store.forget(name, checkpoint)
 
 
 @old_parameters(place="platform")
@@ -101,10 +102,10 @@ def shrink(
 
 
 def surplus(spec: ClusterSpec, control_planes: int, workers: int) -> str:
-    """Return the short name of the next node to remove on the way to a size; '' for none.
+    """Return the next node to remove to reach a size, such as 'worker-3'; '' if there is none.
 
-    The recorded size decides: if the creation of a node was interrupted, the record may be all that
-    exists of the node.
+    This uses the node counts in the cluster's stored configuration, not the existing nodes. If the
+    creation of a node was interrupted, that count may be the only trace of it.
     """
     if spec.workers > workers:
         return f"worker-{spec.workers}"

@@ -127,7 +127,7 @@ class TestDrop:
         assert "no-such-program /etc/saved" in output
 
     def test_a_failed_heal_names_the_command(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(perform, "_WITHIN", 0)
+        monkeypatch.setattr(perform, "_UNDO_TIMEOUT", 0)
         entry = leave("change a flag")
         with pytest.raises(HealFailed) as caught:
             drills.heal(Console(), "lab")

@@ -110,8 +110,8 @@ AGENT = (paths.repository() / "images/files/usr/local/sbin/kubedrill-selfhosted"
 
 
 def test_after_the_way_back_there_is_nothing_to_put_back(place: Place) -> None:
-    assert place.run(selfhosting._STATIC_AGAIN).status == 0
-    assert place.run(selfhosting._AS_FOUND).status == 0
+    assert place.run(selfhosting._START_STATIC_PODS).status == 0
+    assert place.run(selfhosting._RESTORE_ORIGINALS).status == 0
     assert place.manifests() == set(COMPONENTS)
 
 

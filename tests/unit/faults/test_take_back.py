@@ -53,13 +53,15 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
     node.put("kubernetes/kubelet.conf", "server: https://10.0.0.2:6443\n")
     node.put("bin/kubeadm", f'#!/bin/sh\ncat "$6" >{tmp_path}/{FILE}\n').chmod(0o755)
     # Only the files are of interest here, not whether the components serve.
-    monkeypatch.setattr(selfhosting, "_SERVES", "true")
+    monkeypatch.setattr(selfhosting, "_STATIC_PODS_SERVE", "true")
     restore = (
         f"{api.selfhosting_manifests.replace_static(list(TEXTS), 'yaml')}\n"
         f"rm -rf {selfhosting.HOME}"
     )
     monkeypatch.setattr(
-        selfhosting, "_AS_FOUND", f"[ -d {selfhosting.HOME}/as-found ] || exit 0\n{restore}"
+        selfhosting,
+        "_RESTORE_ORIGINALS",
+        f"[ -d {selfhosting.HOME}/as-found ] || exit 0\n{restore}",
     )
     monkeypatch.setattr(paths, "state", lambda: tmp_path)
     return node

@@ -76,7 +76,7 @@ def test_a_failed_undo_after_it_is_no_ctrl_c_of_the_user(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Ctrl-C would end the whole session, without a report."""
-    monkeypatch.setattr("kubedrill.faults.perform._WITHIN", 0.5)
+    monkeypatch.setattr("kubedrill.faults.perform._UNDO_TIMEOUT", 0.5)
 
     def body(lab: Lab) -> None:
         lab.baseline(0)
