@@ -1,7 +1,18 @@
-"""Predict a failover from a set-up's timers, and name the settings that make it slow. Pure.
+"""Predict how long a load balancer needs to fail over, and name the settings that slow it down.
 
-A slow etcd fails the health checks of all nodes at once. So advice that makes a check quicker or
-deeper comes with a weight or a last resort.
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". This module works only on the parsed
+set-up (a `Layout`), and has no side effects. A failover has two independent parts: keepalived moves
+the floating address away from its "holder", the node that has it; and the proxy stops using a
+broken API server.
+
+A "cause" is a sentence for the user, of the form "FILE:LINE: problem; fix". `place` and
+`locate(SETTING)` give that FILE:LINE. An `Instance` is keepalived's VRRP instance on one node, and
+`layout.planes` are the control planes behind the set-up.
+
+A slow etcd fails the health checks of all nodes at the same time. So any advice for a quicker or
+deeper check comes with a safeguard: for keepalived a weight, so that some node keeps the address;
+for HAProxy a "last resort", unchecked backup servers for when all checks fail.
 """
 
 from __future__ import annotations
@@ -18,23 +29,28 @@ from kubedrill.endpoints.syntax import NGINX
 from kubedrill.endpoints.vrrp import Instance, TrackedScript
 
 UNKNOWN = "kubedrill knows no setting that explains this"
-# A timer explains a delay if it takes at least this share of it.
+# A setting counts as the cause of an outage if it predicts at least this share of its duration.
 _EXPLAINING_SHARE = 0.6
-# Seconds after which the probes give a request up.
+# Seconds after which kubedrill's test clients give up a request.
 _PROBE_TIMEOUT = 1
-# The priority of a node that owns the address. No weight lowers it.
+# The VRRP priority of an address's owner. No weight lowers it.
 _OWNER_PRIORITY = 255
+# The lowest weight that keepalived accepts.
+_MIN_WEIGHT = -253
+# Seconds. Checks that take longer than this to detect a failure get advice on how to be quicker.
+_SLOW_SCRIPT_SECONDS = 4
+_SLOW_HEALTH_CHECK_SECONDS = 6
 _SENDS_REQUEST = re.compile(r"\b(curl|wget|kubectl)\b")
 
 
 class Harm(Enum):
-    """What a fault does to its node."""
+    """The kind of fault that a test inflicts on one node."""
 
-    POWER = auto()
+    POWER = auto()  # the node loses its power
     API_STOPS = auto()
     API_HANGS = auto()
     PROXY_DIES = auto()
-    CUT_OFF = auto()
+    CUT_OFF = auto()  # the node is cut off from its keepalived peers
 
 
 # The values of `--fault`.
@@ -53,6 +69,7 @@ class SlowFailover:
 
     Args:
         failing: for how long requests failed.
+        was_holder: whether the harmed node had the floating address.
         moved: when another node took the address; None if none did.
     """
 
@@ -65,9 +82,11 @@ class SlowFailover:
 
 @dataclass(frozen=True)
 class FailoverTime:
-    """The seconds that a program needs at most to get over a fault; None if a script decides.
+    """The predicted worst-case time that one program needs to recover from a fault.
 
-    `cause` names the setting and its change, and is '' if the set-up is as quick as we advise.
+    Args:
+        seconds: infinite if it never recovers; None if a user's script makes it unpredictable.
+        cause: the responsible setting and its fix; '' if there is nothing to improve.
     """
 
     seconds: float | None
@@ -75,13 +94,13 @@ class FailoverTime:
 
 
 def list_faults(layout: Layout) -> dict[str, Harm]:
-    """Return those of FAULTS that break a part which the set-up has."""
+    """Return the FAULTS that apply to a set-up: some need a proxy, or a floating address."""
     needed_parts = {Harm.PROXY_DIES: layout.proxy, Harm.CUT_OFF: layout.floating}
     return {name: harm for name, harm in FAULTS.items() if needed_parts.get(harm, True)}
 
 
 def list_causes(layout: Layout) -> list[str]:
-    """Return all weaknesses that the files alone show."""
+    """Return all weaknesses that can be found in the set-up's files, without running a test."""
     causes = []
     for harm in list_faults(layout).values():
         causes += [time.cause for time in predict(layout, harm)]
@@ -92,24 +111,30 @@ def list_causes(layout: Layout) -> list[str]:
 
 
 def predict(layout: Layout, harm: Harm) -> list[FailoverTime]:
-    """Return the times of keepalived and of the proxy. They pass side by side."""
+    """Return the predicted times of keepalived and of the proxy, which run concurrently."""
     instances = layout.instances
     times = []
+    # The node with the highest priority holds the address at first.
     holder = max(instances, key=lambda node: instances[node].priority, default="")
     if holder and _must_move(layout, harm):
         times.append(_predict_move(layout, holder, harm))
+    # Does the proxy lose an API server? A partition isolates the holder, which matters only if that
+    # is a control plane. The death of the proxy harms no API server; all other faults do.
     hits_server = holder in layout.planes if harm is Harm.CUT_OFF else harm is not Harm.PROXY_DIES
     if layout.proxy and hits_server:
         times.append(_predict_removal(layout.proxy, harm))
+    # If neither program reacts to this fault, there is no recovery.
     return times or [FailoverTime(math.inf)]
 
 
 def explain(layout: Layout, failover: SlowFailover) -> list[str]:
     """Return the causes whose predictions agree with a slow failover, or UNKNOWN."""
     times = []
+    # keepalived is a suspect only if the address moved late in the outage, or not at all.
     is_late = failover.moved is None or failover.moved >= _EXPLAINING_SHARE * failover.failing
     if failover.was_holder and _must_move(layout, failover.harm) and is_late:
         move = _predict_move(layout, failover.node, failover.harm)
+        # Drop a prediction of "never" if the address did move.
         if failover.moved is None or move.seconds != math.inf:
             times.append(move)
     if layout.proxy and failover.harm is not Harm.PROXY_DIES and failover.node in layout.planes:
@@ -121,9 +146,10 @@ def explain(layout: Layout, failover: SlowFailover) -> list[str]:
 
 
 def explain_holders(layout: Layout) -> str:
-    """Return why several nodes hold the address although the network is whole, or UNKNOWN."""
+    """Return why several nodes hold the address although no network fault is active, or UNKNOWN."""
     first, *others = layout.instances.values()
     for other in others:
+        # `shared` has the settings that must be equal on all nodes, such as virtual_router_id.
         for setting, value in first.shared.items():
             if other.shared[setting] != value:
                 places = f"{first.block.locate(setting)} and {other.block.locate(setting)}"
@@ -137,7 +163,7 @@ def explain_holders(layout: Layout) -> str:
 
 
 def explain_reunion(layout: Layout) -> list[str]:
-    """Return why clients may lose the address when two holders hear each other again."""
+    """Return why clients may lose the address when a partition with two holders ends."""
     for instance in layout.instances.values():
         if not instance.announces_again:
             reason = "if one of two holders steps back in silence, clients keep its MAC address"
@@ -162,7 +188,10 @@ def explain_stall(layout: Layout) -> list[str]:
 
 
 def _must_move(layout: Layout, harm: Harm) -> bool:
-    """Return whether a fault must move the address. With a proxy, any API server will do."""
+    """Return whether recovery from a fault requires the floating address to move.
+
+    It does not if only an API server fails and there is a proxy, which can use another server.
+    """
     return layout.proxy is None or harm not in (Harm.API_STOPS, Harm.API_HANGS)
 
 
@@ -173,15 +202,18 @@ def _predict_move(layout: Layout, holder: str, harm: Harm) -> FailoverTime:
         adverts = f"3 missed adverts, {instance.advert:g} s apart, take {3 * instance.advert:g} s"
         cause = f"{instance.block.locate('advert_int')}: {adverts}; set `advert_int 1`"
         return FailoverTime(instance.takeover, cause if instance.advert > 1 else "")
+    # The node itself is alive, so only a check can move the address. Some checks cannot be
+    # predicted: a tracked process or file, or a script that waits or restarts programs.
     if instance.tracks_more or any(script.is_opaque for script in instance.scripts):
         return FailoverTime(None)
-    scripts = [script for script in instance.scripts if _notices(script, layout.proxy, harm)]
+    scripts = [script for script in instance.scripts if _detects_fault(script, layout.proxy, harm)]
     if scripts:
         return _predict_checks(layout, holder, scripts, harm)
     return FailoverTime(math.inf, _explain_missing_check(layout, instance))
 
 
 def _explain_missing_check(layout: Layout, instance: Instance) -> str:
+    """Return the cause for a keepalived that has no check for the failed program."""
     if proxy := layout.proxy:
         unchecked = f"the proxy on port {proxy.port}"
         command = f"/usr/bin/pgrep -x {proxy.program}"
@@ -194,10 +226,13 @@ def _explain_missing_check(layout: Layout, instance: Instance) -> str:
     return f"{place}: {reason}; track a new vrrp_script with {settings}"
 
 
-def _notices(script: TrackedScript, proxy: Proxy | None, harm: Harm) -> bool:
+def _detects_fault(script: TrackedScript, proxy: Proxy | None, harm: Harm) -> bool:
     """Return whether a script fails after a fault, as far as its text shows."""
+    # Without a proxy, any check is assumed to detect a stopped API server. A hung one is detected
+    # only by a check that sends a request.
     if proxy is None:
         return harm is Harm.API_STOPS or bool(_SENDS_REQUEST.search(script.text))
+    # With a proxy, assume that the script checks it, unless it names only the API server's port.
     words = set(re.findall(r"\w+", script.text))
     return bool(words & {proxy.program, str(proxy.port)}) or str(proxy.server_port) not in words
 
@@ -211,17 +246,21 @@ def _predict_checks(
     checks = f"{script.fall} failed checks, {script.interval:g} s apart,"
     seconds = script.fall * script.interval
     if harm is Harm.API_HANGS:
+        # Each check now blocks for `patience` seconds, and keepalived skips the runs in between.
         checks += f" that wait {script.patience:g} s each,"
         seconds = seconds * math.ceil(script.patience / script.interval) + script.patience
     # A script's timeout defaults to its interval. Without a proxy, it must find a hung server.
     timeout = script.timeout if layout.proxy else 1
-    quicker_settings = ["interval 1", f"timeout {timeout:g}", "fall 3"] if seconds > 4 else []
+    is_slow = seconds > _SLOW_SCRIPT_SECONDS
+    quicker_settings = ["interval 1", f"timeout {timeout:g}", "fall 3"] if is_slow else []
     fix = f"set {_advise_weight(layout, quicker_settings)}"
     others = [other for node, other in layout.instances.items() if node != holder]
     if reason := _explain_useless_weight(instance, others, scripts):
         return FailoverTime(math.inf, f"{reason}; {fix}")
     place = script.block.locate("fall" if script.fall > 3 else "interval")
     cause = f"{place}: {checks} take {seconds:g} s; {fix}" if quicker_settings else ""
+    # A weighted script only lowers the priority, so a peer takes over after its usual timeout. An
+    # unweighted script makes the node give up the address.
     handover = instance.takeover if script.weight else instance.advert
     return FailoverTime(seconds + handover, cause)
 
@@ -252,7 +291,8 @@ def _advise_weight(layout: Layout, settings: Sequence[str]) -> str:
     """Return settings of a script, and a weight that moves the address to any healthy node."""
     instances = layout.instances.values()
     priorities = [instance.priority for instance in instances]
-    weight = max(min(priorities) - max(priorities) - 10, -253)
+    # Large enough to drop the highest priority 10 below the lowest.
+    weight = max(min(priorities) - max(priorities) - 10, _MIN_WEIGHT)
     changes = [_quote([*settings, f"weight {weight}"])]
     if not all(instance.preempts for instance in instances):
         changes.append("remove `nopreempt`")
@@ -269,6 +309,7 @@ def _predict_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
     if len(proxy.servers) == 1:
         return FailoverTime(math.inf, f"{proxy.place}: this is the only API server; list all")
     fails_quickly = harm is Harm.API_STOPS or proxy.connect < _PROBE_TIMEOUT
+    # No request is lost if the proxy retries another server before the client gives up.
     if proxy.tries_next and fails_quickly and not hangs:
         return FailoverTime(0)
     if proxy.program == NGINX:
@@ -294,14 +335,17 @@ def _explain_nginx(proxy: Proxy, *, hangs: bool) -> str:
 
 def _predict_health_checks(proxy: Proxy, check: HealthCheck, harm: Harm) -> FailoverTime:
     """Return when HAProxy's checks take a broken API server out."""
+    # Each failed check takes no time if the port is closed, and a timeout if nothing responds.
     waits = {Harm.API_STOPS: 0, Harm.API_HANGS: check.hang_timeout}
     wait = waits.get(harm, check.timeout)
+    # The worst case: a full interval until the first check, then `fall` checks in a row.
     seconds = check.interval + (check.fall - 1) * check.retry + check.fall * wait
     checks = f"{check.fall} failed checks, {check.interval:g} s apart,"
     if wait:
         checks += f" that wait {wait:g} s each,"
     place = proxy.locate("fall" if check.fall > 3 else "inter")
     settings = ["inter 1s fall 2"]
+    # A wait other than `check.timeout` comes from the setting `timeout check`.
     if wait > 2 and wait != check.timeout:
         place = proxy.locate("timeout check")
         settings.append("timeout check 2s")
@@ -309,10 +353,11 @@ def _predict_health_checks(proxy: Proxy, check: HealthCheck, harm: Harm) -> Fail
     if check.asks_etcd:
         fix += _advise_last_resort(proxy)
     cause = f"{place}: {checks} take up to {seconds:g} s; {fix}"
-    return FailoverTime(seconds, cause if seconds > 6 else "")
+    return FailoverTime(seconds, cause if seconds > _SLOW_HEALTH_CHECK_SECONDS else "")
 
 
 def _advise_last_resort(proxy: Proxy) -> str:
+    """Return advice to add unchecked backup servers, to append to a fix; '' if there are some."""
     if proxy.has_last_resort:
         return ""
     fix = "; as a last resort, list each server again under a new name with `backup no-check`"

@@ -1,4 +1,10 @@
-"""Read a set-up: a directory with the files of HAProxy, keepalived or nginx, and their scripts."""
+"""Read the user's load balancer configuration from a directory.
+
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". The option also accepts the name of a
+set-up that ships with kubedrill. This module reads the files, and groups them by node: each
+keepalived.conf stands for one node. `Files` maps the name that a file gets on a node to its source.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +19,26 @@ from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.errors import InvalidSpec
 
 DEFAULT = "default"
+# The set-ups that ship with kubedrill, as subdirectories of SHIPPED.
 NAMES = (DEFAULT, "kubeadm", "keepalived", "kubespray")
 SHIPPED = Path(__file__).parent / "setups"
+# Advice for error messages.
 GUIDE = "see docs/test-your-load-balancer.md"
-_MOST_ENTRIES = 200
-_MOST_KIB = 256
+_MAX_ENTRIES = 200
+_MAX_FILE_KIB = 256
+# Matches {{ x }}, {% or <name> in a line, unless a comment or a quote begins before it.
 _PLACEHOLDER = re.compile(r"^[^#!\"']*?(\{\{.*?\}\}|\{%|<[A-Za-z][\w -]*>)")
 
 
 @dataclass(frozen=True)
 class SetUp:
-    """The files of an API endpoint.
+    """The files of a load balancer configuration, grouped by node.
 
     Args:
-        of_nodes: all files of each node that has a keepalived.conf of its own.
-        common: the files of any other node.
-        unused: the paths that no file names. They stay on the host.
+        name: the value of `--endpoint`.
+        of_nodes: one set of files for each node that has its own keepalived.conf.
+        common: the files for all other nodes; may be empty.
+        unused: the paths of files that no configuration refers to. They are not copied to nodes.
     """
 
     name: str
@@ -39,7 +49,7 @@ class SetUp:
 
 
 def read(name: str) -> SetUp:
-    """Return the set-up of `--endpoint`."""
+    """Return the set-up that `--endpoint` names: one of NAMES, or the path of a directory."""
     if not name:
         raise InvalidSpec("--endpoint is empty", todo=[GUIDE])
     directory = SHIPPED / name if name in NAMES else Path(name).expanduser()
@@ -51,6 +61,7 @@ def read(name: str) -> SetUp:
             raise InvalidSpec(f"--endpoint takes a directory, and {name} is a file", todo=todo)
     except OSError as error:
         raise InvalidSpec(f"cannot read the set-up {name}", evidence=[str(error)]) from error
+    # `nearest` suggests a similar name, if there is one.
     raise InvalidSpec(
         f"there is no set-up or directory '{name}'{nearest(name, NAMES)}",
         todo=[GUIDE],
@@ -60,6 +71,7 @@ def read(name: str) -> SetUp:
 def _read(name: str, directory: Path) -> SetUp:
     paths = _list_paths(directory)
     parts = SetUpParts({path: _peek(directory / path) for path in paths})
+    # Without keepalived there is a single set of files, which gets the key ''.
     keepalived_files = parts.list_keepalived() or [""]
     files_by_node = {
         keepalived: _read_files(directory, parts.collect(keepalived))
@@ -70,6 +82,7 @@ def _read(name: str, directory: Path) -> SetUp:
     if not used_paths:
         names = ", ".join(MAIN_FILES.values())
         raise InvalidSpec(f"{name} has none of these files: {names}", todo=[GUIDE])
+    # A keepalived.conf is for all nodes if its path has no word that could name a node.
     for_all_nodes = [
         keepalived for keepalived in keepalived_files if not list_node_words(keepalived)
     ]
@@ -79,14 +92,15 @@ def _read(name: str, directory: Path) -> SetUp:
 
 
 def _list_paths(directory: Path) -> list[str]:
+    """Return the relative paths of all files below a directory, without hidden ones."""
     paths = []
     entries = 0
     for parent, directories, names in os.walk(directory):
         directories[:] = [name for name in directories if not name.startswith(".")]
         entries += len(directories) + len(names)
-        if entries > _MOST_ENTRIES:
+        if entries > _MAX_ENTRIES:
             raise InvalidSpec(
-                f"{directory} has more than {_MOST_ENTRIES} files",
+                f"{directory} has more than {_MAX_ENTRIES} files",
                 todo=["copy the load balancer's files into a directory of their own"],
             )
         for name in names:
@@ -97,14 +111,18 @@ def _list_paths(directory: Path) -> list[str]:
 
 
 def _peek(file: Path) -> str:
-    """Return enough of any file to recognize it, also in UTF-16."""
+    """Return the start of a file as text, to recognize its type; '' if it is unreadable.
+
+    Removing NUL characters makes UTF-16 recognizable, too.
+    """
     if not os.access(file, os.R_OK):
         return ""
     with file.open(encoding="utf-8-sig", errors="ignore") as stream:
-        return stream.read(_MOST_KIB * 1024).replace("\0", "")
+        return stream.read(_MAX_FILE_KIB * 1024).replace("\0", "")
 
 
 def _read_files(directory: Path, paths: dict[str, str]) -> Files:
+    """Read one node's files. `paths` maps each name on the node to a path in the directory."""
     files = {name: _read_file(directory, path) for name, path in paths.items()}
     for program, name in MAIN_FILES.items():
         if name in files:
@@ -114,8 +132,8 @@ def _read_files(directory: Path, paths: dict[str, str]) -> Files:
 
 def _read_file(directory: Path, path: str) -> ConfigSource:
     file = directory / path
-    if file.stat().st_size > _MOST_KIB * 1024:
-        raise InvalidSpec(f"{file} is larger than {_MOST_KIB} KiB")
+    if file.stat().st_size > _MAX_FILE_KIB * 1024:
+        raise InvalidSpec(f"{file} is larger than {_MAX_FILE_KIB} KiB")
     text = file.read_text(encoding="utf-8-sig", errors="replace")
     if "\0" in text:
         raise InvalidSpec(f"{file} is no text in UTF-8", todo=["binaries cannot be used"])
@@ -123,7 +141,9 @@ def _read_file(directory: Path, path: str) -> ConfigSource:
 
 
 def _refuse_template(source: ConfigSource, program: str) -> None:
+    """Raise InvalidSpec if a file is an unrendered template."""
     for number, line in enumerate(source.text.split("\n"), 1):
+        # Log formats and passwords may legitimately contain such characters.
         if _PLACEHOLDER.match(line) and not re.search("log|auth", line):
             raise InvalidSpec(
                 f"{source.path}:{number} has a placeholder of a template",

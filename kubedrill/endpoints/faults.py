@@ -1,4 +1,10 @@
-"""Faults that only the tests of an API endpoint need."""
+"""Two faults for testing a load balancer: stop an API server, and cut a node's links.
+
+A fault is a change that a failure test makes to a cluster on purpose, and undoes afterwards. A
+fault class returns a `Plan`, whose `inject` lists the commands that make the change. Both classes
+here refine a general fault. `name` and `sentence` describe a fault in reports, and `mark` is a
+random ID of one injection.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +18,10 @@ from kubedrill.faults.pods import RemoveStaticPod
 
 @dataclass(frozen=True)
 class StopApiServer(RemoveStaticPod):
-    """An API server that ends at once, and stays down. The kubelet alone may take 30 s for that."""
+    """Remove the API server's manifest, so that it stays down, and kill its process.
+
+    Without the kill, the kubelet may take 30 s to stop the process.
+    """
 
     name = Text("stop {self.component}")
     sentence = Text("stop the API server of {self.node}")
@@ -20,15 +29,18 @@ class StopApiServer(RemoveStaticPod):
 
     def plan(self, node: str) -> Plan:
         plan = super().plan(node)
+        # pkill exits with 1 if the process has ended already.
         kill = Command.shell(node, f"pkill -KILL --exact {self.component} || [ $? = 1 ]")
         return replace(plan, inject=(*plan.inject, kill))
 
 
 @dataclass(frozen=True)
 class CutLinks(Partition):
-    """A partition that also holds for floating addresses and multicast.
+    """A partition between `node` and `others` that also blocks floating addresses and multicast.
 
-    The receiver knows a packet by the sender's network card, whatever its addresses are.
+    A plain `Partition` matches the nodes' own IP addresses, which such packets do not have. Here,
+    each receiver drops packets by the sender's MAC address. `direction` is 'in' (towards `node`),
+    'out' or 'both'.
     """
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
@@ -44,9 +56,10 @@ class CutLinks(Partition):
 
 
 def _match_senders(nodes: list[NodeHandle]) -> list[str]:
+    """Return nftables conditions that match all packets sent by these nodes."""
     matches = []
     for node in nodes:
-        card = node.run(["cat", f"/sys/class/net/{CARD}/address"], show=False).stdout.strip()
-        # With use_vmac, keepalived sends from another card.
-        matches += [f"ether saddr {card}", f"ip saddr {node.address}"]
+        mac_address = node.run(["cat", f"/sys/class/net/{CARD}/address"], show=False).stdout.strip()
+        # Match the IP address, too: with use_vmac, keepalived sends from another MAC address.
+        matches += [f"ether saddr {mac_address}", f"ip saddr {node.address}"]
     return matches

@@ -1,8 +1,12 @@
-"""The firewall that keeps a set-up's programs and scripts, or a runbook, inside the cluster. Pure.
+"""Render the nftables firewall that keeps a user's configuration or script inside the cluster.
 
-The rules know nothing of the user's files. They list what a node's own processes may reach, and
-drop all else: the host, its networks, and Docker's resolver. Packets of pods are forwarded, so only
-`lasting_rules` holds for them.
+kubedrill runs two kinds of user files on its nodes: a load balancer configuration (`--endpoint`),
+and a maintenance playbook or script (`--runbook`). Both may name real production addresses, which a
+test must never contact.
+
+The rules do not depend on those files. They allow the cluster's own addresses and block everything
+else, including the host, its networks, and Docker's resolver. `rules` covers only the node's own
+processes; `lasting_rules` also covers pods, whose packets are forwarded.
 """
 
 from __future__ import annotations
@@ -10,8 +14,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from ipaddress import IPv4Network
 
+# The nftables tables of `rules` and of `lasting_rules`.
 TABLE = "inet kubedrill_guard"
 LASTING_TABLE = "inet kubedrill_runbook"
+# The kernel capabilities that these rules need: conntrack and routing expressions.
 NEEDS = ("nft_ct", "nft_rt")
 DOCKER_RESOLVER = "127.0.0.11"
 # IGMP, VRRP with the authentication AH, and plain VRRP.
@@ -19,10 +25,14 @@ _VRRP_PROTOCOLS = "2, 51, 112"
 
 
 def rules(nodes: Sequence[str], subnet: str, pods: str) -> str:
-    """Return the input of `nft -f`, which may be loaded twice.
+    """Return the firewall for a load balancer configuration, as input for `nft -f`.
+
+    Loading it again replaces the table.
 
     Args:
-        nodes: the addresses of all nodes, and the floating ones.
+        nodes: the IP addresses of all nodes, and the floating addresses.
+        subnet: the CIDR of the nodes' network.
+        pods: the CIDR of the pod network.
     """
     return f"""\
 add table {TABLE}
@@ -38,8 +48,12 @@ table {TABLE} {{
 
 
 def lasting_rules(subnet: IPv4Network, pods: str, services: str) -> str:
-    """Return `rules` for a runbook. These hold for pods, too, and list what they refuse."""
-    # The gateway is the host, and the user's own containers have the numbers 64 to 95.
+    """Return the firewall for a runbook, as input for `nft -f`.
+
+    Unlike `rules`, it also filters pod traffic, and records each refused destination in the set
+    `blocked`. `subnet`, `pods` and `services` are the networks of nodes, pods and Services.
+    """
+    # Allow the nodes' subnet, except .1 (the host) and .64 to .95 (the user's own containers).
     inside = f"{subnet[2]}-{subnet[63]}, {subnet[96]}-{subnet[254]}"
     return f"""\
 add table {LASTING_TABLE}
@@ -65,8 +79,9 @@ table {LASTING_TABLE} {{
 
 
 def _list_accepted(inside: str, subnet: str, pods: str) -> str:
-    # The chain comes after kube-proxy's translation, so it sees where a Service leads. A node that
-    # has just got the floating address must reset the connections that it does not know.
+    """Return the accept rules that both firewalls share. `inside` lists the allowed addresses."""
+    # Service IPs need no rule, because these chains see packets after kube-proxy's DNAT. The last
+    # rule lets a node that has just taken over the floating address reset unknown connections.
     return f"""\
     ip daddr {{ 127.0.0.0/8, {inside} }} accept
     ip6 daddr ::1 accept

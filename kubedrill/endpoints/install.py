@@ -1,4 +1,14 @@
-"""The journalled change that puts a set-up in the place of a cluster's own load balancer."""
+"""Install the user's load balancer configuration on a cluster's nodes, and remove it again.
+
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". A `Layout` is a set-up adapted to one
+cluster, and a `Host` is a node that runs a part of it.
+
+The installation, `SwapEndpoint`, is implemented as a fault, because a fault's undo is stored on
+disk and runs even after a crash. Its `Plan` has preconditions (`before`), the installation
+(`inject`), the removal (`undo`), and checks after the removal (`healed`). On a node, all files are
+below the directory HOME, and the user's own are in FILES.
+"""
 
 from __future__ import annotations
 
@@ -22,25 +32,30 @@ from kubedrill.kube.components.static_manifest import FRESH
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.text_files import Runs
 
-# keepalived's check fails for any remark. Its own sample file has values that it calls invalid.
-_MISTAKE = re.compile(r"(?i)unknown keyword|not found|missing|unexpected|unable|cannot")
-_LINES = 6
+# Words that mark a real error in the output of `keepalived --config-test`. The exit status is not
+# enough: it also fails for mere warnings, even with keepalived's own sample file.
+_REAL_ERROR = re.compile(r"(?i)unknown keyword|not found|missing|unexpected|unable|cannot")
+_MAX_EVIDENCE_LINES = 6
 
 
 def require_possible(spec: ClusterSpec) -> None:
-    """Raise FaultRefused if a cluster cannot get another endpoint."""
+    """Raise FaultRefused if `--endpoint` does not support this kind of cluster."""
     if spec.kind is not KINDS[CONTAINERS]:
         problem = f"--endpoint needs nodes that are containers, and these are {spec.kind.plural}"
         raise FaultRefused(problem, todo=[OF_CONTAINERS])
     if spec.ip_family != "ipv4":
         raise FaultRefused("--endpoint needs a cluster with IPv4 alone", todo=[FRESH])
-    if spec.hollow:
+    if spec.hollow:  # the number of simulated nodes
         raise FaultRefused("hollow nodes need the cluster's own load balancer", todo=[FRESH])
 
 
 def quote(output: str, program: str, host: Host) -> list[str]:
-    """Return the lines that a program has printed, with the user's paths, and without passwords."""
+    """Prepare a program's output for the user, as a list of lines.
+
+    Passwords are hidden, and paths on the node are replaced with those in the user's directory.
+    """
     output = passwords.hide_in_output(output, [source.text for source in host.files.values()])
+    # Turn keepalived's "(Line 3)" and "(FILE: Line 3)" into "FILE:3:".
     output = output.replace("(Line ", f"({FILES}/{MAIN_FILES[program]}: Line ")
     output = re.sub(r"\((\S+): Line (\d+)\)", r"\1:\2:", output)
     for name, source in host.files.items():
@@ -50,8 +65,11 @@ def quote(output: str, program: str, host: Host) -> list[str]:
 
 
 @dataclass(frozen=True)
-class _Call(FaultStep):
-    """A step of the injection. The user's files stand in no command, so no log has them."""
+class _PythonStep(FaultStep):
+    """An installation step that calls `function(host)` instead of running a command.
+
+    Commands are logged, and the user's files, which may contain passwords, must not be.
+    """
 
     function: Callable[[Host], None]
     host: Host
@@ -63,11 +81,14 @@ class _Call(FaultStep):
 
 @dataclass(frozen=True)
 class SwapEndpoint:
-    """A set-up that gets the requests for the cluster's API address, so no kubeconfig changes.
+    """Replace the cluster's load balancer with a set-up.
+
+    Requests to the usual API address are redirected to the set-up, so no kubeconfig changes.
 
     Args:
-        programs: the result of `programs.fetch`; None if the set-up needs only HAProxy.
-        remarks: gets what the programs' checks say of files that they accept.
+        programs: path of a tar archive with keepalived and nginx; None if the set-up needs only
+            HAProxy, which the nodes have.
+        remarks: an output. Warnings about the user's files are appended to this list.
     """
 
     name = "swap the endpoint"
@@ -85,25 +106,33 @@ class SwapEndpoint:
         return f"swap the load balancer for {self.subject}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return the only plan. Nothing stops before all files have passed their checks."""
+        """Return the only plan. The old load balancer runs until all files have been validated."""
         hosts = {cluster.node(host.node).name: host for host in self.layout.hosts}
         balancer = cluster.node(BALANCER).name
-        if balancer not in hosts:  # each node must find the set-up
+        # If the set-up runs elsewhere than on the load balancer's node, every node needs the
+        # redirect to it. Add the remaining nodes as hosts without files.
+        if balancer not in hosts:
             for key in (*self.cluster.spec.node_keys(), BALANCER):
-                hosts.setdefault(cluster.node(key).name, Host(key, {}, None))
+                hosts.setdefault(cluster.node(key).name, Host(key, files={}, instance=None))
         others = [node for node in hosts if node != balancer]
         for node in hosts:
             _require_unused(cluster.node(node), is_balancer=node == balancer)
         start = node_files.start_script()
         undo = {node: node_files.undo_script(self.layout, host) for node, host in hosts.items()}
-        # Kubelets would notice only at their next ping that the address has moved.
+        # After the undo, close the connections to the API. Otherwise the kubelets would notice only
+        # at their next ping that the set-up is gone.
         api = f"{self.layout.addresses.balancer}:{API_PORT}"
         reconnect = f"ss --kill --tcp dst {api} >/dev/null 2>&1 || true"
-        serves = Command(balancer, ("systemctl", "is-active", "haproxy"))
+        haproxy_is_active = Command(balancer, ("systemctl", "is-active", "haproxy"))
         plan = Plan(
-            before=(*(StateIs(node, "running") for node in hosts), serves),
+            before=(*(StateIs(node, "running") for node in hosts), haproxy_is_active),
             inject=(
-                Together(tuple(_Call(node, self._prepare, host) for node, host in hosts.items())),
+                Together(
+                    tuple(
+                        _PythonStep(node, self._copy_and_validate, host)
+                        for node, host in hosts.items()
+                    )
+                ),
                 Command.shell(balancer, start),
                 Together(tuple(Command.shell(node, start) for node in others)),
             ),
@@ -111,12 +140,16 @@ class SwapEndpoint:
                 *(Command.shell(node, script) for node, script in undo.items()),
                 *(Command.shell(node, reconnect, until_boot=True) for node in others),
             ),
-            healed=(*(Command(node, ("test", "!", "-e", HOME)) for node in hosts), serves),
+            healed=(
+                *(Command(node, ("test", "!", "-e", HOME)) for node in hosts),
+                haproxy_is_active,
+            ),
             needs=tuple((balancer, need) for need in guard.NEEDS),
         )
         return (plan,)
 
-    def _prepare(self, host: Host) -> None:
+    def _copy_and_validate(self, host: Host) -> None:
+        """Copy files and binaries to a node, load its firewall, and validate the configuration."""
         node = self.cluster.node(host.node)
         node.run(["mkdir", HOME])
         inside = [*(other.address for other in self.cluster.nodes), *self.layout.floating]
@@ -139,20 +172,20 @@ class SwapEndpoint:
         if result.status == 0:
             return
         lines = quote(result.output, program, host)
-        if program == KEEPALIVED and lines and not any(map(_MISTAKE.search, lines)):
+        if program == KEEPALIVED and lines and not any(map(_REAL_ERROR.search, lines)):
             self.remarks.extend(f"keepalived says: {line}" for line in lines)
             return
-        lines.sort(key=lambda line: "WARNING" in line)
+        lines.sort(key=lambda line: "WARNING" in line)  # errors first
         todo = []
         for script in host.scripts:
             if f"script {script.name} since not found" in result.output:
                 todo.append(f"put the script that {script.block.place} calls into the directory")
         problem = f"{program} rejects {host.main_path(program)}"
-        raise FaultRefused(problem, evidence=lines[:_LINES], todo=todo)
+        raise FaultRefused(problem, evidence=lines[:_MAX_EVIDENCE_LINES], todo=todo)
 
 
 def _require_unused(node: Runs, *, is_balancer: bool) -> None:
-    """Raise FaultRefused if the user has installed one of the programs on a node."""
+    """Raise FaultRefused if the user has installed keepalived, nginx or HAProxy on a node."""
     script = "for unit in keepalived nginx; do systemctl cat $unit >/dev/null && echo $unit; done"
     if not is_balancer:
         script += "; systemctl is-active --quiet haproxy && echo haproxy"

@@ -1,6 +1,15 @@
-"""Decide on which nodes a set-up runs, and map its addresses, ports and cards to the cluster. Pure.
+"""Adapt the user's load balancer configuration to a test cluster, without side effects.
 
-Safety does not rest on this module: guard.py stops the packets to any address that it has missed.
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". Its files name the user's real
+machines. `arrange` chooses a cluster node for each machine, and "maps" the files: it rewrites their
+addresses, ports and network interfaces ("cards") to the cluster's. The result is a `Layout`.
+
+`Files` are the files of one machine, a `Proxy` is their parsed HAProxy or nginx part, and an
+`Instance` their keepalived VRRP instance. A machine's "source" is its own IP address. A "place" is
+a position in the user's files, as FILE:LINE.
+
+Safety does not depend on this module: the firewall of guard.py blocks any address that it misses.
 """
 
 from __future__ import annotations
@@ -20,28 +29,36 @@ from kubedrill.endpoints.vrrp import IPV4, Instance, TrackedScript
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses
 
+# Roles of nodes. A node's short name is its role and a number, such as 'worker-2'.
 BALANCER = "load-balancer"
 PLANE = "control-plane"
 WORKER = "worker"
 # The network card of each node.
 CARD = "eth0"
-# For a layout without a cluster.
+# Placeholder addresses, for checking a set-up before a cluster exists.
 EXAMPLE = Addresses(IPv4Network("172.28.0.0/24"))
-# Numbers in the subnet that no node has: for further floating addresses, and for other hosts.
-_SPARE = range(41, 61)
-_NOWHERE = 9
-_MOST_NODES = 5
+# Host numbers in the subnet that no node has. The range is for additional floating addresses. The
+# single number stands in for any machine that has no counterpart in the cluster.
+_SPARE_HOST_NUMBERS = range(41, 61)
+_UNUSED_HOST_NUMBER = 9
+_MAX_NODES = 5
 # A directive `server` of HAProxy or nginx.
 _SERVER = re.compile(r"(?m)((?:^|[;{])[ \t]*server[ \t]+[^;{\n]+)")
-# Any address, the loopback, multicast, and masks.
-_SPECIAL = re.compile(r"(0|127|224|255)\.")
-# A word such as a name, an address or a port, and the length of a prefix if one follows.
+# Addresses that name no machine, and are never mapped: 0.0.0.0, loopback, multicast and netmasks.
+_SPECIAL_ADDRESS = re.compile(r"(0|127|224|255)\.")
+# Group 1 is a name, an address (its dots may be escaped) or a port. Group 2 is an optional /PREFIX.
 _WORD = re.compile(r"(?<![\w.])(\w(?:[\w.-]|(?<=\d)\\\.(?=\d))*)(/\d{1,2}\b(?!/))?")
 
 
 @dataclass(frozen=True)
 class Host:
-    """A node that runs programs of the set-up. `files` are mapped; `instance` is as written."""
+    """A cluster node that runs programs of the set-up.
+
+    Args:
+        node: the node's short name.
+        files: its files. In a `Layout`, they are mapped to the cluster already.
+        instance: its VRRP instance, with the user's original addresses; None without keepalived.
+    """
 
     node: str
     files: Files
@@ -70,7 +87,7 @@ class Layout:
         port: the port on which the proxy listens after the mapping.
         floating: the mapped floating addresses, the API's first.
         planes: the control planes to which the set-up can lead.
-        mapping: a line for each thing that was mapped.
+        mapping: lines for the user that say what was replaced, and what was assumed.
     """
 
     name: str
@@ -94,7 +111,7 @@ class Layout:
 
     @property
     def target(self) -> str:
-        """The ADDRESS:PORT to which requests for the cluster's own load balancer are led."""
+        """The ADDRESS:PORT to which requests for the cluster's own load balancer are redirected."""
         if self.is_local:
             return f"{self.addresses.node(self.hosts[0].node)}:{API_PORT}"
         address = self.floating[0] if self.floating else self.addresses.balancer
@@ -105,14 +122,19 @@ class Layout:
         """The smallest cluster on which the set-up can run."""
         workers = sum(host.node.startswith(WORKER) for host in self.hosts)
         planes = len(self.planes) if workers else max(len(self.planes), len(self.hosts))
+        # A cluster with a load balancer has 3 or 5 control planes.
         return {"controlPlanes": 3 if planes <= 3 else 5, "workers": workers}
 
 
 def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> Layout:
-    """Return the layout of a set-up in a cluster."""
+    """Choose nodes for a set-up, and map its files to the cluster's addresses.
+
+    `workers` is the number of workers. It matters only if each worker gets a proxy on localhost.
+    """
     file_sets = [files for files in (*setup.of_nodes, setup.common) if files]
     proxy = proxies.find(file_sets[0])
     instance = vrrp.find(file_sets[0], proxy.binds if proxy else ())
+    # The cluster node for each of the user's keepalived machines.
     owners: dict[str, str] = {}
     if instance:
         hosts, owners = _place_keepalived(file_sets, instance, proxy, bool(setup.common))
@@ -121,8 +143,8 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
     else:
         hosts = [Host(BALANCER, file_sets[0], None)]
     servers = proxy.servers if proxy else {}
-    if len(servers) > _MOST_NODES or (instance and len(hosts) > _MOST_NODES):
-        raise InvalidSpec(f"{setup.name} names more than {_MOST_NODES} API servers or peers")
+    if len(servers) > _MAX_NODES or (instance and len(hosts) > _MAX_NODES):
+        raise InvalidSpec(f"{setup.name} names more than {_MAX_NODES} API servers or peers")
 
     planes = {server: f"{PLANE}-{number}" for number, server in enumerate(servers, 1)}
     mapper = _Mapper(addresses, proxy, planes, owners)
@@ -155,9 +177,13 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
 def _place_keepalived(
     file_sets: Sequence[Files], first: Instance, proxy: Proxy | None, has_common: bool
 ) -> tuple[list[Host], dict[str, str]]:
-    """Return the nodes that run keepalived, and the node for each of the user's machines.
+    """Return the hosts that run keepalived, and the cluster node for each of the user's machines.
 
-    A machine is known by its source: its address, or else its number if no file has the address.
+    A machine is identified by its IP address, or by a number if no file reveals the address.
+
+    Args:
+        first: the VRRP instance in the first set of files.
+        has_common: whether the last set of files is meant for any node, rather than for one.
     """
     instances = [vrrp.find(files, first.addresses[:1]) or first for files in file_sets]
     _require_one_floating_address(first, instances, proxy)
@@ -176,14 +202,17 @@ def _place_keepalived(
             raise InvalidSpec(f"{paths} are both for the node {source}")
         hosts[source] = host
 
-    # Machines without files of their own run the last files, which are the common ones if any.
+    # Add the machines that have no files of their own. They run the last set of files.
     without_files = [peer for peer in peers if peer not in hosts]
+    # With multicast, no file lists the peers. Assume a pair of dedicated machines, or else one
+    # machine for each API server (3 if unknown, and at least 2).
     if not first.peers and (has_common or len(file_sets) == 1):
         machine_count = 2 if has_own_machines else max(len(servers) or 3, 2)
         without_files += map(str, range(len(hosts), machine_count))
     last_host = list(hosts.values())[-1]
     hosts |= dict.fromkeys(without_files, last_host)
 
+    # Workers stand in for dedicated load balancer machines.
     if has_own_machines:
         owners = _assign_nodes(list(hosts), WORKER, servers=[])
     else:
@@ -235,17 +264,23 @@ def _guess_source(
     taken: Collection[str],
 ) -> str:
     """Return the likely address of a machine whose keepalived does not name it; '' if none."""
+    # A machine is usually the one known peer that its own unicast_peer list leaves out.
     free_peers = [peer for peer in peers if peer not in taken]
     candidates = [peer for peer in free_peers if peer not in instance.peers]
-    if len(instance.peers) >= 3:  # such a list has the node itself
+    if len(instance.peers) >= 3:  # a list this long probably includes the machine itself
         candidates += free_peers
+    # Failing that, use an API server's address on which the machine's proxy listens.
     binds, _ = proxies.list_hosts(files)
     candidates += [bind for bind in binds if bind in servers and bind not in taken]
     return candidates[0] if candidates else ""
 
 
 def _assign_nodes(sources: Sequence[str], role: str, servers: Sequence[str]) -> dict[str, str]:
-    """Return a node for each machine. One that is an API server keeps its number among these."""
+    """Return a node of the given role for each machine in `sources`.
+
+    The machine that is the Nth of the proxy's `servers` gets node N. The others get the lowest free
+    numbers.
+    """
     numbers = {source: servers.index(source) + 1 for source in sources if source in servers}
     for source in sources:
         free_numbers = set(range(1, len(sources) + 2)) - set(numbers.values())
@@ -266,6 +301,7 @@ def _describe_other_proxies(proxy: Proxy | None, file_sets: Sequence[Files]) -> 
 
 
 def _describe_hosts(hosts: Sequence[Host]) -> list[str]:
+    """Return a line for each main configuration file, with the nodes on which it runs."""
     nodes: dict[str, list[str]] = {}
     for host in hosts:
         for program in host.programs:
@@ -274,6 +310,7 @@ def _describe_hosts(hosts: Sequence[Host]) -> list[str]:
 
 
 def _describe_missing(hosts: Sequence[Host]) -> list[str]:
+    """Return a line for each script that keepalived calls, but that the user has not supplied."""
     missing: set[str] = set()
     for host in hosts:
         missing |= set(vrrp.list_missing(syntax.parse(KEEPALIVED, host.files), host.files))
@@ -294,15 +331,15 @@ def _describe_assumptions(hosts: Sequence[Host]) -> list[str]:
 
 
 def _has_host(subnet: str, hosts: Iterable[str]) -> bool:
-    """Return whether a word is a subnet, as in a rule of access, with one of these hosts."""
-    if "/" in subnet and not _SPECIAL.match(subnet):
+    """Return whether `subnet` is a CIDR, as in an access rule, that contains one of these hosts."""
+    if "/" in subnet and not _SPECIAL_ADDRESS.match(subnet):
         with contextlib.suppress(ValueError):
             addresses = map(IPv4Address, filter(IPV4.fullmatch, hosts))
             return any(address in IPv4Network(subnet) for address in addresses)
     return False
 
 
-class _Target(NamedTuple):
+class _Replacement(NamedTuple):
     """The address that replaces a host of the user's, and a few words on what is there."""
 
     address: str
@@ -333,12 +370,15 @@ class _Mapper:
         self._addresses = addresses
         self._planes = planes
         self._owners = owners
-        self._api = _Target(addresses.floating, "the API's address")
+        self._api = _Replacement(addresses.floating, "the API's address")
+        # Servers of the proxy that are no control planes.
         self._dead = proxy.dead if proxy else ()
         self.unmapped: set[str] = set()
         self.floating: dict[str, str] = {}
         self.lines: dict[str, None] = {}
         self.ports = {}
+        # The cluster's API servers always listen on API_PORT. Swap the two ports rather than
+        # replace one, because the user's proxy may itself listen on API_PORT.
         if proxy and proxy.server_port != API_PORT:
             users_port = str(proxy.server_port)
             api_port = str(API_PORT)
@@ -351,23 +391,29 @@ class _Mapper:
         nodes = {name: node for name, node in self._owners.items() if IPV4.fullmatch(name)}
         nodes |= self._planes
         targets = self._choose_targets(host, nodes, binds, remote_hosts)
-        words = dict(self.ports)
+        # Ports and network interfaces to replace. Host names and addresses are in `targets`.
+        replaced_words = dict(self.ports)
         if host.instance:
-            words |= {card: CARD for card in host.instance.cards if card != CARD}
-        for word in words:
+            replaced_words |= {card: CARD for card in host.instance.cards if card != CARD}
+        for word in replaced_words:
             if word not in self.ports:
                 self._note(f"{word} -> {CARD}")
         for name, target in targets.items():
             self._note(f"{name} -> {target.address} ({target.description})")
 
         addresses = {name: target.address for name, target in targets.items()}
-        own_addresses = addresses | self._trade_addresses(host, nodes, binds)
+        own_addresses = addresses | self._swap_own_address(host, nodes, binds)
         files = {}
         for name, source in host.files.items():
-            # Every second piece is a directive `server`, which means the same machine on each node.
+            # The odd pieces are `server` directives, which must name the same machines on every
+            # node. The even pieces are the text in between, where an address may mean "this node".
             pieces = _SERVER.split(source.text)
-            pieces[::2] = [self._rewrite(piece, own_addresses, words) for piece in pieces[::2]]
-            pieces[1::2] = [self._rewrite(piece, addresses, words) for piece in pieces[1::2]]
+            pieces[::2] = [
+                self._rewrite(piece, own_addresses, replaced_words) for piece in pieces[::2]
+            ]
+            pieces[1::2] = [
+                self._rewrite(piece, addresses, replaced_words) for piece in pieces[1::2]
+            ]
             files[name] = replace(source, text="".join(pieces))
         return replace(host, files=files)
 
@@ -377,16 +423,25 @@ class _Mapper:
         nodes: Mapping[str, str],
         binds: Sequence[str],
         remote_hosts: Sequence[str],
-    ) -> dict[str, _Target]:
-        """Return the target of each host that a node's files name. A later rule overrides."""
+    ) -> dict[str, _Replacement]:
+        """Return the replacement of each host name or address in a node's files.
+
+        Each loop overrides the earlier ones.
+
+        Args:
+            nodes: the cluster node for each of the user's machines.
+            binds: the hosts on which the node's proxy listens.
+            remote_hosts: the hosts to which it connects.
+        """
         targets = {}
-        nowhere = str(self._addresses.subnet[_NOWHERE])
+        nowhere = str(self._addresses.subnet[_UNUSED_HOST_NUMBER])
         for name in remote_hosts:
             if not IPV4.match(name):  # a proxy does not start with a name that it cannot resolve
-                targets[name] = _Target(nowhere, "nothing is there")
+                targets[name] = _Replacement(nowhere, "nothing is there")
         for name in self._dead:
-            targets[name] = _Target(nowhere, "no control plane, so it stays dead")
+            targets[name] = _Replacement(nowhere, "no control plane, so it stays dead")
         for name in binds:
+            # With keepalived, a proxy that listens on a DNS name listens on the floating address.
             is_floating = host.instance and not IPV4.fullmatch(name)
             targets[name] = self._api if is_floating else self._find_target(host.node)
         for name, node in nodes.items():
@@ -398,11 +453,15 @@ class _Mapper:
     def _note(self, line: str) -> None:
         self.lines[line] = None
 
-    def _trade_addresses(
+    def _swap_own_address(
         self, host: Host, nodes: Mapping[str, str], binds: Sequence[str]
     ) -> dict[str, str]:
-        """Return the addresses that differ because a node runs the files of another one."""
-        # If a node runs another machine's files, these two trade their addresses in them.
+        """Return the replacements that differ on this node because it runs another machine's files.
+
+        In such files, the other machine's address means "this node", and this node's address means
+        a peer. So the two are swapped. An address on which the proxy listens always becomes this
+        node's own.
+        """
         partners = {}
         if host.instance and host.instance.source in nodes:
             home_of_files = self._owners[host.instance.source]
@@ -414,37 +473,44 @@ class _Mapper:
                 self._note(f"{name} is each node's own address, except in lists of servers")
         return {name: self._find_target(node).address for name, node in traded.items()}
 
-    def _find_target(self, node: str) -> _Target:
+    def _find_target(self, node: str) -> _Replacement:
         address = self._addresses.balancer if node == BALANCER else self._addresses.node(node)
-        return _Target(address, node)
+        return _Replacement(address, node)
 
-    def _map_floating(self, instance: Instance) -> dict[str, _Target]:
+    def _map_floating(self, instance: Instance) -> dict[str, _Replacement]:
         """Give each floating address one of the cluster's. The first is that of the API."""
-        spare_addresses = [str(self._addresses.subnet[number]) for number in _SPARE]
+        spare_addresses = [str(self._addresses.subnet[number]) for number in _SPARE_HOST_NUMBERS]
         available = [self._addresses.floating, *spare_addresses]
         for address in instance.addresses:
             if len(self.floating) == len(available):
-                raise InvalidSpec(f"{instance.block.place}: over {len(_SPARE)} floating addresses")
+                raise InvalidSpec(
+                    f"{instance.block.place}: over {len(_SPARE_HOST_NUMBERS)} floating addresses"
+                )
             self.floating.setdefault(address, available[len(self.floating)])
         targets = {
-            name: _Target(address, "not measured") for name, address in self.floating.items()
+            name: _Replacement(address, "not measured") for name, address in self.floating.items()
         }
         api_address = next(iter(self.floating))
         targets[api_address] = self._api
         return targets
 
     def _rewrite(self, text: str, hosts: Mapping[str, str], words: Mapping[str, str]) -> str:
-        """Replace whole words in one pass, so that no replacement is replaced again."""
+        """Replace the `hosts` and the other `words` in a text.
+
+        This is a single pass over whole words, so that no replacement is replaced again.
+        """
 
         def substitute(match: re.Match[str]) -> str:
             word = match[1].replace("\\", "")  # a pattern of grep may escape the dots
             prefix = match[2] or ""
+            # A subnet of the user's machines becomes the cluster's subnet.
             if word not in hosts and _has_host(word + prefix, hosts):
                 self._note(f"{word}{prefix} -> {self._addresses.subnet}")
                 return str(self._addresses.subnet)
-            if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL.match(word):
+            if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL_ADDRESS.match(word):
                 self.unmapped.add(word + prefix)
-            # A short host name may also be the name of a server or a backend.
+            # Replace a host name without dots only if a port follows. Otherwise it may be just the
+            # label of a server or a backend.
             has_port = re.match(r":[\d$]", text[match.end() : match.end() + 2])
             if word not in hosts or not ("." in word or has_port):
                 return words.get(word, match[1]) + prefix

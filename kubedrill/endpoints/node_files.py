@@ -1,7 +1,14 @@
-"""The files and scripts that run a set-up on a node, and the script that removes them. Pure.
+"""Render the files and scripts that run the user's load balancer on a node, or remove it.
 
-The units have the names of the programs, since checks call `systemctl`. The programs' output stays
-out of the journal, which reports include.
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". A `Layout` is a set-up adapted to one
+cluster, and a `Host` is a node that runs a part of it. Nothing here has side effects; install.py
+copies the results to the nodes.
+
+On each node, a main systemd unit runs prepare.sh (the firewall, and the users and paths that the
+configuration expects) and network.sh (the redirect of API traffic), and logs address changes. Each
+program has a unit with its usual name, because users' check scripts call `systemctl`. Its output
+goes to a file instead of journald, because reports include the journal.
 """
 
 from __future__ import annotations
@@ -16,6 +23,8 @@ from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import File
 
+# Paths on a node: the directory of everything that is installed, the user's files, the archive of
+# binaries, and the log of the node's IP addresses.
 HOME = "/var/lib/kubedrill-endpoint"
 FILES = f"{HOME}/files"
 ARCHIVE = f"{HOME}/programs.tar"
@@ -24,22 +33,26 @@ ENVIRONMENT = (
     f"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{HOME}/bin",
     f"LD_LIBRARY_PATH={HOME}/lib",
 )
-# Names of systemd units.
-_MAIN = "kubedrill-endpoint"
-_RELAY = "kubedrill-relay"
-_UNITS = "/etc/systemd/system"
-_DROP_IN = f"{_UNITS}/haproxy.service.d/{_MAIN}.conf"
-_ENABLED = f"{_UNITS}/multi-user.target.wants/{_MAIN}.service"
-_NAT = "ip kubedrill_endpoint"
-_STREAM = "ngx_stream_module.so"
-# The paths of the files that kubedrill brings along, by their names.
+# Names of systemd units. The relay makes a proxy that listens only on localhost reachable for
+# clients outside its node.
+_MAIN_UNIT = "kubedrill-endpoint"
+_RELAY_UNIT = "kubedrill-relay"
+_UNIT_DIRECTORY = "/etc/systemd/system"
+# Nodes have a unit for HAProxy already, so it is overridden with a drop-in.
+_DROP_IN = f"{_UNIT_DIRECTORY}/haproxy.service.d/{_MAIN_UNIT}.conf"
+_ENABLED = f"{_UNIT_DIRECTORY}/multi-user.target.wants/{_MAIN_UNIT}.service"
+_NAT_TABLE = "ip kubedrill_endpoint"
+_STREAM_MODULE = "ngx_stream_module.so"
+# The path on a node of each file that kubedrill supplies, by file name.
 _PROVIDED = {
-    _STREAM: f"{HOME}/nginx/modules/{_STREAM}",
+    _STREAM_MODULE: f"{HOME}/nginx/modules/{_STREAM_MODULE}",
     "mime.types": f"{HOME}/nginx/mime.types",
     **{name: f"{HOME}/bin/{name}" for name in ("killall", "nc", "netstat", "wget")},
 }
-# Each function notes its undo first, and leaves alone what exists.
-_FUNCTIONS = f"""\
+# Shell functions for prepare.sh. Each creates something unless it exists, and first appends the
+# command that removes it to HOME/undo (`later`). `output` prepares the directory of a file that a
+# program will write, and `enable` switches on an IPv4 sysctl.
+_SHELL_FUNCTIONS = f"""\
 set -e
 later() {{ echo "$*" >>{HOME}/undo; }}
 directory() {{
@@ -55,7 +68,8 @@ user() {{
     group "$1"; later userdel "$1"; useradd --system --gid "$1" "$1"
 }}
 """
-_PATH = re.compile(r"(?<![\w/:.$}])(?:/[\w.+@-]+)+")
+_ABSOLUTE_PATH = re.compile(r"(?<![\w/:.$}])(?:/[\w.+@-]+)+")
+# Logs each boot and each address change with a timestamp, to show who had the floating address.
 _LOG_ADDRESSES = f"""\
 {{ echo boot; exec ip -4 -oneline monitor address; }} |
     while read -r line; do echo "$(date +%s.%N) $line"; done >>{ADDRESS_LOG}
@@ -79,19 +93,21 @@ def command_of(program: str, host: Host, *, only_check: bool = False) -> list[st
         return [f"{HOME}/bin/keepalived", *mode, "--use-file", file]
     root = syntax.parse(NGINX, host.files)
     settings = "" if root.all("daemon") else "daemon off;"
-    if not any(_STREAM in "".join(line.words) for line in root.all("load_module")):
-        settings += f"load_module {_PROVIDED[_STREAM]};"  # other builds have it built in
+    if not any(_STREAM_MODULE in "".join(line.words) for line in root.all("load_module")):
+        settings += (
+            f"load_module {_PROVIDED[_STREAM_MODULE]};"  # the user's nginx may have it built in
+        )
     mode = ["-t", "-q"] if only_check else []
     return [f"{HOME}/bin/nginx", *mode, "-p", f"{HOME}/nginx", "-c", file, "-g", settings]
 
 
 def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
-    """Return all files of a node."""
+    """Return all files to write to a node. `firewall` is the text of its nftables rules."""
     commands = {program: command_of(program, host) for program in host.programs}
     if _is_relay(layout, host):
         listen = f"TCP-LISTEN:{API_PORT},bind={layout.addresses.node(host.node)},fork,reuseaddr"
         connect = f"TCP:127.0.0.1:{layout.port},nodelay"
-        commands[_RELAY] = ["/usr/bin/socat", f"{listen},nodelay,backlog=128", connect]
+        commands[_RELAY_UNIT] = ["/usr/bin/socat", f"{listen},nodelay,backlog=128", connect]
     main_unit = [
         "[Unit]",
         f"Wants={' '.join(f'{name}.service' for name in commands)}",
@@ -107,11 +123,13 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
         f"{HOME}/prepare.sh": _render_prepare_script(layout, host),
         f"{HOME}/network.sh": _render_network_script(layout, host),
         f"{HOME}/log-addresses.sh": _LOG_ADDRESSES,
-        f"{_UNITS}/{_MAIN}.service": "\n".join([*main_unit, ""]),
+        f"{_UNIT_DIRECTORY}/{_MAIN_UNIT}.service": "\n".join([*main_unit, ""]),
+        # Keep the node's own HAProxy from starting. The loop below replaces this drop-in if the
+        # set-up runs HAProxy on this node.
         _DROP_IN: f"[Unit]\nConditionPathExists=!{HOME}\n",
     }
     for name, command in commands.items():
-        path = _DROP_IN if name == HAPROXY else f"{_UNITS}/{name}.service"
+        path = _DROP_IN if name == HAPROXY else f"{_UNIT_DIRECTORY}/{name}.service"
         texts[path] = _render_unit(name, command)
     files = [File(path, text) for path, text in texts.items()]
     for name, source in host.files.items():
@@ -124,30 +142,35 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
 def start_script() -> str:
     """Return the script that stops a node's own HAProxy, and starts the set-up now and at boot."""
     return (
-        f"set -e; touch {HOME}/started; ln -s ../{_MAIN}.service {_ENABLED}; "
-        f"systemctl daemon-reload; systemctl stop haproxy; systemctl start {_MAIN}"
+        f"set -e; touch {HOME}/started; ln -s ../{_MAIN_UNIT}.service {_ENABLED}; "
+        f"systemctl daemon-reload; systemctl stop haproxy; systemctl start {_MAIN_UNIT}"
     )
 
 
 def undo_script(layout: Layout, host: Host) -> str:
-    """Return the script that removes everything. The firewall goes once nothing of it runs."""
-    names = [KEEPALIVED, NGINX, _RELAY, _MAIN]
-    units = [f"{_UNITS}/{name}.service" for name in names]
+    """Return the script that removes the set-up from a node.
+
+    The firewall is removed only after all of the user's programs have stopped.
+    """
+    names = [KEEPALIVED, NGINX, _RELAY_UNIT, _MAIN_UNIT]
+    units = [f"{_UNIT_DIRECTORY}/{name}.service" for name in names]
     lines = [
         "set -e",
         f"[ -d {HOME} ] || exit 0",
         f"if [ -e {HOME}/started ]; then",
-        # keepalived is first, since a check may start a proxy. 5 means: no such unit.
+        # Stop keepalived first, because its check script may restart a proxy. Exit status 5 means
+        # that the unit does not exist.
         f"  for unit in {' '.join(names)} haproxy; do systemctl stop $unit || [ $? = 5 ]; done",
         "fi",
         f"rm -f {_ENABLED} {_DROP_IN} {' '.join(units)}",
         f"rmdir {PurePosixPath(_DROP_IN).parent} || true",
         f"systemctl daemon-reload; systemctl reset-failed haproxy {' '.join(names)} || true",
         f"[ ! -e {HOME}/undo ] || tac {HOME}/undo | sh || true",
-        *(f"nft 'add table {table}; delete table {table}'" for table in (_NAT, guard.TABLE)),
+        *(f"nft 'add table {table}; delete table {table}'" for table in (_NAT_TABLE, guard.TABLE)),
     ]
     lines += [f"ip address flush to {address}/32" for address in layout.floating]
-    # Connections keep their translation, and so would new ones from the same ports.
+    # Forget the redirected connections. Otherwise conntrack would keep redirecting them, and new
+    # connections from the same source ports, too.
     lines.append(f"conntrack --delete --orig-dst {layout.addresses.balancer} >/dev/null || true")
     if host.node == BALANCER:
         lines.append("systemctl start haproxy")
@@ -160,11 +183,12 @@ def _is_relay(layout: Layout, host: Host) -> bool:
 
 
 def _render_unit(name: str, command: list[str]) -> str:
+    """Return the systemd unit of one program. keepalived starts after the proxies."""
     proxies = " haproxy.service nginx.service" if name == KEEPALIVED else ""
     return f"""\
 [Unit]
-Requires={_MAIN}.service
-After={_MAIN}.service{proxies}
+Requires={_MAIN_UNIT}.service
+After={_MAIN_UNIT}.service{proxies}
 [Service]
 Environment={" ".join(ENVIRONMENT)}
 WorkingDirectory={FILES}
@@ -179,24 +203,25 @@ StandardError=inherit
 
 
 def _render_prepare_script(layout: Layout, host: Host) -> str:
-    """Return the script that loads the firewall, and adds what the files expect of their server."""
-    if not host.files:
-        return f"{_FUNCTIONS}enable ip_forward\n"
+    """Return prepare.sh: it loads the firewall, and creates the users and paths that files name."""
+    if not host.files:  # this node only redirects or routes traffic to the set-up
+        return f"{_SHELL_FUNCTIONS}enable ip_forward\n"
     user = vrrp.find_script_user(syntax.parse(KEEPALIVED, host.files))
-    # Each call is a function of _FUNCTIONS with its arguments.
+    # Each call is the name of one of _SHELL_FUNCTIONS, followed by its arguments.
     calls: list[tuple[str, ...]] = [("user", user)]
     if layout.floating:  # a proxy may listen on an address that its node does not hold yet
         calls.append(("enable", "ip_nonlocal_bind"))
     calls += _list_links(host)
     for program in host.programs:
         for line in syntax.parse(program, host.files).walk():
-            calls += _list_needs(line, host)
+            calls += _list_directive_calls(line, host)
     if NGINX in host.programs:
         calls += [("link", f"{HOME}/nginx/logs", f"/var/{part}/nginx") for part in ("lib", "log")]
         calls.append(("link", _PROVIDED["mime.types"], f"{FILES}/mime.types"))
-    lines = [_FUNCTIONS, f"nft -f {HOME}/guard.nft"]
+    lines = [_SHELL_FUNCTIONS, f"nft -f {HOME}/guard.nft"]
     for call in dict.fromkeys(calls):
-        # The undo has these words unquoted. The program will say if it lacks another one.
+        # Skip a call with special characters, because its words are written unquoted to the undo
+        # script. If the call was needed, the program will report what is missing.
         if all(re.fullmatch(r"[\w/][\w/.+@-]*", word) for word in call):
             lines.append(" ".join(call))
     return "\n".join([*lines, ""])
@@ -210,14 +235,14 @@ def _list_links(host: Host) -> list[tuple[str, ...]]:
         paths_by_name[PurePosixPath(source.path).name] = f"{FILES}/{name}"
     calls: list[tuple[str, ...]] = []
     for source in host.files.values():
-        for expected_path in _PATH.findall(syntax.drop_comments(source.text)):
+        for expected_path in _ABSOLUTE_PATH.findall(syntax.drop_comments(source.text)):
             if actual_path := paths_by_name.get(PurePosixPath(expected_path).name):
                 calls.append(("link", actual_path, expected_path))
     return calls
 
 
-def _list_needs(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
-    """Return the calls of `_FUNCTIONS` that a directive needs."""
+def _list_directive_calls(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
+    """Return the shell calls that create the user, group or path which a directive names."""
     paths = [word for word in line.words if word.startswith("/")][:1]
     if line.name in ("user", "script_user") and len(line.words) <= 2:
         return list(zip(("user", "group"), line.words, strict=False))
@@ -237,10 +262,10 @@ def _list_needs(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
 
 
 def _render_network_script(layout: Layout, host: Host) -> str:
-    """Return the script that leads the clients of the cluster's own load balancer to the set-up.
+    """Return network.sh, which redirects traffic for the cluster's load balancer to the set-up.
 
-    No script has that address, so none of their requests is redirected. For clients outside the
-    nodes, the cluster's load balancer acts as a router.
+    The user's scripts do not know the load balancer's address, so their own requests are never
+    redirected. For clients outside the nodes, the load balancer's node acts as a router.
     """
     target = f"127.0.0.1:{layout.port}" if layout.is_local and host.files else layout.target
     address = layout.addresses.balancer
@@ -251,8 +276,9 @@ def _render_network_script(layout: Layout, host: Host) -> str:
             "prerouting": redirect,
             "postrouting": f"ct original ip daddr {address} masquerade",
         }
-    lines = [f"nft 'add table {_NAT}'"]
+    lines = [f"nft 'add table {_NAT_TABLE}'"]
     for hook, rule in rules.items():
-        chain = f"add chain {_NAT} {hook} {{ type nat hook {hook} priority -110; }}"
-        lines.append(f"nft '{chain}; add rule {_NAT} {hook} {rule}'")
+        # Priority -110 comes before the usual DNAT chains (-100), such as kube-proxy's.
+        chain = f"add chain {_NAT_TABLE} {hook} {{ type nat hook {hook} priority -110; }}"
+        lines.append(f"nft '{chain}; add rule {_NAT_TABLE} {hook} {rule}'")
     return "\n".join([*lines, ""])

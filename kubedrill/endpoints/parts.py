@@ -1,6 +1,11 @@
-"""Tell which files of a directory are parts of a set-up, and which belong to one node. Pure.
+"""Work out which files in a directory configure a load balancer, and for which node.
 
-A file is known by its content, since people name and arrange their copies in many ways.
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". Users name and arrange copies of
+their files in many ways, so a file is recognized by its content. Nothing here reads the disk.
+
+A "main file" is the file with which a program is started, such as haproxy.cfg; it may include or
+name other files. Each main file of keepalived stands for one node.
 """
 
 from __future__ import annotations
@@ -14,26 +19,33 @@ from kubedrill.endpoints import syntax
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
 from kubedrill.errors import InvalidSpec
 
-# Patterns that show which program a file configures, and that it is that program's main file.
-_SIGNS = {
+# Content that shows which program a file configures.
+_PROGRAM_PATTERNS = {
     KEEPALIVED: r"(?m)^[ \t]*(vrrp_instance|vrrp_script|global_defs)\b",
     NGINX: r"(?m)^[ \t]*(events|stream|upstream[ \t]+\S+)\s*\{",
     HAPROXY: r"(?m)^[ \t]*(defaults\s*$|default_backend\s|server[ \t]+\S+[ \t]+\S+:\d)",
 }
-_SIGNS_OF_MAIN = {KEEPALIVED: r"\b(vrrp_instance|include)\b", NGINX: r"\bevents\b", HAPROXY: ""}
-_CONFIG = re.compile(r"\.(cfg|conf)[^/]*$")
+# Content that shows that a file is complete enough to be a main file. Any file of HAProxy is.
+_MAIN_FILE_PATTERNS = {
+    KEEPALIVED: r"\b(vrrp_instance|include)\b",
+    NGINX: r"\bevents\b",
+    HAPROXY: "",
+}
+# Endings of file names: configurations, and the backups, templates and other files to ignore.
+_CONFIG_SUFFIX = re.compile(r"\.(cfg|conf)[^/]*$")
 _OLD_COPY = r"bak|bkp|old|orig|dist|rpm\w+|default|disabled|20\d\d-?\d\d-?\d\d"
-_NO_CONFIG = re.compile(rf"(~|[._-]({_OLD_COPY}|j2|tm?pl|template|erb|md|sh))$")
+_IGNORED_SUFFIX = re.compile(rf"(~|[._-]({_OLD_COPY}|j2|tm?pl|template|erb|md|sh))$")
 _TEMPLATE = re.compile(r"[._-](j2|tm?pl|template|erb)$")
 # Words of a path that do not tell one node from another.
-_GENERIC = {*MAIN_FILES, "etc", "usr", "local", "conf", "cfg"}
+_GENERIC_WORDS = {*MAIN_FILES, "etc", "usr", "local", "conf", "cfg"}
 
 
 class SetUpParts:
-    """The files of a directory, given as their texts by their paths."""
+    """Classifies the files of a directory. `texts` has the content of each file by its path."""
 
     def __init__(self, texts: Mapping[str, str]) -> None:
         self._texts = {path: syntax.drop_comments(text) for path, text in texts.items()}
+        # The program that each file configures, or ''.
         self._programs = {path: _recognize(path, text) for path, text in self._texts.items()}
         self._configs = [path for path in texts if self._programs[path] and _is_config(path)]
         included = set()
@@ -49,10 +61,10 @@ class SetUpParts:
         return [path for path in self._mains if self._programs[path] == KEEPALIVED]
 
     def collect(self, keepalived: str) -> dict[str, str]:
-        """Return the paths of all files of a node, by the names that they get there.
+        """Return one node's files, as {name on the node: path in the directory}.
 
         Args:
-            keepalived: the node's main file of keepalived; '' if the set-up has none.
+            keepalived: the path of the node's main keepalived file; '' if the set-up has none.
         """
         files: dict[str, str] = {}
         for program, name in MAIN_FILES.items():
@@ -62,11 +74,16 @@ class SetUpParts:
         return files
 
     def require_used(self, used: Collection[str]) -> None:
-        """Raise InvalidSpec if another file looks like a part of the set-up."""
+        """Raise InvalidSpec if a file outside `used` looks like a part of the set-up.
+
+        Ignoring such a file would test another configuration than the user's. A duplicate of a used
+        file is harmless.
+        """
         used_texts = [self._texts[path].split() for path in used]
         running = {self._programs[path] for path in used if path in self._mains}
+        # If one proxy is used, tolerate documents and templates that show the other proxy.
         if running - {KEEPALIVED}:
-            running |= {HAPROXY, NGINX}  # a guide may show the other proxy
+            running |= {HAPROXY, NGINX}
         for path, program in self._programs.items():
             is_part = path in self._configs or (program and program not in running)
             if is_part and self._texts[path].split() not in used_texts:
@@ -86,20 +103,25 @@ class SetUpParts:
         return InvalidSpec(f"{path} configures {program}, but {reason}", todo=todo)
 
     def _can_start(self, path: str) -> bool:
+        """Return whether a configuration file could be its program's main file."""
         program = self._programs[path]
-        is_whole = bool(re.search(_SIGNS_OF_MAIN[program], self._texts[path]))
+        is_whole = bool(re.search(_MAIN_FILE_PATTERNS[program], self._texts[path]))
         is_drop_in = dirname(path).endswith(".d")
         return not is_drop_in and (is_whole or basename(path) == MAIN_FILES[program])
 
     def _follow_references(self, main: str) -> dict[str, str]:
-        """Return each file that a main file includes or names, also through others."""
+        """Return {name on the node: path} of all files that a main file refers to, even indirectly.
+
+        A file is referred to by an `include`, or by its name occurring in the text, as a script's
+        does.
+        """
         files: dict[str, str] = {}
         candidates = [path for path in self._list_visible(main) if path not in self._configs]
         candidate_names = {basename(path) for path in candidates}
         queue = [main]
         for path in queue:  # the queue grows meanwhile
             referenced = {
-                _name_beside(other, main): other for other in self._find_included(path, main)
+                _relative_name(other, main): other for other in self._find_included(path, main)
             }
             included_names = {basename(name) for name in referenced}
             words = set(re.findall(r"[\w.+@-]+", self._texts[path])) - MAIN_FILES.keys()
@@ -111,11 +133,12 @@ class SetUpParts:
         return files
 
     def _list_visible(self, main: str) -> list[str]:
-        """Return the paths outside the directories of other nodes."""
+        """Return the paths that a main file may use: those outside other nodes' directories."""
         peers = [path for path in self._mains if self._programs[path] == self._programs[main]]
         foreign = set()
         for peer in peers:
-            _, is_below, rest = _name_beside(peer, main).partition("/")
+            # The peer's directory is the first one in which its path differs from `main`.
+            _, is_below, rest = _relative_name(peer, main).partition("/")
             if is_below:
                 foreign.add(peer.removesuffix(rest))
         return [path for path in self._texts if not path.startswith(tuple(foreign))]
@@ -129,13 +152,17 @@ class SetUpParts:
         included = []
         for pattern in patterns:
             for other, other_program in self._programs.items():
-                matches = syntax.is_included(_name_beside(other, main), pattern)
+                matches = syntax.is_included(_relative_name(other, main), pattern)
                 if matches and other != path and other_program in (program, ""):
                     included.append(other)
         return included
 
     def _find_nearest(self, paths: Sequence[str], main: str) -> str:
-        """Return the path that shares the most directories with a main file, and then words."""
+        """Return the one of `paths` that most likely belongs to the same node as `main`.
+
+        That is the path with the longest common directory, and then with the most similar words.
+        Raise InvalidSpec if two files with different content are equally near.
+        """
 
         def measure_distance(path: str) -> tuple[int, int]:
             shared = commonpath([dirname(path), dirname(main)])
@@ -152,27 +179,27 @@ class SetUpParts:
 
 def list_node_words(path: str) -> set[str]:
     """Return the words of a path that may name a node. A file for all nodes has none."""
-    return set(re.findall(r"[^\W\d_]+|\d+", path.lower())) - _GENERIC
+    return set(re.findall(r"[^\W\d_]+|\d+", path.lower())) - _GENERIC_WORDS
 
 
 def _recognize(path: str, text: str) -> str:
     """Return the program that a file configures; '' if none."""
     programs = [program for program, name in MAIN_FILES.items() if name == basename(path)]
-    programs += [program for program, sign in _SIGNS.items() if re.search(sign, text)]
+    programs += [program for program, sign in _PROGRAM_PATTERNS.items() if re.search(sign, text)]
     return next(iter(programs), "")
 
 
 def advise_rendered_file(program: str) -> str:
-    """Return where a server keeps the file that a template has produced."""
+    """Return the advice to use a server's rendered configuration instead of a template."""
     path = f"/etc/{program}/{MAIN_FILES[program]}"
     return f"copy the rendered file from a server that runs {program}: {path}"
 
 
 def _is_config(path: str) -> bool:
     """Return whether a file is named like a configuration, and is no template or old copy."""
-    return bool(_CONFIG.search(path)) and not _NO_CONFIG.search(path)
+    return bool(_CONFIG_SUFFIX.search(path)) and not _IGNORED_SUFFIX.search(path)
 
 
-def _name_beside(path: str, main: str) -> str:
+def _relative_name(path: str, main: str) -> str:
     """Return a path without the directories that it shares with a main file."""
     return path.removeprefix(commonpath([dirname(path), dirname(main)])).lstrip("/")

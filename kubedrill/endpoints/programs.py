@@ -1,4 +1,9 @@
-"""Fetch keepalived and nginx for the distribution of a cluster's nodes. Nodes have HAProxy."""
+"""Download keepalived and nginx for a cluster's nodes, as a cached tar archive.
+
+With `--endpoint`, kubedrill runs the user's own load balancer configuration on the nodes, whose
+image has only HAProxy. The other programs are downloaded in a temporary container of the same
+image, so that they match the nodes' distribution.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +17,10 @@ from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths
 
-# Checks commonly call killall, nc, netstat and wget. apt verifies all packages.
-# Debian's keepalived 2.3 exits without its keepalived.config-opts.
-_FETCH = """\
+# Unpacks Debian packages without installing them, and writes /build/programs.tar. apt verifies all
+# packages. killall, nc, netstat and wget are included because users' check scripts often call them.
+# keepalived.config-opts is included because Debian's keepalived 2.3 exits without it.
+_FETCH_SCRIPT = """\
 set -eu
 mkdir -p /build/debs/partial /build/tree /build/out/bin /build/out/lib /build/out/nginx/logs
 cd /build
@@ -35,14 +41,17 @@ tar --create --file programs.tar --directory out .
 
 
 def fetch(node: Node, say: Callable[[str], None]) -> Path:
-    """Return a tar with the binaries, and with the libraries that this node lacks."""
-    return fetch_tar(node, say, "endpoint", _FETCH, "keepalived and nginx")
+    """Return the path of a tar with the binaries, and the libraries that the node's image lacks.
+
+    `say` receives progress messages.
+    """
+    return fetch_tar(node, say, "endpoint", _FETCH_SCRIPT, "keepalived and nginx")
 
 
 def fetch_tar(
     node: Node, say: Callable[[str], None], name: str, script: str, description: str
 ) -> Path:
-    """Return the cached /build/programs.tar that a script makes in the image of nodes."""
+    """Do what `fetch_in_image` does, in the Docker image of a node."""
     image = Docker().inspect_container(node.name)["Image"]
     return fetch_in_image(image, say, name, script, description)
 
@@ -50,12 +59,22 @@ def fetch_tar(
 def fetch_in_image(
     image: str, say: Callable[[str], None], name: str, script: str, description: str
 ) -> Path:
-    """Return the cached /build/programs.tar that a script makes in an image."""
+    """Run a script in a container of an image, and return the cached tar that it produces.
+
+    The script runs only if the cache has no result for this image and script.
+
+    Args:
+        say: receives progress messages.
+        name: prefix of the file's name in the cache.
+        script: a shell script that writes /build/programs.tar.
+        description: what is fetched, for messages.
+    """
     target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
     report = cache.timed(say, f"fetching {description}", f"fetched {description}")
 
     def make(file: Path) -> None:
         argv = ["sh", "-c", script]
+        # Run the script in a temporary container, and copy the tar out of it to `file`.
         workshop.run(argv, {}, say, fetch="/build/programs.tar", into=file, base=image)
 
     try:

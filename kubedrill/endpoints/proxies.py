@@ -1,4 +1,13 @@
-"""Find the API servers, the listener and the health check in HAProxy's or nginx's files. Pure."""
+"""Extract the API servers, the listener and the health check from HAProxy's or nginx's files.
+
+With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
+HAProxy, nginx or keepalived configuration, called a "set-up". The files may configure many
+backends; `find` picks the one for the Kubernetes API. Nothing here has side effects.
+
+A `Directive` is one parsed line or block: `all(NAME)` returns its children with that keyword,
+`entries(NAME)` the children of those, and `value(NAME)` the first argument of the last one. A
+"place" is a position in the user's files, as FILE:LINE.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +29,11 @@ from kubedrill.endpoints.syntax import (
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT
 
-# The health checks of an API server that include etcd.
+# Matches the URL paths of API server health checks that fail if etcd is slow or down.
 ASKS_ETCD = re.compile(r"/(healthz|livez|readyz)(?!/ping|\S*exclude=etcd)")
+# Words in a server's name that show it is no control plane, such as OpenShift's bootstrap node.
 _NO_CONTROL_PLANE = re.compile(r"(?i)bootstrap|worker|compute")
+# Words in a backend's name that suggest the Kubernetes API.
 _API_NAME = re.compile(r"(?i)apiserver|kube|k[38]s|master|control")
 
 
@@ -31,9 +42,13 @@ class HealthCheck:
     """How HAProxy checks an API server. Times are seconds.
 
     Args:
-        retry: the pause after a failed check.
-        timeout: how long a check waits for a silent node; `hang_timeout`, for a hung server.
-        depth: 'tcp', 'tls' or 'http'.
+        retry: the interval after a failed check (`fastinter`).
+        fall: the number of failed checks after which the server is down.
+        rise: the number of successful checks after which it is up again.
+        timeout: how long a check waits for a node that does not respond at all.
+        hang_timeout: how long it waits for a server that accepts the connection, and then hangs.
+        depth: how far the check goes: 'tcp', 'tls' or 'http'.
+        asks_etcd: whether the check fails if etcd is slow or down.
     """
 
     interval: float
@@ -51,12 +66,18 @@ class Proxy:
     """The part of a proxy's configuration that serves the API.
 
     Args:
-        lines: the settings that hold for the first server, and last its own line.
-        servers: the file and line of each control plane, by its host.
-        dead: the hosts of servers that are no control planes.
-        connect: the seconds after which a connection to a server is given up.
-        tries_next: whether the client then gets another server.
-        binds: the hosts on which the proxy listens for the API; '' is any.
+        program: HAPROXY or NGINX.
+        name: the name of the backend or upstream.
+        lines: the directives that apply to the first server, followed by its own `server` line.
+        servers: the place of each control plane's `server` line, by its host name or address.
+        dead: the hosts of the other servers, which are disabled or no control planes.
+        server_port: the port of the API servers.
+        binds: the hosts on which the proxy listens for the API; '' means all addresses.
+        port: the port on which it listens.
+        connect: the timeout for connecting to a server, in seconds.
+        tries_next: whether the proxy tries another server after a failed connection.
+        has_backups: whether any server is marked as `backup`.
+        has_last_resort: whether requests still go somewhere if all health checks fail.
     """
 
     program: str
@@ -79,7 +100,7 @@ class Proxy:
         return self.lines[-1].place
 
     def locate(self, setting: str) -> str:
-        """Return the file and line of a setting. A default counts as the first server's."""
+        """Return the FILE:LINE of a setting, or that of the first server if it is not set."""
         keywords = set(setting.split())
         matching_lines = [line for line in self.lines if keywords <= {line.name, *line.words}]
         return matching_lines[-1].place if matching_lines else self.place
@@ -118,7 +139,8 @@ def _select_likely(backends: list[Proxy]) -> list[Proxy]:
     """Return the backends that may be that of the API: by their ports, or else by their names."""
     on_api_port = [proxy for proxy in backends if API_PORT in (proxy.server_port, proxy.port)]
     if on_api_port:
-        # The servers' port says more than the listener's. The best one of each program counts.
+        # Keep one backend per program: the first whose servers use the API port, or else the first
+        # that only listens on it. In the reversed list, that backend comes last and wins.
         on_api_port.sort(key=lambda proxy: proxy.server_port != API_PORT)
         best_by_program = {proxy.program: proxy for proxy in reversed(on_api_port)}
         return list(best_by_program.values())
@@ -126,6 +148,7 @@ def _select_likely(backends: list[Proxy]) -> list[Proxy]:
 
 
 def _explain_missing_listener(haproxy: Directive, paths: list[str]) -> InvalidSpec:
+    """Return the error for files in which no backend for the API was found."""
     for frontend in haproxy.all("frontend", "listen"):
         if ":" in "".join(frontend.words[1:]):
             return InvalidSpec(f"{frontend.place}: since HAProxy 1.6, this address needs a `bind`")
@@ -158,6 +181,7 @@ def list_hosts(files: Files) -> tuple[list[str], list[str]]:
             remote += directive.words[:1]
         elif directive.name in ("proxy_pass", "error_log", "access_log"):
             target = directive.word(0)
+            # Find the host in a URL, in syslog:server=HOST, or in a plain HOST:PORT.
             remote += re.findall(r"(?:://|server=|^(?=\S+:\d))([\w-]+[.:][\w.:-]+)", target)
     return _extract_hosts(binds), _extract_hosts(remote)
 
@@ -174,6 +198,7 @@ def _extract_hosts(addresses: list[str]) -> list[str]:
 
 def _split_address(address: str) -> tuple[str, int]:
     """Return the host, or '' for any, and the port, or 0 for none."""
+    # Drop quotes, and a prefix of HAProxy's such as "ipv4@".
     address = address.strip("\"'").rpartition("@")[2]
     host, _, port = address.rpartition(":")
     if not re.fullmatch(r"[0-9]{1,5}", port):
@@ -188,6 +213,7 @@ def _split_address(address: str) -> tuple[str, int]:
 def _make_proxy(
     program: str, backend: Directive, settings: list[Directive], binds: list[str]
 ) -> Proxy:
+    """Build a Proxy without timers from a backend, its settings, and its listen addresses."""
     listeners = [_split_address(bind) for bind in binds]
     ports = [port for _, port in listeners]
     port = API_PORT if API_PORT in ports else max(ports)
@@ -198,6 +224,7 @@ def _make_proxy(
         host, _ = _split_address(line.word(address_index))
         servers.setdefault(host, line)
     control_planes = {host: line for host, line in servers.items() if _is_control_plane(host, line)}
+    # If no server looks like a control plane, the names mislead. Use all servers then.
     control_planes = control_planes or servers
     first_server = next(iter(control_planes.values()))
     _, server_port = _split_address(first_server.word(address_index))
@@ -237,7 +264,10 @@ def _list_haproxy_backends(root: Directive) -> list[Proxy]:
 
 
 def _find_listeners(root: Directive, backend: Directive) -> tuple[list[str], bool]:
-    """Return the addresses that lead to a backend, and whether a rule counts living servers."""
+    """Return the listen addresses that lead to a backend, and whether there is a fallback rule.
+
+    A fallback rule chooses the backend by the number of healthy servers (`nbsrv`).
+    """
     binds = []
     has_fallback_rule = False
     for frontend in root.all("frontend", "listen"):
@@ -260,6 +290,10 @@ def _add_timers(proxy: Proxy) -> Proxy:
 
 
 def _read_check(proxy: Proxy, connect: float) -> HealthCheck | None:
+    """Return HAProxy's health check of the first server, or None if it has none.
+
+    `connect` is the value of `timeout connect`, in seconds.
+    """
     server_words = _list_words(proxy, "default-server", "server")
     if "check" not in server_words:
         return None
@@ -269,6 +303,8 @@ def _read_check(proxy: Proxy, connect: float) -> HealthCheck | None:
     interval = parse_number(word_after(server_words, "inter"), 2, "ms")
     timeout = interval
     hang_timeout = interval
+    # Without `timeout check`, a whole check may take one interval. With it, connecting and reading
+    # have separate limits.
     if read_timeout := word_after(_list_words(proxy, "timeout"), "check"):
         timeout = min(interval, connect)
         # A TLS handshake counts as a part of connecting, but the hello of ssl-hello-chk does not.

@@ -1,4 +1,11 @@
-"""Observe the API endpoint of a run: who holds its address, and to which API servers it leads."""
+"""Observe the load balancer in front of the API servers while a failure test runs.
+
+That "endpoint" is either the cluster's own HAProxy, or the user's HAProxy, nginx or keepalived
+configuration (a "set-up") from `--endpoint`. A `Layout` is a set-up adapted to one cluster, and a
+`Host` is a node that runs a part of it. With keepalived, the API has a floating address, and its
+"holder" is the node that currently has it. A "place" is a position in the user's files, as
+FILE:LINE.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +29,24 @@ from kubedrill.probes.access import access
 from kubedrill.probes.http import Link, SocketAddress, Unanswered
 from kubedrill.results.run import Failover, FaultSpan, Holder
 
-# So many connections meet each API server in use, although probes connect in between.
-_TRIES = 15
+# This many connections are enough to reach every API server in use, although the test's other
+# clients connect in between.
+_CONNECTION_COUNT = 15
+# A line of keepalived's log with the result of a check script.
 _SCRIPT_RESULT = re.compile(
     r"VRRP_Script\((?P<script>\S+)\) (?P<outcome>succeeded|failed|timed_out).*"
 )
 
 
 class ApiEndpoint:
-    """The API endpoint of one run. Nodes have their full names.
+    """The API endpoint during one test. Methods return the full names of nodes.
+
+    `now` returns the seconds since the test began.
 
     Attributes:
         swapped: the set-up of `--endpoint`; None while the cluster has its own load balancer.
-        holders, failovers: what the report shows of the endpoint.
+        holders: the periods in which each node held the floating address, for the report.
+        failovers: the measured failovers, for the report. The test fills this list.
     """
 
     def __init__(self, cluster: Cluster, now: Callable[[], float]) -> None:
@@ -61,6 +73,7 @@ class ApiEndpoint:
 
     @cached_property
     def _own_layout(self) -> Layout:
+        """The cluster's own HAProxy, described as a set-up."""
         path = loadbalancer.CONFIG_PATH
         files = {MAIN_FILES[HAPROXY]: ConfigSource(path, self._run(BALANCER, "cat", path))}
         planes = tuple(key for key in self._cluster.spec.node_keys() if key.startswith(PLANE))
@@ -76,7 +89,7 @@ class ApiEndpoint:
         return [self._cluster.node(host.node).name for host in self.layout.hosts]
 
     def list_active(self) -> list[str]:
-        """Return the nodes that hold the API's address now."""
+        """Return the holders of the floating address; without one, the endpoint's first node."""
         if not self.floats:
             return self.list_nodes()[:1]
         show = ("ip", "-oneline", "address", "show", "to", f"{self.addresses.floating}/32")
@@ -88,12 +101,14 @@ class ApiEndpoint:
         for node, link in self._connect():
             reached.append(node)
             link.close()
-        # Those that were reached only once come last.
+        # Sort by name, but put the nodes that were reached only once last.
         return sorted(set(reached), key=lambda node: (reached.count(node) < 2, node))
 
     def connect_to(self, node: str) -> Link | None:
         """Return a connection through the endpoint to one control plane, if one gets there."""
-        with contextlib.ExitStack() as others:  # a proxy may choose by the number of connections
+        # Keep the other connections open meanwhile. A proxy that balances by the number of
+        # connections would otherwise choose the same server every time.
+        with contextlib.ExitStack() as others:
             for reached, link in self._connect():
                 if reached == node:
                     return link
@@ -101,10 +116,16 @@ class ApiEndpoint:
         return None
 
     def _connect(self) -> Iterator[tuple[str, Link]]:
+        """Open TLS connections to the endpoint, and yield each with the node that it reached.
+
+        The node is recognized by the names in its certificate. The caller must close the
+        connections.
+        """
         nodes = {node.name for node in self._cluster.nodes}
-        for _ in range(_TRIES):
+        for _ in range(_CONNECTION_COUNT):
             try:
-                link = Link(self._api, time.monotonic() + self._cluster.limit(1))
+                deadline = time.monotonic() + self._cluster.limit(1)  # 1 s, more on slow nodes
+                link = Link(self._api, deadline)
             except Unanswered:
                 continue
             if named := nodes.intersection(link.list_names()):
@@ -113,7 +134,11 @@ class ApiEndpoint:
                 link.close()
 
     def aim(self, preferred: str) -> str:
-        """Return the control plane whose loss hits clients most; of several, the preferred."""
+        """Return the control plane whose loss would affect clients most.
+
+        That is the holder of the floating address, or else a node that gets connections. Among
+        equal candidates, `preferred` is chosen.
+        """
         if not self.swapped:
             return preferred
         holders = [node for node in self.list_active() if self._cluster.node(node).role == PLANE]
@@ -121,7 +146,7 @@ class ApiEndpoint:
         return preferred if preferred in candidates else candidates[0]
 
     def seal(self, cut: Partition) -> Partition:
-        """Return a partition that the endpoint's address does not get around."""
+        """Return a partition that also blocks the floating address, if there is one."""
         return CutLinks(cut.node, cut.others, cut.direction) if self.floats else cut
 
     def list_stopped(self) -> list[tuple[Host, str]]:
@@ -179,8 +204,9 @@ class ApiEndpoint:
         nodes = self.list_nodes() if self.floats else []
         for node in nodes:
             output = self._run(node, "sh", "-c", f"cat {node_files.ADDRESS_LOG}; date +%s.%N")
-            hits = [fault.injected for fault in faults if node in fault.target.split(", ")]
-            holders += parse_holder(node, output, self.addresses.floating, self._now(), hits)
+            # `fault.target` is a comma-separated list of node names.
+            fault_times = [fault.injected for fault in faults if node in fault.target.split(", ")]
+            holders += parse_holder(node, output, self.addresses.floating, self._now(), fault_times)
         self.holders = sorted(holders, key=lambda holder: holder.start)
         return self.holders
 
@@ -192,11 +218,13 @@ class ApiEndpoint:
 def parse_holder(
     node: str, log: str, address: str, now: float, hits: Sequence[float]
 ) -> list[Holder]:
-    """Return the times in which a node held an address.
+    """Return the periods in which a node held an address, in seconds since the test began.
 
     Args:
-        log: the node's log of addresses, and in the last line its time at the moment `now`.
-        hits: when faults hit the node. One that loses its power logs only its next boot.
+        log: lines of "TIMESTAMP EVENT", where the event is "boot" or a line of `ip monitor
+            address`. The last line is only the node's current timestamp.
+        now: the test's time at that last timestamp.
+        hits: the times at which faults were injected into the node.
     """
     *lines, node_clock = log.strip().split("\n")
     holders = []
@@ -210,6 +238,8 @@ def parse_holder(
         if is_gained and held_since is None:
             held_since = moment
         elif not is_gained and held_since is not None:
+            # A node that loses its power logs nothing until it boots. It lost the address at the
+            # last fault before that boot.
             if event == "boot":
                 moment = max((hit for hit in hits if held_since <= hit <= moment), default=moment)
             holders.append(Holder(node, held_since, moment))

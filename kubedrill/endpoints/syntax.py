@@ -1,6 +1,8 @@
-"""Split the files of HAProxy, keepalived and nginx into directives. Pure.
+"""Parse the configuration files of HAProxy, keepalived and nginx into trees of directives.
 
-These readers accept anything. The programs themselves judge the syntax.
+With `--endpoint`, kubedrill tests the user's own load balancer configuration, and needs to find the
+servers, addresses and timers in it. These parsers never reject a file: the programs themselves
+validate the syntax later. Nothing here reads the disk.
 """
 
 from __future__ import annotations
@@ -14,14 +16,16 @@ from pathlib import PurePosixPath
 HAPROXY = "haproxy"
 KEEPALIVED = "keepalived"
 NGINX = "nginx"
+# The name of the file with which each program is started.
 MAIN_FILES = {HAPROXY: "haproxy.cfg", NGINX: "nginx.conf", KEEPALIVED: "keepalived.conf"}
-# HAProxy has no `include`. Its units load these files after the main one.
+# HAProxy has no `include`. Instead, its usual systemd units load these files after the main one.
 HAPROXY_DROP_INS = ("conf.d/*.cfg", "haproxy.d/*.cfg")
 
+# The keywords that begin a section of HAProxy's configuration.
 _SECTIONS = ("global", "defaults", "frontend", "backend", "listen", "peers", "resolvers", "ring")
 # Quoted text, a comment, a separator, or a word. `format` fills in the characters of comments.
 _TOKEN = r""""[^"\n]*"|'[^'\n]*'|[{comment}].*|[{{}};\n]|(?:\$\{{\w+\}}|[^\s{{}};#])+"""
-_UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_SECONDS_PER_UNIT = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 @dataclass(frozen=True)
@@ -38,7 +42,14 @@ Files = Mapping[str, ConfigSource]
 
 @dataclass
 class Directive:
-    """A keyword with its arguments, and the directives of its block or section."""
+    """A keyword with its arguments, and the directives of its block or section.
+
+    Args:
+        name: the keyword; '' for the root of a file.
+        words: the arguments.
+        place: its position, as FILE:LINE.
+        block: the directives nested in it.
+    """
 
     name: str
     words: list[str] = field(default_factory=list)
@@ -94,12 +105,18 @@ def list_haproxy_files(files: Files) -> list[str]:
 
 
 def is_included(name: str, pattern: str) -> bool:
-    """Return whether a pattern of `include`, such as /etc/nginx/conf.d/*.conf, means a file."""
+    """Return whether an include pattern, such as /etc/nginx/conf.d/*.conf, matches a file.
+
+    `name` is relative to the main file's directory, whose real path on the user's server is
+    unknown. So only the end of the pattern is compared.
+    """
     file = PurePosixPath(name)
     glob = PurePosixPath(pattern)
     tail = glob.parts[-len(file.parts) :]
     if name in MAIN_FILES.values() or len(tail) != len(file.parts):
         return False
+    # A file next to the main file matches a wildcard only if the pattern points to the main
+    # directory. Otherwise conf.d/*.conf would match every .conf file there.
     is_beside_main = glob.parent.name in ("", "conf", *MAIN_FILES)
     if "/" not in name and name != glob.name and not is_beside_main:
         return False
@@ -118,14 +135,18 @@ def word_after(words: list[str], keyword: str, default: str = "") -> str:
 
 
 def parse_number(text: str, default: float, unit: str = "s") -> float:
-    """Return a number, or a duration such as '500ms' in seconds."""
+    """Return a plain number, or a duration such as '500ms' in seconds; `default` if invalid.
+
+    `unit` applies to a number that has no unit.
+    """
     match = re.fullmatch(r"(?P<number>[-+]?\d*\.?\d+)(?P<unit>us|ms|[smhd])?", text)
     if not match:
         return default
-    return float(match["number"]) * _UNITS[match["unit"] or unit]
+    return float(match["number"]) * _SECONDS_PER_UNIT[match["unit"] or unit]
 
 
 def _parse_sections(source: ConfigSource) -> Directive:
+    """Parse a file of HAProxy, in which each line belongs to the section above it."""
     root = Directive("")
     section = root
     for line_number, line in enumerate(source.text.split("\n"), 1):
@@ -142,7 +163,10 @@ def _parse_sections(source: ConfigSource) -> Directive:
 
 
 def _parse_blocks(program: str, name: str, unread: dict[str, ConfigSource]) -> Directive:
-    """Parse a file of keepalived or nginx, and the files that it includes. Each is read once."""
+    """Parse a file of keepalived or nginx, and the files that it includes.
+
+    Each parsed file is removed from `unread`, so that an include cycle ends.
+    """
     root = _parse_braces(program, unread.pop(name))
     for parent in [root, *root.walk()]:
         for include in parent.all("include"):
@@ -154,8 +178,10 @@ def _parse_blocks(program: str, name: str, unread: dict[str, ConfigSource]) -> D
 
 
 def _parse_braces(program: str, source: ConfigSource) -> Directive:
+    """Parse one file of keepalived or nginx, in which braces nest blocks."""
     comment_characters = "#!" if program == KEEPALIVED else "#"
     terminator = "\n" if program == KEEPALIVED else ";"
+    # The directives whose blocks are open, with the root first.
     stack = [Directive("")]
     line_number = 1
     is_inside_directive = False

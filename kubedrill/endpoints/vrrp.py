@@ -1,6 +1,12 @@
-"""Find the floating address, the peers and the checks in keepalived's files. Pure.
+"""Extract the floating address, the peers and the check scripts from keepalived's files.
 
-The defaults are those of keepalived.conf(5).
+With `--endpoint`, kubedrill tests the user's own load balancer configuration, and uses these values
+to predict failover times. The defaults are those of keepalived.conf(5). Nothing here has side
+effects.
+
+A `Directive` is one parsed line or block: `all(NAME)` returns its children with that keyword,
+`entries(NAME)` the children of those, and `value(NAME)` the first argument of the last one. A
+"place" is a position in the user's files, as FILE:LINE.
 """
 
 from __future__ import annotations
@@ -23,7 +29,7 @@ from kubedrill.errors import InvalidSpec
 
 IPV4 = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
 _OFF_WORDS = {"0", "false", "off", "no"}
-# A script that waits, or that starts or stops a program, has timers that we cannot read.
+# Matches a script that sleeps, or starts or stops a program. Its timing cannot be predicted.
 _OPAQUE_COMMAND = re.compile(
     r"\b(sleep|stop|start|restart|p?kill(all)?(?! -0))\b|bin/(nginx|haproxy)"
 )
@@ -31,12 +37,18 @@ _OPAQUE_COMMAND = re.compile(
 
 @dataclass(frozen=True)
 class TrackedScript:
-    """A check of a node. With a weight of 0, a node whose check fails gives the address up.
+    """A vrrp_script that an instance tracks. Times are seconds.
 
     Args:
-        text: its command, and the files that the command names.
+        block: the script's block in the configuration.
+        text: its command, followed by the content of the files that the command names.
         is_opaque: whether its effect cannot be predicted, or its file is missing.
-        patience: seconds for which it waits for a hung server.
+        patience: how long it waits for a hung server: its timeout, or curl's if that is shorter.
+        fall: the number of failures in a row after which the check counts as failed.
+        rise: the number of successes in a row after which it counts as passed again.
+        weight: the change of the node's priority. With 0, a node whose check fails gives up the
+            address instead.
+        weight_place: the place where the weight is set.
     """
 
     name: str
@@ -55,16 +67,20 @@ class TrackedScript:
 
 @dataclass(frozen=True)
 class Instance:
-    """The VRRP instance of the API's address, on one node.
+    """The VRRP instance that manages the API's address, on one node.
 
     Args:
         addresses: the floating addresses of all instances, the API's first.
         source: the node's own address; '' if the file does not name it.
-        cards: the network cards that the file names.
+        peers: the addresses in unicast_peer; empty with multicast.
+        cards: the network interfaces that the file names.
+        advert: the seconds between two VRRP advertisements.
         tracks_more: whether the instance also tracks a process or a file.
-        announces_again: whether clients hear of the one holder that remains of two.
+        is_strict: whether vrrp_strict is on.
+        announces_again: whether the remaining master sends gratuitous ARP again after two nodes
+            were master at the same time.
         has_unweighted_group: whether it is in a sync group that ignores scripts with a weight.
-        shared: the settings that must be equal for peers to hear each other.
+        shared: the settings that must be equal on all peers, or they ignore each other.
     """
 
     block: Directive = field(repr=False)
@@ -90,7 +106,11 @@ class Instance:
 
 
 def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
-    """Return the instance with a preferred address or 'api' in its name; None without a file."""
+    """Return the VRRP instance of the API's address; None if there is no keepalived.conf.
+
+    Among several, an instance with one of the `preferred` addresses wins, and then one with 'api'
+    in its name.
+    """
     if MAIN_FILES[KEEPALIVED] not in files:
         return None
     root = syntax.parse(KEEPALIVED, files)
@@ -135,6 +155,7 @@ def _read_instance(
     tracking = Directive("", block=block.block + root.entries("vrrp_sync_group"))
     login = Directive("", block=block.entries("authentication"))
     advert = parse_number(block.value("advert_int"), 1)
+    # The names of all global and instance settings that are not explicitly switched off.
     switches = [*root.entries("global_defs"), *block.block]
     enabled = [line.name for line in switches if _OFF_WORDS.isdisjoint(line.words)]
     announcing = ("higher_prio_send_advert", "garp_master_refresh")
@@ -155,20 +176,24 @@ def _read_instance(
         has_unweighted_group=any(_ignores_weights(group, block) for group in groups),
         shared={
             "virtual_router_id": block.value("virtual_router_id"),
-            "auth_pass": login.value("auth_pass")[:8],
+            "auth_pass": login.value("auth_pass")[:8],  # keepalived uses only 8 characters
             "advert_int": str(advert),
         },
     )
 
 
 def _ignores_weights(group: Directive, instance: Directive) -> bool:
+    """Return whether a sync group makes keepalived ignore this instance's weighted scripts."""
     members = [word for line in group.entries("group") for word in (line.name, *line.words)]
     allows_weights = group.all("sync_group_tracking_weight", "global_tracking")
     return len(members) > 1 and "".join(instance.words) in members and not allows_weights
 
 
 def list_missing(block: Directive, files: Files) -> list[str]:
-    """Return the scripts that a block calls, and that are neither in the files nor the system's."""
+    """Return the paths of scripts that a block calls, but that the user has not supplied.
+
+    Programs in /bin, /sbin, /usr/bin and /usr/sbin are assumed to exist.
+    """
     paths = []
     for line in block.walk():
         if line.name == "script" or line.name.startswith("notify"):
@@ -177,7 +202,7 @@ def list_missing(block: Directive, files: Files) -> list[str]:
 
 
 def find_script_user(root: Directive) -> str:
-    """Return who runs the scripts that name no user."""
+    """Return the user as whom keepalived runs scripts that have no `user` of their own."""
     settings = Directive("", block=root.entries("global_defs"))
     default = "keepalived_script" if settings.all("enable_script_security") else "root"
     return settings.value("script_user", default)
@@ -201,7 +226,10 @@ def _list_scripts(root: Directive, tracking: Directive, files: Files) -> tuple[T
 
 
 def _read_script(entry: Directive, block: Directive, files: Files, user: str) -> TrackedScript:
-    """Return the script of an entry of track_script, which may override its weight."""
+    """Combine an `entry` of track_script with the vrrp_script `block` that it names.
+
+    The entry may override the weight. `user` is the default user of scripts.
+    """
     text = block.value("script")
     for name in sorted(files.keys() & re.findall(r"[\w.+@-]+", text)):
         text += f"\n{syntax.drop_comments(files[name].text)}"
