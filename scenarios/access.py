@@ -1,4 +1,24 @@
-"""Access control: RBAC, node authorization, admission, anonymous requests, and the audit log."""
+"""The drill `access`: test RBAC, node authorization, admission and anonymous access.
+
+It enables the audit log on one API server, and sends allowed and forbidden requests with curl. Each
+request must get the expected status, and must appear in the audit log. The "reader" is a pod whose
+ServiceAccount may only read pods in its own namespace.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `service` calls the Service's node ports from
+  outside; `cp-N` calls the Nth API server directly.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
+  acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +53,9 @@ COMPONENT = "kube-apiserver"
 AUDIT_DIRECTORY = "/etc/kubernetes/kubedrill-audit"
 AUDIT_LOG = f"{AUDIT_DIRECTORY}/audit.log"
 AUDIT_POLICY = f"{AUDIT_DIRECTORY}/policy.yaml"
+# Name of the reader's pod, of its ServiceAccount, and of the `app` label of all test pods.
 READER = "reader"
+# The directory in a pod that has its ServiceAccount's token and the cluster's CA.
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 # Seconds, as measured by the drill configuration-change: the grace period of the old API server,
 # the kubelet's next check, and the start of the new API server.
@@ -43,6 +65,7 @@ API_RESTART_SECONDS = 41
 # waits longer: 10 s, 20 s, 40 s.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 CONTROLLERS_RESTART_SECONDS = 40 + 20
+# API path of the Secrets in the drill's namespace.
 SECRETS = f"/api/v1/namespaces/{workload.NAMESPACE}/secrets"
 # Options of curl that identify the client: the token in the reader's pod, no credentials on a node,
 # the certificate of a kubelet, and a token that nobody signed.
@@ -50,6 +73,7 @@ AS_READER = f'--cacert {ACCOUNT}/ca.crt --header "Authorization: Bearer $(cat {A
 AS_ANONYMOUS = "--cacert /etc/kubernetes/pki/ca.crt"
 AS_KUBELET = f"{AS_ANONYMOUS} --cert /var/lib/kubelet/pki/kubelet-client-current.pem"
 AS_STRANGER = f"{AS_ANONYMOUS} --header 'Authorization: Bearer no.such.token'"
+# Options of curl for a merge patch. The patch itself follows them.
 PATCH = "--request PATCH --header 'Content-Type: application/merge-patch+json' --data"
 RBAC = "rbac.authorization.k8s.io"
 
@@ -116,7 +140,7 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     cluster_configuration = _read_cluster_configuration(lab)
     _require_no_clash(plane, cluster_configuration)
     run_pods(lab, (worker.name, other_worker.name), guarded=guarded)
-    lab.baseline(5)
+    lab.baseline(seconds=5)
 
     with audit_log_switched_on(lab, plane, cluster_configuration):
         await_audited_api_server(lab, plane, worker)
@@ -125,9 +149,10 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
         grant_and_revoke_secrets(lab, plane, worker)
         report_api_server_log(lab, plane)
     await_controller_manager(lab)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
+    # With several control planes, the probe `cp-1` calls the first API server directly.
     probe = "cp-1" if _has_load_balancer(lab) else "api-read"
     outage = lab.figures(probe).longest
     lab.fact("the API of the audited control plane was down at most", f"{outage:.1f} s")
@@ -137,12 +162,14 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
 
 def run_pods(lab: Lab, workers: Sequence[str], *, guarded: bool) -> None:
     """Run hello, the reader's pod, and a pod with a Secret on each of two workers."""
-    lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
+    lab.apply(
+        workload.deployment("hello", replicas=1), workload.service("hello", workload.NODE_PORT)
+    )
     objects = reader_and_secrets(workers)
     if not guarded:
         objects.append(bind_all_nodes_to_secrets())
     lab.apply(*objects)
-    workload.await_hello(lab, 1)
+    workload.await_hello(lab, replicas=1)
     lab.expect(
         "the reader's pod runs, and a pod with a Secret on each worker",
         lambda: lab.pods(READER),
@@ -163,6 +190,7 @@ def audit_log_switched_on(lab: Lab, plane: Node, cluster_configuration: str) -> 
     audited_configuration = add_audit_log(cluster_configuration)
     config = kubeadm_config.phase_config(audited_configuration, plane.name, plane.address)
     policy_file = ("policy.yaml", to_yaml([audit_policy()]))
+    # `Reconfigure` lets kubeadm rewrite the API server's manifest. Both changes are undone.
     with (
         lab.fault(PutFolder(plane.name, AUDIT_DIRECTORY, (policy_file,))),
         lab.fault(Reconfigure(plane.name, COMPONENT, config, balancer), role="a control plane"),
@@ -172,6 +200,7 @@ def audit_log_switched_on(lab: Lab, plane: Node, cluster_configuration: str) -> 
 
 def await_audited_api_server(lab: Lab, plane: Node, worker: Node) -> None:
     """Wait until the API server has restarted with its new flags, and the reader reaches it."""
+    # A check that the API server is healthy, and runs with the flags of its manifest.
     runs_as_written = config_faults.as_written(plane.name, COMPONENT)
     lab.expect(
         f"the API server of {plane.name} runs with an audit log",
@@ -258,10 +287,10 @@ def report_api_server_log(lab: Lab, plane: Node) -> None:
 def await_controller_manager(lab: Lab) -> None:
     """Scale hello up, and wait for its second pod.
 
-    If the only API server has restarted, the controller manager and the scheduler have exited
-    meanwhile, and must restart, too.
+    This shows that the controller manager and the scheduler work again. With a single API server,
+    both exit while it restarts.
     """
-    lab.apply(workload.deployment("hello", 2))
+    lab.apply(workload.deployment("hello", replicas=2))
     workload.await_hello(
         lab,
         2,
@@ -468,7 +497,7 @@ def _read_cluster_configuration(lab: Lab) -> str:
 
 
 def _require_no_clash(plane: Node, cluster_configuration: str) -> None:
-    """Stop early if the drill would replace the user's own audit log, or drop a setting."""
+    """Raise if the API server has audit flags already, or manual edits that kubeadm would drop."""
     manifest = static_manifest.read(plane, COMPONENT)
     for name, _ in manifest.flags:
         if name.startswith("audit-"):

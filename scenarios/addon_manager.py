@@ -1,4 +1,24 @@
-"""An add-on manager restores what its manifests say, and leaves users' own settings alone."""
+"""The drill `addon-manager`: change managed add-ons by hand, and see them restored.
+
+The add-on manager is a static pod on each control plane that keeps applying a directory of
+manifests (CoreDNS, kube-proxy, metrics-server). A label on each object sets its mode: most are
+reset to their manifest, but an EnsureExists object is only created if it is missing.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `service` calls the Service's node ports from outside; `pod-dns` resolves a name
+  from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds.
+- `lab.hold` waits while the probes run; `lab.change` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +44,14 @@ from kubedrill.api import (
 )
 from kubedrill.api import addon_manager as manager
 
-# Seconds: the manager checks every 5 s, and its calls of kubectl take one more. On average a
-# restore takes half of that.
+# Seconds until the manager reverts a change: it checks every 5 s, and its kubectl calls take one
+# more second. On average, a restore takes half of this time.
 RESTORE_SECONDS = addon_manifests.PERIOD + 1
 # Seconds. A manager that takes ten times as long is not slow: it does not work.
 RESTORE_LIMIT = 10 * RESTORE_SECONDS
 # Seconds. metrics-server starts, and needs two samples of each kubelet.
 FIRST_METRICS_SECONDS = 10 + 2 * metrics_server.RESOLUTION
+# The line that the drill adds to the Corefile, as a user's edit.
 COMMENT = "# written by kubedrill's drill\n"
 UNLABELLED_MANIFEST = (
     "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
@@ -48,13 +69,15 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
 
     Its negative control applies the same manifests once, without a manager.
     """
-    # The manager deletes every object that has its label, but no file.
+    # The manager deletes every object that has its label but is in none of its manifests. So the
+    # user must have no such objects.
     lab.assume_true("no object has the manager's label yet", *_has_no_managed_objects(lab))
-    workload.run_hello(lab, 2, spread=False)
+    workload.run_hello(lab, replicas=2, spread=False)
     lab.change("load the image of metrics-server on nodes without it")
-    manager.bring_image(lab.cluster, lambda _: None)
+    manager.bring_image(lab.cluster, say=lambda _: None)
+    # `manager.change` changes nothing yet. It returns the fault that installs the manager.
     manage_add_ons = manager.change(lab.cluster, managed=managed)
-    lab.baseline(5)
+    lab.baseline(seconds=5)
 
     with lab.fault(manage_add_ons, role="the add-ons"), _show_log_on_failure(lab):
         await_metrics(lab)
@@ -66,11 +89,11 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
         require_logged_actions(lab)
         delete_manager_pod(lab, leader_node)
     await_original_add_ons(lab, manage_add_ons)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
-    lab.require_downtime("pod-dns", 15)
-    lab.require_downtime("service", 2)
+    lab.require_downtime("pod-dns", at_most=15)
+    lab.require_downtime("service", at_most=2)
 
 
 def await_metrics(lab: Lab) -> None:
@@ -139,6 +162,7 @@ def patch_managed_fields(lab: Lab) -> None:
 def _patch_and_await_restore(
     lab: Lab, kind: str, name: str, *, patch: object, path: tuple[str, ...], old_value: object
 ) -> None:
+    """Patch an object in kube-system, and wait until the field at `path` has `old_value` again."""
     lab.change(f"patch the {kind} {name}: {json.dumps(patch)}")
     lab.kubectl(*IN_KUBE_SYSTEM, "patch", kind, name, "--patch", json.dumps(patch))
     patched_at = lab.now()
@@ -227,7 +251,10 @@ def require_logged_actions(lab: Lab) -> None:
 
 
 def delete_manager_pod(lab: Lab, node: str) -> None:
-    """Delete the manager's pod on a node. It is a static pod, so only its mirror pod goes."""
+    """Delete the manager's pod on a node, and wait until it reappears.
+
+    The manager is a static pod, so kubectl deletes only its mirror pod.
+    """
     name = f"{addon_manifests.NAME}-{node}"
     old_uid = _uid(_get_object(lab, "pod", name))
 
@@ -249,6 +276,8 @@ def delete_manager_pod(lab: Lab, node: str) -> None:
 
 def await_original_add_ons(lab: Lab, manage_add_ons: ManageAddOns) -> None:
     """Wait until the undo has restored the add-ons, and require that no label is left."""
+    # `found` is the YAML of CoreDNS and kube-proxy at the time when a fault was built. So building
+    # a new fault reads their current state.
     original_objects = manage_add_ons.found
 
     def is_original(objects: str) -> CheckResult:
@@ -266,7 +295,7 @@ def await_original_add_ons(lab: Lab, manage_add_ons: ManageAddOns) -> None:
 
 
 def _find_leader_node(lab: Lab) -> str:
-    """Return the node whose controller manager holds the Lease."""
+    """Return the node whose controller manager holds the Lease, and note it in the report."""
     holder = lab.read(lambda: targets.lease_holder(lab.cluster, "kube-controller-manager"))
     return lab.target(holder).node
 

@@ -1,4 +1,25 @@
-"""Certificates expire, are renewed and rotate. A node refuses to join a cluster with a false CA."""
+"""The drill `certificates`: let certificates expire, renew them, and try to join a false CA.
+
+It has four parts: a worker must refuse to join a cluster whose CA has another hash; one control
+plane gets certificates that expire within a minute, and renews them afterwards; the other control
+planes renew theirs in time; and a kubelet rotates a short-lived client certificate. Throughout,
+`configuration` is the YAML of kubeadm's ClusterConfiguration.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` and `lab.change` only log a step, without
+  running it; `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -39,11 +60,11 @@ BALANCER = "load-balancer"
 # them expire in real time.
 VALID_SECONDS = 45
 KUBELET_VALID_SECONDS = 40
-DAY = 86400
+DAY = 86400  # seconds
 # Seconds until the kubelet has its next certificate. A kubelet requests it after 70 to 90 % of the
-# old one's life (jitteryDuration in client-go's util/certificate). kubeadm dates a certificate back
-# by five minutes, so here the kubelet requests the next one as soon as it has started; one time in
-# 17 up to 4 s later.
+# old certificate's lifetime (jitteryDuration in client-go's util/certificate). kubeadm backdates
+# certificates by five minutes, so that point has usually passed when the kubelet starts. In one run
+# of 17, it comes up to 4 s later.
 ROTATION_SECONDS = 3
 # Seconds until each component is healthy again. The kubelet restarts the container of a static pod
 # as soon as it notices. The API server is ready some 5 s later. Meanwhile the controller manager
@@ -57,8 +78,10 @@ RESTART_SECONDS = {
     "kube-scheduler": 12,
 }
 PKI = "/etc/kubernetes/pki"
+# Turns a public key on stdin into the hash that `kubeadm join` uses to pin a CA.
 HASH_PUBLIC_KEY = "openssl pkey -pubin -outform der | openssl dgst -sha256 -r | cut -d' ' -f1"
-# Everything that a join would change: checksums of the files, and the process ID of the kubelet.
+# Prints everything that a join would change: checksums of files, and the kubelet's process ID. It
+# skips the directory in which the drill keeps its own files.
 PRINT_NODE_STATE = (
     "find /etc/kubernetes /var/lib/kubelet/config.yaml /var/lib/kubelet/pki -path "
     "/etc/kubernetes/kubedrill-removed "
@@ -73,20 +96,22 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
 
     In its negative control, nobody renews the expired certificates.
     """
-    workload.run_hello(lab, 1)
+    workload.run_hello(lab, replicas=1)
     planes = lab.control_planes()
     worker = lab.workers()[-1]
     configuration = _read_cluster_configuration(lab)
-    lab.baseline(8)
+    lab.baseline(seconds=8)
 
     join_with_false_and_true_ca(lab, worker)
     expired_at, trusted_at = let_certificates_expire(lab, planes[-1], configuration, renew=renewed)
     for plane in planes[:-1]:
         renew_in_time(lab, plane, configuration)
     rotate_kubelet_certificate(lab, worker)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
+    # Say in the report that the drill drained each API server at the load balancer first, which
+    # plain kubeadm does not do.
     recovery.note_help_of_balancer(lab)
     for plane in planes:
         require_valid_for_a_year(lab, plane, configuration)
@@ -142,7 +167,7 @@ def let_certificates_expire(
     with lab.fault(RenewCertificates(plane.name, short_config, balancer), role="a control plane"):
         _await_expiry(lab, plane, expires_at)
         expired_at = lab.now()
-        lab.hold(3)
+        lab.hold(seconds=3)
         _require_all_expired(lab, plane, configuration)
         if renew:
             _renew_for_a_year(lab, plane, configuration)
@@ -156,6 +181,7 @@ def renew_in_time(lab: Lab, plane: Node, configuration: str) -> None:
         f"renew the certificates of {plane.name} before they expire, "
         "while the load balancer leaves it out"
     )
+    # `set_state` returns an argv list, whose last item is the shell command.
     lab.command(f"{loadbalancer.set_state(plane.name, 'drain')[-1]}     (on {BALANCER})")
     lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
     config = _kubeadm_config(plane, configuration)
@@ -178,13 +204,14 @@ def rotate_kubelet_certificate(lab: Lab, worker: Node) -> None:
     )
     lab.command(f"kubeadm kubeconfig user {' '.join(user_flags)}     (on {plane.name})")
     lab.command(f"{switch_certificate}     (on {worker.name})")
+    # This fault only records the old certificate, for the undo. The block installs the new one.
     with lab.fault(ShortKubeletCertificate(worker.name)):
         kubeconfig = plane.run(
             ["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", *user_flags],
             stdin=_read_cluster_configuration(lab),
             show=False,
         ).stdout
-        worker.write([File(SHORT_KUBELET_CERT, pem_of(kubeconfig), 0o600)])
+        worker.write([File(SHORT_KUBELET_CERT, pem_of(kubeconfig), mode=0o600)])
         worker.run(["sh", "-c", switch_certificate])
         _require_rotation(lab, worker)
 
@@ -202,12 +229,12 @@ def require_valid_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
 def require_short_api_outage(lab: Lab, *, around_expiry: tuple[float, float]) -> None:
     """Limit the API's downtime. A single API server is down until its certificate is renewed."""
     if _has_load_balancer(lab):
-        lab.require_downtime("api-read", 2)
-        lab.require_downtime("api-write", 6)
+        lab.require_downtime("api-read", at_most=2)
+        lab.require_downtime("api-write", at_most=6)
         return
     when = "the certificate of the only API server expires"
     for probe in ("api-read", "api-write"):
-        lab.require_downtime(probe, 60, between=around_expiry, when=when)
+        lab.require_downtime(probe, at_most=60, between=around_expiry, when=when)
 
 
 def _require_refused_join(lab: Lab, worker: Node, server: str, token: str, ca_hash: str) -> None:
@@ -228,6 +255,7 @@ def _require_refused_join(lab: Lab, worker: Node, server: str, token: str, ca_ha
     )
     lines = result.output.replace(token, "...").strip().splitlines()
     last_line = lines[-1] if lines else "nothing"
+    # kubeadm's error says that no public key of the CA is "pinned".
     reason = next((line for line in lines if "pinned" in line), last_line)
     lab.require(
         "kubeadm join refuses a CA with another hash",
@@ -246,6 +274,7 @@ def _require_refused_join(lab: Lab, worker: Node, server: str, token: str, ca_ha
 def _require_accepted_preflight(
     lab: Lab, worker: Node, server: str, token: str, ca_hash: str
 ) -> None:
+    """Require that the preflight phase of `kubeadm join` accepts the hash of the real CA."""
     _write_join_file(worker, server, token, ca_hash)
     lab.command(
         f"kubeadm join phase preflight ... sha256:{ca_hash[:12]}... "
@@ -264,6 +293,7 @@ def _require_accepted_preflight(
 
 
 def _await_expiry(lab: Lab, plane: Node, expires_at: float) -> None:
+    """Wait until curl rejects the API server's certificate. `expires_at` is in drill time."""
     lab.from_now()
     lab.command(
         f"curl --cacert {PKI}/ca.crt https://{plane.address}:{API_PORT}/readyz"
@@ -330,13 +360,14 @@ def _require_rotation(lab: Lab, worker: Node) -> None:
         lambda nodes: checks.nodes_ready(nodes, [worker.name]),
         within=30,
     )
-    # The kubelet names the certificates that it receives after their date.
+    # The kubelet names a certificate that it has received after the date: kubelet-client-20YY-...
     is_rotated = "kubelet-client-20" in description
     path = PurePosixPath(description.split("\n")[-1])
     lab.require("the kubelet rotated its certificate", is_rotated, path.name)
 
 
 def _is_long_lived(description: str) -> CheckResult:
+    """Check the output of `describe_current`: another file than the drill's, valid for a day."""
     is_new = "will not expire" in description and SHORT_KUBELET_CERT not in description
     return is_new, description.replace("\n", ", ")
 
@@ -469,6 +500,7 @@ def _read_admin_server(lab: Lab) -> str:
 def _read_join_token(lab: Lab) -> str:
     """Return the bootstrap token that the fault JoinToken has created."""
     jq_filter = '(.data."token-id" | @base64d) + "." + (.data."token-secret" | @base64d)'
+    # The fault's token has a description that begins with "kubedrill-".
     script = certificate_faults.tokens_of("kubedrill-", jq_filter)
     plane = lab.control_planes()[0]
     return plane.run(["sh", "-c", script], show=False).stdout.split()[0]

@@ -1,4 +1,23 @@
-"""The whole cluster goes off and on again: by a shutdown, by a power cut, and with Docker."""
+"""The drill `cold-restart`: switch the whole cluster off and on, and check that nothing changed.
+
+The nodes are first shut down cleanly, and then lose their power. `cold-restart-engine` also stops
+and starts the Docker daemon that runs the nodes. Afterwards, the node addresses, the certificates,
+a ConfigMap with a random word, and the pods must all be the same as before.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-write` writes to the API; `service` calls the Service's node ports from
+  outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -30,17 +49,17 @@ from kubedrill.api import (
 
 CONFIG_MAP = "cold-restart"
 KEY = "word"
-# Seconds after the start of the nodes in which the API must be back, however they were switched
-# off. On two slow cores it takes 19, since all pods start at once.
+# Seconds within which the API must be back after the nodes start, however they were switched off.
+# On two slow cores it takes 19 s, because all pods start at the same time.
 API_LIMIT = 25
-# Checksums of all certificates by which nodes recognize each other. Which of these files exist
-# depends on the node's role. A load balancer has none.
+# A script that prints the checksums of all certificates by which nodes recognize each other. Which
+# of these files exist depends on the node's role. A load balancer has none.
 CERTIFICATES = (
     "cd / && for file in etc/kubernetes/pki/*.crt etc/kubernetes/pki/etcd/*.crt "
     "var/lib/kubelet/pki/*.pem; do "
     'if [ -e "$file" ]; then sha256sum "$file" || exit 1; fi; done'
 )
-# Container states that end when Docker stops.
+# States of the containers that would be stopped together with Docker.
 ALIVE_STATES = ("running", "paused", "restarting")
 
 
@@ -52,7 +71,7 @@ class Prediction(NamedTuple):
 
 
 ONE_CONTROL_PLANE = Prediction(api=8, cluster=20)
-# Their members of etcd start one after another (lifecycle.start).
+# Several control planes take longer, because `lifecycle.start` starts their etcd members in turn.
 SEVERAL_CONTROL_PLANES = Prediction(api=20, cluster=35)
 
 
@@ -84,19 +103,19 @@ def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
     if docker:
         _assume_docker_may_stop(lab)
     word = secrets.token_hex(8)
-    hello = workload.deployment("hello", 2, spread=False)
+    hello = workload.deployment("hello", replicas=2, spread=False)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT), _config_map(word))
-    old_pods = workload.await_hello(lab, 2)
+    old_pods = workload.await_hello(lab, replicas=2)
     old_identities = _read_identities(lab)
     old_config_map = _read_config_map(lab)
     _assume_all_read(lab, old_identities)
-    lab.baseline(5)
+    lab.baseline(seconds=5)
 
     shut_down_and_start(lab, are_kubelets_enabled=enabled)
     cut_the_power_and_start(lab)
     if docker:
         stop_and_start_docker(lab)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
     require_same_identities(lab, old_identities)
@@ -106,8 +125,9 @@ def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
 
 
 def shut_down_and_start(lab: Lab, *, are_kubelets_enabled: bool) -> None:
-    """Shut the nodes down in order, one role after another, and start them again."""
+    """Shut the nodes down cleanly, one role after another, and start them again."""
     tiers = []
+    # The order is: workers, control planes, external etcd nodes, load balancer.
     for role in lifecycle.DOWNWARDS:
         tier = tuple(node.name for node in lab.cluster.nodes if node.role == role)
         if tier:
@@ -120,7 +140,7 @@ def shut_down_and_start(lab: Lab, *, are_kubelets_enabled: bool) -> None:
 
 
 def cut_the_power_and_start(lab: Lab) -> None:
-    """Cut the power of all nodes at once, and start them again."""
+    """Cut the power of all nodes simultaneously, and start them again."""
     all_nodes = tuple(names(lab.cluster.nodes))
     _switch_off_and_on(lab, "power cut", PowerOff((all_nodes,), orderly=False))
 
@@ -130,13 +150,15 @@ def stop_and_start_docker(lab: Lab) -> None:
     _assume_docker_may_stop(lab)  # check again: a minute has passed since the first check
     began_at = lab.now()
     all_nodes = tuple(names(lab.cluster.nodes))
+    # The fault `StopDocker` only provides the undo. The block itself stops Docker.
     with lab.fault(StopDocker(all_nodes), role="all nodes"), contextlib.ExitStack() as stack:
-        # Runs in any case, before the undo; harmless if Docker is running.
+        # Start Docker again even after an error, because the undo needs it. This does nothing if
+        # Docker is running.
         stack.callback(dockerd.ensure_docker)
         lab.say("stop Docker, and every container with it")
         dockerd.stop_docker()
         lab.fact("Docker: off after", f"{lab.now() - began_at:.1f} s")
-        lab.hold(2)
+        lab.hold(seconds=2)
         lab.say("start Docker (invoke setup): it restarts the containers that ran before")
         started_at = lab.from_now()
         start_timestamp = time.time()
@@ -181,7 +203,7 @@ def _switch_off_and_on(lab: Lab, event: str, fault: PowerOff) -> None:
     began_at = lab.now()
     with lab.fault(fault, role="all nodes"):
         lab.fact(f"{event}: all off after", f"{lab.now() - began_at:.1f} s")
-        lab.hold(2)
+        lab.hold(seconds=2)
         lab.say("start the load balancer, then the control planes, then the workers (invoke start)")
         started_at = lab.from_now()
         start_timestamp = time.time()
@@ -190,6 +212,7 @@ def _switch_off_and_on(lab: Lab, event: str, fault: PowerOff) -> None:
 
 
 def _assume_all_read(lab: Lab, identities: Mapping[str, str]) -> None:
+    """End the drill as inconclusive if an address or a certificate checksum is empty."""
     unread_keys = sorted(key for key, value in identities.items() if not value)
     lab.assume_true(
         "addresses and certificates can be read",
@@ -214,6 +237,7 @@ def find_reason_to_spare_docker(cluster: Cluster) -> str:
         DaemonUnavailable: Docker does not respond.
     """
     try:
+        # Raises unless the daemon is one that kubedrill can start again in the same way.
         dockerd.find_own_docker()
     except MissingPrerequisite as error:
         return "; ".join([error.what, *error.evidence])
@@ -244,6 +268,8 @@ def _await_cluster(lab: Lab, event: str, started_at: float, start_timestamp: flo
     )
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
+    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all nodes (first list)
+    # are Ready, and that the restarted ones (second list) have reported since the start.
     lab.expect(
         "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
         lambda: lifecycle.look(lab.api),
@@ -301,7 +327,7 @@ def _read_config_map(lab: Lab) -> list[str]:
 
 
 class _EventLogConsole:
-    """A console that adds each step to the drill's event log."""
+    """Adapter that lets `lifecycle.start` report its progress to the drill's log."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab

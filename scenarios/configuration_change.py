@@ -1,4 +1,25 @@
-"""The API servers get new flags, one after another, and then a flag that they do not know."""
+"""The drill `configuration-change`: roll out new API server flags without downtime.
+
+It follows kubeadm's procedure for reconfiguring a cluster, on one control plane after another. Then
+it gives one API server a flag that does not exist; that rollout must stop, and be rolled back.
+Throughout, `configuration` is the YAML of kubeadm's ClusterConfiguration. The fault `Reconfigure`
+takes a node out of the load balancer, and lets kubeadm rewrite its manifest.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside; `cp-N` calls the Nth API server directly.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
+  checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -33,11 +54,10 @@ BALANCER = "load-balancer"
 NAMESPACE = "kube-system"
 CONFIG_MAP = "kubeadm-config"
 KEY = "ClusterConfiguration"
-# Feature gates that only the API server reads, that users do not notice, and that are off in
-# Kubernetes 1.36 and 1.37.
-# The drill takes the first one that is off on every control plane. So the others matter only once
-# Kubernetes has switched that one on, or removed it. (KMSv1 allows an old kind of encryption, which
-# nobody configures here.)
+# Feature gates that are harmless to enable: only the API server reads them, users do not notice
+# them, and they are off in Kubernetes 1.36 and 1.37. The drill uses the first gate that is off on
+# every control plane; the others are fallbacks for later versions. (KMSv1 allows an old kind of
+# encryption, which nobody configures here.)
 GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
 NEW_FLAGS = {"event-ttl": "2h0m0s"}
 UNKNOWN_FLAGS = {"no-such-flag": "true"}
@@ -50,9 +70,9 @@ KUBELET_INTERVAL = 12.5
 START_SECONDS = 5
 OLD_SERVER_GONE = GRACE_PERIOD + KUBELET_INTERVAL / 2
 RESTART_SECONDS = OLD_SERVER_GONE + START_SECONDS
-# Seconds. The kubelet of a control plane reports to its own API server, and its node becomes
-# NotReady after 50 s of silence (--node-monitor-grace-period). If a rollout waits longer than that
-# for one control plane, the machine is slow.
+# Seconds to wait for one control plane. Its kubelet reports to its own API server, so the node
+# becomes NotReady after 50 s without it (--node-monitor-grace-period). A rollout that takes longer
+# than that indicates a slow machine.
 ROLLOUT_LIMIT = 90
 # Seconds between two checks inside a node. Each check runs a command there, and five checks per
 # second would take half a core from the component that is starting.
@@ -68,13 +88,13 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     """
     planes = lab.control_planes()
     _require_no_clash(lab)
-    workload.run_hello(lab, 1)
+    workload.run_hello(lab, replicas=1)
     gate = choose_disabled_gate(lab)
     old_configuration = read_configuration(lab)
     old_checksums = _read_checksums(planes)
     flags = {"feature-gates": f"{gate}=true", **NEW_FLAGS}
     new_configuration = kubeadm_config.with_arguments(old_configuration, "apiServer", flags)
-    lab.baseline(8)
+    lab.baseline(seconds=8)
 
     with change_config_map(lab, old_configuration, new_configuration):
         with contextlib.ExitStack() as rollout:
@@ -87,9 +107,11 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
             lab.say("restore the old flags, one control plane after another")
         _await_healthy(lab, planes)
     is_config_map_restored = read_configuration(lab) == old_configuration
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
+    # Say in the report that the drill drained each API server at the load balancer first, which
+    # plain kubeadm does not do.
     recovery.note_help_of_balancer(lab)
     require_old_files(lab, old_checksums, is_config_map_restored=is_config_map_restored)
     require_unnoticed_restarts(lab)
@@ -134,6 +156,8 @@ def require_flags_in_force(lab: Lab, gate: str) -> None:
         gate_state = _read_gates(lab, node).get(gate)
         flagz = _get_directly(lab, node, "/flagz").splitlines()
         flag_line = next((line for line in flagz if line.startswith("event-ttl")), "no /flagz")
+        # An API server without the /flagz page cannot show its flags, which does not count as a
+        # failure.
         has_flag = flag_line == "no /flagz" or NEW_FLAGS["event-ttl"] in flag_line
         lab.require(
             f"{node.name}: the gate {gate} is on, and the flag is in force",
@@ -193,12 +217,12 @@ def require_unnoticed_restarts(lab: Lab) -> None:
     for number in numbers:
         outage = lab.figures(f"cp-{number}").longest
         lab.fact(f"the API of control plane {number} itself was down at most", f"{outage:.1f} s")
+    # No two API servers may have refused connections at the same time.
     lab.require_never_together([f"cp-{number}" for number in numbers], "API servers")
-    # On a small machine, a starting API server uses both cores for some seconds, and requests of
-    # others wait longer than the probe does. An API server without a replacement is down for 40 s
-    # and more.
-    lab.require_downtime("api-read", 2)
-    lab.require_downtime("api-write", 2)
+    # Allow 2 s: on a small machine, a starting API server uses both cores, and requests to the
+    # other API servers time out. A real outage would last 40 s or more.
+    lab.require_downtime("api-read", at_most=2)
+    lab.require_downtime("api-write", at_most=2)
     lab.require_no_failure("service")
 
 
@@ -210,6 +234,7 @@ def _require_no_clash(lab: Lab) -> None:
         config_faults.require_no_edits(node, COMPONENT, config)
         manifest = static_manifest.read(node, COMPONENT)
         for flag in NEW_FLAGS:
+            # Raises if the flag is set to anything.
             manifest.require_flag(flag, "", "the drill sets that flag itself")
 
 
@@ -224,6 +249,7 @@ def _explain_change(lab: Lab, node: Node) -> None:
         f"take {node.name} out of the load balancer first, "
         "so that its API server gets no new connections"
     )
+    # `set_state` returns an argv list, whose last item is the shell command.
     lab.command(f"{loadbalancer.set_state(node.name, 'drain')[-1]}     (on {BALANCER})")
     lab.command(
         f"cp {MANIFESTS}/{COMPONENT}.yaml /root/     (on {node.name}; "
@@ -261,6 +287,7 @@ def _await_healthy(lab: Lab, changed_planes: Sequence[Node]) -> None:
 def _require_only_requested_changes(lab: Lab, node: Node, gate: str) -> None:
     """Require that kubeadm changed only the requested flags."""
     lab.command(f"diff /root/{COMPONENT}.yaml {MANIFESTS}/{COMPONENT}.yaml     (on {node.name})")
+    # The fault saves the manifest in the directory REMOVED. The oldest copy is the original.
     print_oldest_backup = f"cat $(ls -tr {pod_faults.REMOVED}/{COMPONENT}.*.yaml | head -1)"
     backup = node.run(["sh", "-c", print_oldest_backup], show=False).stdout
     old_manifest = static_manifest.Manifest(COMPONENT, backup)

@@ -1,4 +1,23 @@
-"""The node of a database dies. Its volume is on that node, so no other node can take over."""
+"""The drill `database-node`: kill the node of a database whose volume is local to that node.
+
+The "database" is a StatefulSet of one pod that has written a file to its volume. No other node can
+take over, but the data must be there once the node is back. `timers` are the cluster's own
+timeouts, in seconds. `bystanders` are the user's own pods. `assume_killable` and `assume_drainable`
+end the drill as inconclusive if the fault would delete their data.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +39,8 @@ from kubedrill.api import (
     workload,
 )
 
-# The node monitor's grace period in a new cluster, and the database's toleration of a dead node.
-# Both shorten the drill.
+# Both values are shorter than Kubernetes' defaults, to shorten the drill: the time until a silent
+# node is NotReady, and the time for which the database's pod tolerates that.
 GRACE_SECONDS = 20
 TOLERATION_SECONDS = 5
 DATA_FILE = "/data/written"
@@ -39,12 +58,14 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     Its negative control has no volume, so the data dies with the pod.
     """
     timers = recovery.read_timers(lab)
+    # Note in the report that the user's pods would be evicted later than the drill's.
     recovery.say_own_toleration(lab, timers, TOLERATION_SECONDS)
     old_pod = run_the_database(lab, has_volume=volume)
+    # Record the chosen node in the report, with the reason and the source of that information.
     victim = lab.target(Target(old_pod.node, "runs the database", "kubectl get pods -o wide"))
-    bystanders.assume_killable(lab, victim.node, TOLERATION_SECONDS + 60)
+    bystanders.assume_killable(lab, victim.node, seconds=TOLERATION_SECONDS + 60)
     survivor = next(worker.name for worker in lab.workers() if worker.name != old_pod.node)
-    lab.baseline(5, inside=survivor)
+    lab.baseline(seconds=5, inside=survivor)
 
     killed_at = lab.now()
     with lab.fault(KillNode(victim), role=victim.role):
@@ -55,7 +76,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     new_pod = await_the_database(lab, victim.node)
     lab.fact("without the database", f"{lab.now() - killed_at:.0f} s")
     data = lab.in_pod(new_pod.name, f"cat {DATA_FILE}", check=False).stdout.strip()
-    lab.hold(2)
+    lab.hold(seconds=2)
 
     lab.verify()
     lab.require("what the database had written is there", data == "acknowledged", data or "nothing")
@@ -98,6 +119,7 @@ def delete_by_force(lab: Lab, pod: PodSnapshot) -> None:
 
 def await_pending_pod(lab: Lab) -> None:
     """Wait until the scheduler reports that the new pod's volume keeps it from other nodes."""
+    # `pod.why` is the scheduler's or the kubelet's message about a pod that is not running.
     lab.expect(
         "a new pod waits for the node that has the volume",
         lambda: lab.pods("hello"),
@@ -122,7 +144,7 @@ def await_the_database(lab: Lab, node: str) -> PodSnapshot:
 
 def _stateful_set(has_volume: bool) -> dict[str, Any]:
     """Return a StatefulSet of one pod, with its data in a default volume or in the pod itself."""
-    manifest = workload.deployment("hello", 1, tolerate=TOLERATION_SECONDS, spread=False)
+    manifest = workload.deployment("hello", replicas=1, tolerate=TOLERATION_SECONDS, spread=False)
     pod_spec = manifest["spec"]["template"]["spec"]
     pod_spec["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
     claim = {

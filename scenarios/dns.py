@@ -1,4 +1,24 @@
-"""DNS inside the cluster: CoreDNS is scaled, killed, misconfigured in two ways, and repaired."""
+"""The drill `dns`: scale, kill and misconfigure CoreDNS, and measure when lookups fail.
+
+Each part of the drill returns its `Window`, a (start, end) pair in seconds since the drill began,
+so that it can be judged separately at the end. `lab.shared` is true on a shared cluster, one that
+other people use at the same time; there only the harmless parts run.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
+  in `NotUndone`). `role` labels the target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `pod-dns` resolves a name from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_recovery`
+  limits the seconds from a fault until requests stop failing.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +47,7 @@ KEY = "Corefile"
 SELECTOR = "k8s-app=kube-dns"
 WRONG_DOMAIN = "cluster.drill"
 WRONG_ZONE = f"kubernetes {WRONG_DOMAIN} "
-# Seconds for which a pod still responds after it is told to terminate (lameduck of the plugin
-# health, in kubeadm's Corefile).
+# Seconds for which a terminating pod still responds (`lameduck` in kubeadm's Corefile).
 LAMEDUCK = 5
 # Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy
 # follows within a second.
@@ -37,7 +56,7 @@ PROXY_SECONDS = 1
 # Seconds. The kubelet lists running containers every second (PLEG). It restarts a container at once
 # after its first death.
 NOTICE_SECONDS = 1
-# Seconds that the kubelet waits after the second death.
+# Seconds that the kubelet waits before it restarts a container that has died twice.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 BACK_OFF = 10
 
@@ -72,18 +91,19 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         mended: whether the Corefile is repaired during the run; False leaves that to the end of the
             run.
     """
-    client_pod = workload.run_hello(lab, 2)[0].name
+    hello_pods = workload.run_hello(lab, replicas=2)
+    client_pod = hello_pods[0].name  # the pod in which the drill runs `dig`
     if lab.shared:
         run_harmless_acts(lab)
         return
     corefile = read_corefile(lab)
     replicas = len(list_servers(lab))
     assume_kubeadm_defaults(lab, corefile, replicas)
-    lab.baseline(5)
-    if alone:
+    lab.baseline(seconds=5)
+    if alone:  # a negative control
         kill_the_only_pod(lab, replicas)
         return
-    if not mended:
+    if not mended:  # a negative control
         serve_the_wrong_zone(lab, client_pod, corefile, repair=False)
         return
 
@@ -93,15 +113,15 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
     all_pods_dead = kill_all_pods(lab)
     syntax_error = break_the_syntax(lab, client_pod, corefile)
     wrong_zone = serve_the_wrong_zone(lab, client_pod, corefile)
-    _await_pod_count(lab, replicas, READY_SECONDS)
-    lab.hold(3)
+    _await_pod_count(lab, replicas, predicted=READY_SECONDS)
+    lab.hold(seconds=3)
     has_old_corefile = read_corefile(lab) == corefile
     has_old_replicas = len(list_servers(lab)) == replicas
 
     lab.verify()
-    lab.require_downtime("pod-dns", 0, between=scaling, when="scaling")
-    lab.require_downtime("pod-dns", 0, between=deletion, when="deleting one pod")
-    lab.require_downtime("pod-dns", 0, between=syntax_error, when="an unreadable Corefile")
+    lab.require_downtime("pod-dns", at_most=0, between=scaling, when="scaling")
+    lab.require_downtime("pod-dns", at_most=0, between=deletion, when="deleting one pod")
+    lab.require_downtime("pod-dns", at_most=0, between=syntax_error, when="an unreadable Corefile")
     require_quick_takeover(lab, one_pod_dead)
     require_short_outage(lab, all_pods_dead)
     require_failed_lookups(lab, wrong_zone)
@@ -122,15 +142,15 @@ def assume_kubeadm_defaults(lab: Lab, corefile: str, replicas: int) -> None:
 def run_harmless_acts(lab: Lab) -> None:
     """Only scale CoreDNS and delete one of its pods: in a shared cluster, others need DNS, too.
 
-    A single query may be lost: the node of the client remembers for a while to which pod it sent a
-    port's last query.
+    A short outage is allowed here. A single query may be lost, because the client's node keeps
+    sending queries from the same source port to the same pod for a while (conntrack).
     """
     replicas = len(list_servers(lab))
     lab.assume_true("CoreDNS has several pods", replicas > 1, f"{replicas} pods")
-    lab.baseline(5)
+    lab.baseline(seconds=5)
     scaling = scale_up_and_down(lab, replicas)
     deletion = delete_one_pod(lab)
-    lab.hold(3)
+    lab.hold(seconds=3)
     lab.verify()
     lab.require_downtime("pod-dns", PROXY_SECONDS, between=scaling, when="scaling")
     lab.require_downtime("pod-dns", PROXY_SECONDS, between=deletion, when="deleting one pod")
@@ -138,8 +158,8 @@ def run_harmless_acts(lab: Lab) -> None:
 
 def kill_the_only_pod(lab: Lab, replicas: int) -> None:
     """Run a negative control: with a single pod of CoreDNS, no other can take over."""
-    with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, 1)):
-        _await_pod_count(lab, 1, LAMEDUCK + 2)
+    with lab.fault(Scale(NAMESPACE, DEPLOYMENT, before=replicas, after=1)):
+        _await_pod_count(lab, count=1, predicted=LAMEDUCK + 2)
         pod_dead = kill_one_pod_twice(lab)
     lab.verify()
     require_quick_takeover(lab, pod_dead)
@@ -148,21 +168,21 @@ def kill_the_only_pod(lab: Lab, replicas: int) -> None:
 def scale_up_and_down(lab: Lab, replicas: int) -> Window:
     """Add a pod to CoreDNS, and remove it again.
 
-    A new pod gets queries once it is ready. A pod that is told to terminate gets none any more, 5 s
-    before it ends.
+    No lookup should fail: a new pod gets queries only once it is ready, and a terminating pod
+    keeps responding for 5 s after its endpoint is removed.
     """
     began_at = lab.now()
     scale_command = f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT}"
     lab.command(f"{scale_command} --replicas={replicas + 1}")
-    with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, replicas + 1)):
-        _await_pod_count(lab, replicas + 1, READY_SECONDS)
+    with lab.fault(Scale(NAMESPACE, DEPLOYMENT, before=replicas, after=replicas + 1)):
+        _await_pod_count(lab, replicas + 1, predicted=READY_SECONDS)
         lab.hold(PROXY_SECONDS + 1)
         lab.command(f"{scale_command} --replicas={replicas}")
     lab.say(
         f"prediction: the removed pod responds for another {LAMEDUCK} s (lameduck), "
         f"and gets no queries after {PROXY_SECONDS} s"
     )
-    _await_pod_count(lab, replicas, LAMEDUCK + 1)
+    _await_pod_count(lab, replicas, predicted=LAMEDUCK + 1)
     return began_at, lab.now()
 
 
@@ -171,7 +191,7 @@ def delete_one_pod(lab: Lab) -> Window:
     began_at = lab.now()
     replicas = len(list_servers(lab))
     _delete_pod(lab, list_servers(lab)[0].name)
-    _await_pod_count(lab, replicas, max(READY_SECONDS, LAMEDUCK + 1))
+    _await_pod_count(lab, replicas, predicted=max(READY_SECONDS, LAMEDUCK + 1))
     return began_at, lab.now()
 
 
@@ -207,6 +227,7 @@ def kill_all_pods(lab: Lab) -> Window:
     began_at = lab.now()
     with lab.fault(*(_kill(pod) for pod in pods), role="run CoreDNS"):
         old_restarts = {pod.name: pod.restarts for pod in pods}
+        # The pod that was not killed before has no back-off, so it returns first.
         fresh_pod = min(pods, key=lambda pod: pod.restarts)
         lab.expect(
             f"{fresh_pod.name}, which had not died before, is ready again",
@@ -247,7 +268,7 @@ def break_the_syntax(lab: Lab, client_pod: str, corefile: str) -> Window:
         crashing_pod = _await_crashing_pod(lab, old_names={pod.name for pod in pods})
         _require_explained_crash(lab, crashing_pod)
     _delete_pod(lab, crashing_pod, remark="a new pod starts without back-off")
-    _await_pod_count(lab, len(pods), READY_SECONDS)
+    _await_pod_count(lab, len(pods), predicted=READY_SECONDS)
     return began_at, lab.now()
 
 
@@ -257,7 +278,8 @@ def serve_the_wrong_zone(
     """Write a valid Corefile with the wrong zone: all pods stay Ready, but no name is found."""
     began_at = lab.now()
     pods = list_servers(lab)
-    predicted_seconds = _predict_last(SYNC, len(pods)) + _predict_last(RELOAD, 1)
+    # First the slowest kubelet must update the file, and then that pod must reload it.
+    predicted_seconds = _predict_slowest(SYNC, len(pods)) + _predict_slowest(RELOAD, 1)
     longest_seconds = SYNC.longest + RELOAD.longest
     lab.say(
         f"prediction: the kubelet updates the file within {SYNC.longest} s, "
@@ -287,7 +309,7 @@ def serve_the_wrong_zone(
         )
         are_ready, detail = checks.pods_running(list_servers(lab), len(pods))
         lab.require("Kubernetes does not notice: all pods of CoreDNS are Ready", are_ready, detail)
-        lab.hold(5)
+        lab.hold(seconds=5)
     _refresh_corefile(lab)
     lab.from_now()
     lab.expect(
@@ -295,7 +317,7 @@ def serve_the_wrong_zone(
         lambda: _resolve_at_each(lab, client_pod, pods),
         _do_all_resolve,
         within=RELOAD.longest + 40,
-        predicted=_predict_last(RELOAD, len(pods)) + 2,
+        predicted=_predict_slowest(RELOAD, len(pods)) + 2,
         every=1,
     )
     return began_at, lab.now()
@@ -315,7 +337,7 @@ def require_short_outage(lab: Lab, all_pods_dead: Window) -> None:
     lab.require(
         "users notice when all pods of CoreDNS die", outage > 0, f"longest outage {outage:.2f} s"
     )
-    lab.require_downtime("pod-dns", 15, between=all_pods_dead, when="all pods died")
+    lab.require_downtime("pod-dns", at_most=15, between=all_pods_dead, when="all pods died")
 
 
 def require_failed_lookups(lab: Lab, wrong_zone: Window) -> None:
@@ -330,6 +352,8 @@ def require_failed_lookups(lab: Lab, wrong_zone: Window) -> None:
 
 
 def _await_parse_errors(lab: Lab, pods: Sequence[PodSnapshot], *, since: float) -> None:
+    """Wait until each pod has logged, after the time `since`, that its Corefile is invalid."""
+
     def read_errors() -> list[str]:
         return [_find_log_line(lab, pod.name, "parse failed", since) for pod in pods]
 
@@ -339,7 +363,7 @@ def _await_parse_errors(lab: Lab, pods: Sequence[PodSnapshot], *, since: float) 
         read_errors,
         lambda errors: (bool(errors) and all(errors), "; ".join(errors)),
         within=RELOAD.longest + 30,
-        predicted=_predict_last(RELOAD, len(pods)) + 2,
+        predicted=_predict_slowest(RELOAD, len(pods)) + 2,
         every=1,
     )
     error = _find_log_line(lab, pods[0].name, "parse failed", since)
@@ -359,6 +383,7 @@ def _await_crashing_pod(lab: Lab, *, old_names: set[str]) -> str:
 
 
 def _require_explained_crash(lab: Lab, pod: str) -> None:
+    """Require that the log of the crashing pod names the faulty line of the Corefile."""
     lab.command(f"kubectl logs --namespace {NAMESPACE} {pod} --previous")
     error = lab.expect(
         "the log of the new pod says why",
@@ -392,7 +417,7 @@ def _refresh_corefile(lab: Lab) -> None:
 def _longest_outage(lab: Lab, window: Window) -> float:
     """Return the seconds of the longest DNS outage that began in a part of the run."""
     began_at, ended_at = window
-    outages = lab.figures("pod-dns").windows
+    outages = lab.figures("pod-dns").windows  # (start, end) of each outage
     durations = [end - start for start, end in outages if began_at <= start < ended_at]
     return max(durations, default=0.0)
 
@@ -493,7 +518,7 @@ def _has_new_pod_crashed(pods: Sequence[PodSnapshot], old_names: set[str]) -> Ch
     return any(pod.restarts >= 1 for pod in new_pods), detail
 
 
-def _predict_last(interval: Interval, count: int) -> float:
+def _predict_slowest(interval: Interval, count: int) -> float:
     """Return the expected seconds until the last of several periodic jobs has run.
 
     Each job runs once per interval, at a random moment.

@@ -1,4 +1,23 @@
-"""A node is drained for maintenance while users keep using the Service."""
+"""The drill `drain`: drain a worker under load, and require that no request fails.
+
+Afterwards it tests a PodDisruptionBudget and the three effects of a taint. `lab.aim` returns the
+worker that runs the pods of a Service which the user asked to measure (a "watched" Service), or
+None. `lab.shared` is true on a shared cluster, one that other people use at the same time.
+`bystanders` tells which of the user's own pods and data a drain or a taint would hit.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
+  calls the Service's node ports from outside; `pod-service` calls the Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion.
+- `lab.command` only logs a step, without running it.
+"""
 
 from __future__ import annotations
 
@@ -33,22 +52,24 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
         at_least: number of pods that the PodDisruptionBudget keeps available; 0 for no budget.
         linger: seconds for which a pod goes on serving after it is told to terminate.
     """
-    tests_own_rules = not lab.monitor.own
+    watched_services = lab.monitor.own
+    tests_budget_and_taints = not watched_services
     victim = run_pods(lab, replicas, at_least, linger)
-    lab.baseline(5, inside=(lab.control_planes() or lab.workers())[-1].name)
-    drain_the_node(lab, victim, replicas, has_budget=at_least > 0 and tests_own_rules)
+    # Run the probe pod on a control plane if possible, so that it is not on the drained node.
+    lab.baseline(seconds=5, inside=(lab.control_planes() or lab.workers())[-1].name)
+    drain_the_node(lab, victim, replicas, has_budget=at_least > 0 and tests_budget_and_taints)
     lab.verify()
     require_no_lost_request(lab)
-    if tests_own_rules:
+    if tests_budget_and_taints:
         lab.summary = "the drill's Service lost no request while its node was drained"
-        # This comes after the sampling: starting pods take the CPU, and would delay responses.
+        # Test the taints after measuring has stopped, because starting pods take CPU time and would
+        # delay responses.
         try_each_taint(lab, victim.node)
 
 
 def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     """Run hello with its Service and PodDisruptionBudget, and return the worker to drain."""
-    # In a cluster that others use, too, the drain evicts only the drill's own pods, so any worker
-    # will do.
+    # On a shared cluster, the drain evicts only the drill's own pods, so any worker will do.
     victim = None if lab.shared else _choose_worker(lab)
     preferred_node = victim.node if victim else ""
     objects = [
@@ -57,6 +78,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     ]
     if at_least:
         objects.append(workload.budget("hello", at_least))
+    # Tell the evaluation for how many seconds an evicted pod is known to keep serving.
     lab.probe_limits.linger = float(linger.removesuffix("s"))
     lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
@@ -74,7 +96,8 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
             lambda pods: _have_moved(pods, node, replicas),
             within=60,
         )
-        if has_budget and not lab.shared:  # this cordons a second node
+        if has_budget and not lab.shared:  # the check cordons a second node
+            # `folded` prints this one line in place of the block's own log lines.
             with lab.folded(
                 "checking with the drill's own pods that a PodDisruptionBudget stops a drain"
             ):
@@ -95,14 +118,14 @@ def require_no_lost_request(lab: Lab) -> None:
 
 
 def try_each_taint(lab: Lab, node: str) -> None:
-    """Check the three effects of a taint.
+    """Check the three effects of a taint: NoSchedule, NoExecute and PreferNoSchedule.
 
-    A shared cluster is spared: a taint evicts the pods of others, too.
+    This is skipped on a shared cluster, because a taint would affect other people's pods, too.
     """
     if lab.shared:
         return
     with lab.folded("checking with the drill's own pods what each kind of taint does"):
-        lab.apply(workload.deployment("tainted", 2, grace=1, linger="0s", near=node))
+        lab.apply(workload.deployment("tainted", replicas=2, grace=1, linger="0s", near=node))
         lab.expect(
             "a pod runs on each worker",
             lambda: lab.pods("tainted"),
@@ -119,9 +142,10 @@ def try_each_taint(lab: Lab, node: str) -> None:
 
 
 def _choose_worker(lab: Lab) -> Target | None:
-    """Return the worker to drain; None if any will do.
+    """Return the worker to drain, or None if any worker will do.
 
-    That is the worker with the user's watched pods, or else one on which a drain deletes no data.
+    In order of preference: the worker with the pods of a watched Service, a worker on which a drain
+    deletes no data, and a worker with only data that the user allows to be deleted.
     """
     workers = [worker.name for worker in lab.workers()]
     if watched_worker := lab.aim(workers):
@@ -134,7 +158,8 @@ def _choose_worker(lab: Lab) -> Target | None:
         return Target(safe_workers[0], "has no data of other pods")
     allowed_workers = [worker for worker in workers if bystanders.may_drain(lab, worker)]
     if not allowed_workers:
-        # Raises, and names the data at risk, unless that has just gone.
+        # No worker may be drained. This call ends the drill and names the data at risk. It returns
+        # only if that data has disappeared since the check above.
         bystanders.assume_drainable(lab, workers[0])
         return None
     return Target(allowed_workers[0], "has only data that may be deleted")
@@ -142,7 +167,7 @@ def _choose_worker(lab: Lab) -> Target | None:
 
 def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
     """Require that a drain waits, and says why, if the PodDisruptionBudget allows no disruption."""
-    lab.apply(workload.budget("hello", replicas))
+    lab.apply(workload.budget("hello", at_least=replicas))  # allows no eviction
     only_hello = f"--pod-selector={workload.selector('hello')}"
     with lab.fault(Cordon(node), role="runs the pods of hello now"):
         result = lab.kubectl(
@@ -163,13 +188,13 @@ def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
         has_waited,
         reason.strip()[:160],
     )
-    lab.apply(workload.budget("hello", replicas - 1))
+    lab.apply(workload.budget("hello", at_least=replicas - 1))  # allows one again
 
 
 def _expect_eviction_by_taint(lab: Lab, node: str) -> None:
     """Check that the taint NoExecute evicts running pods, unless it would hit pods of others."""
     # Unlike a drain, this taint evicts pods of DaemonSets, too, and respects no disruption budget.
-    if other_pods := bystanders.tainted_off(lab, node, "drill"):
+    if other_pods := bystanders.tainted_off(lab, node, key="drill"):
         lab.note(f"the taint NoExecute is left out: it would evict {', '.join(other_pods)}")
         return
     with lab.fault(Taint(node, "drill=yes:NoExecute")):
@@ -185,7 +210,7 @@ def _expect_eviction_by_taint(lab: Lab, node: str) -> None:
 def _require_pod_avoids_taint(lab: Lab, node: str) -> None:
     """Require that a new pod goes to another node than the one with the taint PreferNoSchedule."""
     with lab.fault(Taint(node, "drill=yes:PreferNoSchedule")):
-        lab.apply(workload.deployment("preferred", 1, spread=False, grace=1, linger="0s"))
+        lab.apply(workload.deployment("preferred", replicas=1, spread=False, grace=1, linger="0s"))
         new_pod = lab.expect(
             "a pod is placed under PreferNoSchedule",
             lambda: lab.pods("preferred"),

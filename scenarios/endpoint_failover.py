@@ -1,4 +1,19 @@
-"""The load balancer or the floating address of the API suffers one fault after the other."""
+"""The drill `endpoint-failover`: break what is in front of the API servers, and time recovery.
+
+The API endpoint is the cluster's own HAProxy, or the user's HAProxy, nginx or keepalived
+configuration (the "set-up") from `--endpoint`. `lab.endpoint.floats` is true if keepalived moves a
+floating address between nodes. `layout.is_local` is true if each worker has its own proxy on
+localhost. The "active node" is the node through which clients currently reach the API.
+
+A `Harm` is a kind of fault. `FailoverCheck.play` inflicts it on a node until requests succeed
+again, then repairs the node. With `is_limited=False`, the recovery has no time limit.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside=None` leaves out the probes that run in a pod.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +22,8 @@ from collections.abc import Collection
 
 from kubedrill.api import FailoverCheck, Harm, KubedrillError, Lab, scenario, workload
 
-# Seconds. A controller gives its Lease up after so long without the API
-# (--leader-elect-renew-deadline).
+# Seconds within which clients must recover. After this long without the API, a controller gives up
+# its Lease (--leader-elect-renew-deadline).
 RECOVERY_LIMIT = 10
 
 
@@ -19,8 +34,8 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
 
     `--endpoint` chooses the set-up. Its negative control is a floating address without a check.
     """
-    workload.run_hello(lab, 1)
-    lab.baseline(5, inside=None)
+    workload.run_hello(lab, replicas=1)
+    lab.baseline(seconds=5, inside=None)
     check = FailoverCheck(lab, within=RECOVERY_LIMIT)
     if lab.endpoint.layout.is_local:
         lab.note("each worker's proxy is a single point of failure for that worker")
@@ -28,22 +43,24 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
         lab.note("the only load balancer is a single point of failure, so its loss has no limit")
     if len(harms) < len(Harm):
         lab.note("not all faults were played")
+    # At the end of the block, this stops measuring and judges each recovery.
     with check.judging():
         play_faults(lab, check, harms)
     remove_hello(lab)
 
 
 def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None:
-    """Play each of these faults that the set-up can have."""
+    """Inject each of these faults in turn, if it applies to the set-up."""
     layout = lab.endpoint.layout
     has_standby = lab.endpoint.floats
     if Harm.POWER in harms:
         active_node = check.active_node()
-        # A local proxy dies together with its only clients.
+        # Skip this for a local proxy: its only clients are on the same node, and would die with it.
         if not layout.is_local:
             check.play(
                 "the active node loses its power", Harm.POWER, active_node, is_limited=has_standby
             )
+        # Also kill a control plane, unless the active node was one.
         if active_node not in [lab.node(server).name for server in layout.planes]:
             check.play("a control plane loses its power", Harm.POWER, check.active_server())
     if Harm.API_STOPS in harms:
@@ -62,9 +79,10 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
 
 
 def remove_hello(lab: Lab) -> None:
-    """Delete the pod of hello without waiting for the drill's clean-up.
+    """Delete the pod of `hello` now, rather than in the drill's final clean-up.
 
-    Once the endpoint is swapped back, the pod's kubelet needs 10 s to find the API again.
+    By then the cluster's own load balancer is restored, and the pod's kubelet would need 10 s to
+    find the API again.
     """
     flags = (
         f"--namespace={lab.namespace}",
@@ -73,6 +91,6 @@ def remove_hello(lab: Lab) -> None:
         "--wait=false",
         "--request-timeout=5s",
     )
-    # The endpoint may be broken, and the clean-up follows.
+    # Ignore a failure: the endpoint may be broken, and the final clean-up deletes the pod anyway.
     with contextlib.suppress(KubedrillError):
         lab.kubectl("delete", "deployments,replicasets,pods", *flags, timeout=10)

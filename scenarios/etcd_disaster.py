@@ -1,4 +1,29 @@
-"""etcd loses one member, which is replaced. Then it loses its quorum, and is restored."""
+"""The drill `etcd-disaster`: replace a lost etcd member, then restore etcd from a snapshot.
+
+The drill reports how many writes the restore lost (RPO) and how long writes were down (RTO). With
+`--runbook`, the user's own playbook or script does the restore instead.
+
+The faults here destroy data, and their undo is the repair. The drill runs the repair steps itself,
+in order to time them (`perform.mend` retries one step until it succeeds); the undo then finds
+nothing left to do. A `Restored` holds the snapshot's revision and the time of the restore, so that
+later checks can excuse the writes that were rolled back.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
+  failing. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +58,7 @@ from kubedrill.api import (
 # A restore raises etcd's revision by this much, beyond every revision that clients have seen.
 BUMP = etcd_faults.BUMP
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
-# Seconds until a member that does not respond counts as gone. It is asked before it is replaced.
+# Seconds for which the repair waits for a response from a member before it replaces that member.
 MEMBER_TIMEOUT = 3
 # Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it
 # sees the manifest. The time includes an election: the second member of two counts as soon as it is
@@ -63,19 +88,20 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
         return
 
     members = etcd.etcd_nodes(lab.cluster.nodes)
+    # Stop before any damage if a member's configuration would prevent its replacement.
     require_no_clash(lab.cluster, *map(LoseMember, names(members)))
-    workload.run_hello(lab, 1)
-    lab.baseline(8)
+    workload.run_hello(lab, replicas=1)
+    lab.baseline(seconds=8)
 
     repair_began_at = lose_and_replace_a_member(lab, members[-1])
-    one_member_lost = lab.span()
+    one_member_lost = lab.span()  # (start, end) of the last fault
     restored = lose_the_quorum_and_restore(lab, members, is_snapshot_stale=stale)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
     require_reported_loss(lab, restored)
     require_quick_failover(lab, one_member_lost, repair_began_at)
-    lab.require_downtime("service", 2)
+    lab.require_downtime("service", at_most=2)
     lab.require_writes(restored)
     lab.require_linearizable(restored)
 
@@ -83,8 +109,8 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
 def restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
     """Take a snapshot, let the user's runbook restore it, and judge the result."""
     with RestoreCheck(lab, runbook) as check:
-        workload.run_hello(lab, 1)
-        lab.baseline(5, every=0.5)
+        workload.run_hello(lab, replicas=1)
+        lab.baseline(seconds=5, every=0.5)
         check.take_snapshot()
         check.run_runbook()
         check.require_working_cluster()
@@ -131,11 +157,13 @@ def lose_the_quorum_and_restore(
     lab.command(f"etcdctl snapshot save {snapshot}     (on {survivor.name})")
     with lab.fault(EtcdSnapshot(survivor.name)):
         revision = _report_snapshot(lab, survivor)
-        lab.hold(5)
+        lab.hold(seconds=5)
+        # The negative control claims a newer revision than the snapshot has, so the check of the
+        # writes must find some missing.
         if is_snapshot_stale:
             revision = _read_current_revision(survivor)
             lab.say(f"its owner believes that it holds revision {revision}")
-            lab.hold(2)
+            lab.hold(seconds=2)
         with lab.fault(LoseQuorum(survivor.name, tuple(names(lost_members))), role="two of three"):
             _await_stopped_writes(lab, survivor)
             _explain_restore(lab, survivor, snapshot, data_directory)
@@ -150,12 +178,14 @@ def lose_the_quorum_and_restore(
 def require_reported_loss(lab: Lab, restored: Restored) -> None:
     """Report how much data and time the disaster cost, and require that writes resumed in time."""
     rolled_back_numbers = set(lab.monitor.writes_check(restored).rolled_back)
+    # Every write of the probe, with its number, outcome, end time and etcd revision.
     writes = ledger(lab.monitor.samples()["api-write"])
     lost_count = sum(write.number in rolled_back_numbers for write in writes)
 
     acknowledged_times = [write.end for write in writes if write.outcome == "ok"]
     last_write_at = max((time for time in acknowledged_times if time < restored.at), default=0.0)
-    # A write without a revision is not known to be in the snapshot.
+    # A write without a known revision counts as not in the snapshot: BUMP is larger than any
+    # revision before the restore.
     saved_times = [write.end for write in writes if (write.revision or BUMP) <= restored.revision]
     last_saved_at = max(saved_times, default=last_write_at)
     resumed_at = min((time for time in acknowledged_times if time > restored.at), default=lab.now())
@@ -174,16 +204,17 @@ def require_reported_loss(lab: Lab, restored: Restored) -> None:
         f"{lost_count} writes",
     )
     lab.require_within(
-        "after the disaster writes are acknowledged again", last_write_at, resumed_at, 60
+        "after the disaster writes are acknowledged again", last_write_at, resumed_at, at_most=60
     )
 
 
 def require_quick_failover(
     lab: Lab, one_member_lost: tuple[float, float], repair_began_at: float
 ) -> None:
-    """Require that the API bore the loss of one member, and recovered before its repair."""
+    """Require that the API survived the loss of one member, and recovered before the repair."""
     when = "one member lost"
-    until_repair = (one_member_lost[0], repair_began_at)
+    lost_at = one_member_lost[0]
+    until_repair = (lost_at, repair_began_at)
     for probe, limit in (("api-read", 3), ("api-write", 6)):
         lab.require_downtime(probe, limit, between=one_member_lost, when=when)
         recovery_limit = MEMBER_TIMEOUT + BALANCER_SECONDS + limit

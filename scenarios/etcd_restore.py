@@ -1,4 +1,22 @@
-"""etcd goes back to a snapshot, while controllers remember what came after it."""
+"""The drill `etcd-restore`: roll etcd back to a snapshot, and check that controllers follow.
+
+Controllers cache objects that the snapshot lacks. To test that, the drill creates a Service after
+the snapshot, which CoreDNS must forget after the restore.
+
+`check_controllers` switches on the API's audit log, starts a sample application and measures the
+healthy cluster. The object that it yields then waits for every controller to watch and react again
+(`await_recovery`), and turns the results into pass/fail criteria (`require_recovery`). Times in an
+`Interruption` are `since` (older watches are broken) and `zero` (controllers could watch again;
+their recovery is timed from here).
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `lab` is its handle on the cluster and the
+report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- A wait fails after `within` seconds. `predicted` is the expected time, for the log only.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +51,7 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
     """
     member, *other_members = etcd.etcd_nodes(lab.cluster.nodes)
     restore = RestoreSnapshot(member.name, tuple(names(other_members)), bump)
+    # Stop before any change if etcd's configuration would prevent the restore.
     require_no_clash(lab.cluster, restore)
     with check_controllers(lab) as controllers, lab.fault(EtcdSnapshot(member.name)):
         revision = int(etcd_faults.snapshot_status(member)["revision"])
@@ -41,9 +60,10 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
             """Return the address that each pod of CoreDNS gives for the newer Service."""
             return controllers.built_in.resolve(NEWER_SERVICE)
 
-        # A starting API server writes a little. It would refuse a revision that is only just newer
-        # as too old.
-        lab.hold(10)
+        # Let the revision advance well beyond the snapshot. After a restore without a bump, the API
+        # server's first writes could otherwise overtake the revision that clients remember. It
+        # would reject that revision as too old, and the clients would recover by luck.
+        lab.hold(seconds=10)
         controllers.built_in.add_service(NEWER_SERVICE)
         lab.assume(
             "a Service that is newer than the snapshot resolves", resolve_service, _do_all_resolve
@@ -52,6 +72,7 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
         restored_at = restore_the_snapshot(lab, member, restore, bump=bump)
         recovery.await_api(lab, within=120, predicted=10)
 
+        # A `Reaction` is a title, a function that triggers a change, and a check for its effect.
         dns_forgets = Reaction(
             "a Service that the snapshot lacks stops resolving",
             lambda _: None,  # the restore was the trigger
@@ -67,7 +88,8 @@ def restore_the_snapshot(lab: Lab, member: Node, restore: RestoreSnapshot, *, bu
     flags = f" --bump-revision {etcd_faults.BUMP} --mark-compacted" if bump else ""
     snapshot = etcd_faults.snapshot_of(member)
     lab.command(f"etcdutl snapshot restore {snapshot}{flags}     (on {member.name})")
-    # The restore is the fault's undo, so it is finished even after Ctrl-C.
+    # Leave the block immediately: the restore is this fault's undo, which runs at the end of the
+    # block. As an undo, it is completed even after Ctrl-C.
     with lab.fault(restore, role="has the snapshot"):
         return lab.now()
 

@@ -1,4 +1,21 @@
-"""The disk of a control plane is full to the last byte."""
+"""The drill `full-disk`: fill a control plane's disk to the last byte, then free it again.
+
+It needs a VM (the provider `vagrant`), because a container shares its disk with the host.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
+  in `NotUndone`).
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside=None` leaves out the probes that run in a pod. The probe `api-write` writes to the
+  API.
+- `lab.expect` and `lab.require_seen` poll a function until a check of its result passes, for up to
+  `within` seconds.
+- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
+  acknowledged API write was lost.
+- `lab.hold` waits while the probes run.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +36,8 @@ from kubedrill.api import (
     workload,
 )
 
-# etcd's file has holes, and etcd exits if a write into a hole finds no free block.
+# A script that allocates all blocks of the sparse file $1. etcd's database is sparse, and etcd
+# exits if it writes into a hole while the disk is full.
 ALLOCATE = 'fallocate --length "$(stat --format %s "$1")" "$1"'
 
 
@@ -35,10 +53,12 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
         "prediction: no container can start, because each needs new files; "
         "etcd goes on in space that it already has"
     )
-    lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
+    lab.apply(
+        workload.deployment("hello", replicas=1), workload.service("hello", workload.NODE_PORT)
+    )
     lab.expect("a pod of hello is ready", lambda: lab.pods("hello"), _is_one_running, within=90)
-    # No pod samples from inside: it would write its log to the disk that is going to be full.
-    lab.baseline(4, inside=None)
+    # Start no probe pod, because it would write its log to the disk that is going to be full.
+    lab.baseline(seconds=4, inside=None)
     allocate_etcd_file(plane)
 
     fill: Fault = FillDisk(plane.name)
@@ -52,7 +72,10 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
 
 
 def allocate_etcd_file(plane: Node) -> None:
-    """Fill the holes in etcd's file, unless etcd runs on nodes of its own."""
+    """Allocate all blocks of etcd's database, so that etcd keeps running on a full disk.
+
+    Nothing happens if the control plane has no etcd, because the cluster's etcd is external.
+    """
     manifest = static_manifest.find(plane, "etcd")
     if manifest:
         file = f"{etcd.DataDirectory.of(manifest).on_node}/member/snap/db"
@@ -71,8 +94,9 @@ def require_full_disk(lab: Lab, plane: Node) -> None:
 
 def require_no_new_pod(lab: Lab) -> None:
     """Create the Deployment `late`, and require that its pod does not start."""
-    lab.apply(workload.deployment("late", 1, everywhere=True))
-    lab.hold(3)
+    # `everywhere` allows the pod on a control plane; the cluster may have no other node.
+    lab.apply(workload.deployment("late", replicas=1, everywhere=True))
+    lab.hold(seconds=3)
     pods = lab.read(lambda: lab.pods("late"))
     has_started = any(pod.ready for pod in pods)
     lab.require("no new pod starts while the disk is full", not has_started, _describe(pods))

@@ -1,4 +1,29 @@
-"""The control plane loses one member, then its quorum."""
+"""The drill `ha-failover`: kill etcd's leader, then two etcd members, and lose no write.
+
+After the first fault, the API must recover quickly. During the second, etcd has no quorum, and must
+acknowledge no write. With a stacked etcd, the drill first moves etcd's leadership to the node of
+the active controller manager, so that one node's death hits both.
+
+`controllers` are extra probes in a pod that use the API as a controller does, with watches.
+`agents` checks that the network plugin's agents keep their API connection. `timers` are the
+cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds since the drill
+began.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside; `cp-N` calls the Nth API server directly.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
+  failing. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +50,9 @@ from kubedrill.api import (
 
 # Seconds. HAProxy removes a server after 2 failed checks, 0.5 s apart.
 BALANCER_SECONDS = 1.5
-# Seconds for which API servers send every third request to a dead member of an external etcd. Their
-# client takes the members in turn, and gives a connection up only after this time without an
-# acknowledgement. No flag changes that (keepaliveTimeout in
+# Seconds for which API servers keep sending every third request to a dead member of an external
+# etcd. Their client uses the members in turn, and drops a connection only after this long without
+# an acknowledgement. No flag changes that (keepaliveTimeout in
 # k8s.io/apiserver/pkg/storage/storagebackend/factory).
 GIVE_UP_SECONDS = 10
 # Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for
@@ -35,8 +60,10 @@ GIVE_UP_SECONDS = 10
 KILL_SECONDS = 2
 # The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
-# The part of the run for which the limits hold. Without quorum, the API must be down.
+# How the report names the period for which the downtime limits apply. They do not apply without a
+# quorum, because then the API must be down.
 ONE_DOWN = "while one etcd member is down"
+# Explanations for the report: why pods saw a longer outage, and why an external etcd is slower.
 DEAD_SERVER = (
     "nothing closes their connections to a dead node: "
     "client-go pings after 30 s of silence, and gives up 15 s later"
@@ -44,7 +71,7 @@ DEAD_SERVER = (
 DEAD_MEMBER = (
     f"for {GIVE_UP_SECONDS} s, API servers send every third request to the dead etcd member"
 )
-# What dies first if etcd has nodes of its own.
+# How the report names the first victims if etcd is external.
 BOTH_NODES = "etcd's leader and a control-plane node"
 
 
@@ -56,7 +83,9 @@ class FailoverSetup:
     """What the drill knows before the first fault.
 
     Args:
-        lease_holders: the node of each of COMPONENTS.
+        members: the names of the nodes that run etcd.
+        lease_holders: for each of COMPONENTS, the node on which it is the leader.
+        leader: the node of etcd's leader.
         control_plane: the control-plane node that dies first. With a stacked etcd, it is `leader`.
     """
 
@@ -112,9 +141,10 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
 
 def prepare(lab: Lab) -> FailoverSetup:
     """Run the drill's pods, choose the node to kill first, and measure the healthy cluster."""
-    workload.run_hello(lab, 2)
+    workload.run_hello(lab, replicas=2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
     has_external_etcd = etcd.alone(members[0])
+    # `folded("")` hides the block's log lines unless the user passes --verbose.
     with lab.folded(""):
         lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
     agents = AgentsCheck(lab)
@@ -123,6 +153,8 @@ def prepare(lab: Lab) -> FailoverSetup:
             f"all agents of the network plugin reach the API at {agents.only_server}, "
             "so that node will die"
         )
+    # Choose the control plane whose death hurts most: the only one that the agents use, the one
+    # that the API endpoint depends on, or else that of the active controller manager.
     node = agents.only_server or lab.endpoint.aim(lease_holders[COMPONENTS[0]].node)
     if has_external_etcd:
         leader = lab.target(_find_etcd_leader(lab))
@@ -140,7 +172,7 @@ def prepare(lab: Lab) -> FailoverSetup:
         agents=agents,
         timers=recovery.read_timers(lab),
     )
-    lab.baseline(8)
+    lab.baseline(seconds=8)
     setup.controllers.await_watches()
     return setup
 
@@ -152,10 +184,12 @@ def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
     """
     with kill_first_nodes(lab, setup), setup.agents.requiring_api_without(setup.control_plane.node):
         await_failover(lab, setup)
-        # Wait before the node is back: it would reset the old connections, and so help their
-        # clients.
+        # Wait for the watches while the node is still dead. A rebooted node would reset the old
+        # connections, and so help their clients. NOTICED is the time in which a client's pings
+        # detect a dead connection.
         setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)
         recovery.await_requests(lab)
+    # Each killed node has its own (start, end). Take that of the first, which is etcd's leader.
     one_member_down = lab.windows()[-len(setup.first_victims)]
     await_healthy_control_plane(lab, setup.timers)
     return one_member_down
@@ -175,6 +209,7 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
 
     Return for how many seconds no write had succeeded.
     """
+    # Wait a random time, so that repeated runs hit periodic health checks at different moments.
     lab.moments.pause()
     leader = _find_etcd_leader(lab).node
     followers = [member for member in setup.members if member != leader]
@@ -188,14 +223,14 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
                 within=30,
                 predicted=3,
             )
-        lab.hold(5)
+        lab.hold(seconds=5)
         seconds_without_writes = lab.monitor.silent_for("api-write")
     recovery.await_answer(
         lab, "reads succeed again", ["api-read"], within=90 + setup.election_seconds, predicted=8
     )
     await_healthy_control_plane(lab, setup.timers)
     setup.controllers.await_resumed()
-    lab.hold(1)
+    lab.hold(seconds=1)
     return seconds_without_writes
 
 
@@ -236,7 +271,7 @@ def negative_control(lab: Lab) -> None:
     setup = prepare(lab)
     with kill_first_nodes(lab, setup):
         await_failover(lab, setup)
-    one_member_down = lab.span()
+    one_member_down = lab.span()  # (start, end) of the last fault
     await_healthy_control_plane(lab, setup.timers)
     lab.verify()
     node_number = setup.control_plane.node.rpartition("-")[2]
@@ -246,6 +281,7 @@ def negative_control(lab: Lab) -> None:
 def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     """Wait until the API, etcd and the controllers work without the dead node."""
     timers = setup.timers
+    # If etcd's election timeout is unusually long, let the report name it as the cause.
     recovery.blame_election(lab, timers)
     recovery.await_api(
         lab,
@@ -347,7 +383,10 @@ def _has_stopped(silent_seconds: float) -> CheckResult:
 
 
 def _sum_up(api_seconds: float, pod_seconds: float | None, setup: FailoverSetup) -> str:
-    """Say how soon the API was back. `pod_seconds` is None if no pod used it."""
+    """Return the report's summary: how soon the API was back for outside clients and for pods.
+
+    `api_seconds` is 0 if no request failed. `pod_seconds` is None if it could not be measured.
+    """
     victims = BOTH_NODES if setup.has_external_etcd else "a node"
     outcome = f"was back {api_seconds:.1f} s after" if api_seconds else "stayed up when"
     from_pods = f" ({pod_seconds:.0f} s for calls from pods)" if pod_seconds else ""

@@ -1,4 +1,18 @@
-"""The helloworld of the course: pods on different nodes reach each other, the API and the DNS."""
+"""The drill `hello`: a smoke test of the pod network, the API, Services and DNS.
+
+It automates the checks that the first exercise of kubedrill's course does by hand, between two pods
+on different nodes. It breaks nothing, unless a fault is passed as `broken`.
+
+A drill is a test of a running cluster that ends with a verdict. Its negative control is a variant
+that must fail, to prove that the drill can detect a failure. `hello` is the sample web application
+that it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `service` calls the Service's node ports from outside; `pod-service` calls the
+  Service from a pod; `pod-dns` resolves a name from a pod.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +31,10 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
     """
     # Two nodes are enough: with a single worker, the control plane is the other one.
     uses_control_plane = len(lab.workers()) == 1
-    client, server = workload.run_hello(lab, 2, everywhere=uses_control_plane)
+    client, server = workload.run_hello(lab, replicas=2, everywhere=uses_control_plane)
     nodes = f"{client.node}, {server.node}"
     lab.assume_true("the pods are on different nodes", client.node != server.node, nodes)
-    lab.baseline(5)
+    lab.baseline(seconds=5)
     with lab.fault(broken) if broken else contextlib.nullcontext():
         require_working_network(lab, client, server)
     lab.verify()
@@ -30,7 +44,8 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
 
 
 def require_working_network(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
-    """Repeat the checks that the course does by hand."""
+    """Require that the `client` pod reaches the `server` pod, the API and the DNS."""
+    # Seconds for curl. `lab.patience` is 1, or more if the nodes are slow.
     timeout = round(5 * lab.patience)
     is_ipv6 = ":" in server.ip
     _require_tcp(lab, client, server, is_ipv6=is_ipv6)
@@ -88,10 +103,12 @@ def _require_dns(lab: Lab, client: PodSnapshot, *, is_ipv6: bool) -> None:
 
 
 def _find_failure_count(output: str) -> str:
+    """Return the line of nping's output that counts failed connections."""
     return next((line.strip() for line in output.splitlines() if "Failed:" in line), "no response")
 
 
 def _parse_version(output: str) -> str:
+    """Return the version in the API's /version response, or else the start of the response."""
     try:
         return str(json.loads(output)["gitVersion"])
     except (ValueError, KeyError):

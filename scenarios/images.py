@@ -1,6 +1,22 @@
-"""A new version has an image that no node can pull, and users notice nothing.
+"""The drill `images`: roll out images that no node has, without a failed request.
 
-The drill finds the cause and fixes it. Then the nodes pull another image through a cache.
+First, a new version names an image that cannot be pulled. The drill diagnoses the stuck rollout,
+and loads the image on the nodes. Second, the nodes pull another image through a caching registry
+inside the cluster. The faults `VisitingImage` and `VisitingRegistry` change nothing themselves;
+their undo removes the images and registries that the drill has added.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `service` calls the Service's node ports from outside; `pod-service` calls the
+  Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -35,14 +51,14 @@ from kubedrill.api import (
 # An image of a registry that does not exist (RFC 6762 keeps .local out of the DNS).
 MISSING_IMAGE = "kubedrill.local/hello:2"
 LIST_MISSING_IMAGE = "crictl images | grep kubedrill.local/hello"
+# Path of the application's binary inside its image.
 PROGRAM = "/usr/local/bin/hello"
 PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
 # Seconds until the pull fails. The kubelet resolves the name of the registry at once, and the
 # resolver takes this long to say that the name is unknown.
 PULL_SECONDS = 3
-# Seconds. While the kubelet backs off (10 s, then twice as long each time, at most 300 s), it
-# checks the pod every 10 to 15 s. It looks for a local image before it tries to pull, so loading
-# the image shortens the wait to this time.
+# Seconds until the kubelet notices a loaded image. While it backs off from pulling (10 s, doubling
+# up to 300 s), it still checks the pod every 10 to 15 s, and looks for a local image first.
 RECHECK_SECONDS = 15
 START_SECONDS = 2
 # A registry that exists only in the cluster (RFC 6761 reserves .test for such names). A second
@@ -78,11 +94,11 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
     """
     workload.run_hello(lab, REPLICAS)
     nodes = [*lab.control_planes(), *lab.workers()]
-    lab.baseline(5)
+    lab.baseline(seconds=5)
 
     roll_out_a_missing_image(lab, nodes, repair=loaded)
     roll_out_through_a_cache(lab, nodes, pointed=pointed)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
     lab.require_no_failure("service")
@@ -126,9 +142,9 @@ def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) 
     Args:
         pointed: whether the nodes are told to use the cache.
     """
-    host = registry.host(lab.cluster.nodes)
+    host = registry.host(lab.cluster.nodes)  # the node that runs both registries
     upstream = Registry("upstream", host.address, UPSTREAM_PORT)
-    cache = Registry("cache", host.address, CACHE_PORT, upstream.url)
+    cache = Registry("cache", host.address, CACHE_PORT, upstream=upstream.url)
     node_names = tuple(names(nodes))
     with lab.fault(
         VisitingRegistry(host.name, (upstream.name, cache.name), node_names, TEST_REGISTRY),
@@ -141,6 +157,7 @@ def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) 
         if pointed:
             hosts_file = f"{registry.CERTS}/{TEST_REGISTRY}/hosts.toml"
             lab.command(f"cat {hosts_file}: {cache.url}     (on every node)")
+            # Configure containerd on each node to use the cache as a mirror of TEST_REGISTRY.
             registry.point(nodes, TEST_REGISTRY, None, cache)
         _require_image_only_upstream(lab, nodes, upstream, cache)
 
@@ -306,17 +323,21 @@ def _build_and_load(lab: Lab, serving_pods: Sequence[PulledPod]) -> None:
 def _build_and_push(lab: Lab, upstream: Registry) -> None:
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
         archive = _build_archive(lab, _list_pods(lab)[0], CACHED_IMAGE, Path(directory))
+        # Push the image as hello:3. `lab.cluster.proxy` is how this machine reaches the nodes'
+        # network.
         push.push(archive, upstream.url, "hello", "3", lab.say, lab.cluster.proxy)
 
 
 def _read_catalog(lab: Lab, server: Registry) -> list[str]:
+    """Return the names of the images in a registry."""
     return push.catalog(server.url, lab.say, lab.cluster.proxy)
 
 
 def _build_archive(lab: Lab, pod: PulledPod, image: str, directory: Path) -> Path:
-    """Return the archive of a new image that contains the program of a running pod.
+    """Build an OCI archive of `image` in `directory`, and return its path.
 
-    A label file makes the image different from all existing ones.
+    The image contains the binary of a running pod, copied through /proc, so nothing has to be
+    compiled. A file with the image's name makes it differ from all existing images.
     """
     node = lab.node(pod.node)
     print_program = (

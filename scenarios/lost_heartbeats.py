@@ -1,4 +1,27 @@
-"""All workers lose their heartbeats, and Kubernetes takes their healthy pods out of Services."""
+"""The drill `lost-heartbeats`: freeze all kubelets, and watch healthy pods leave their Services.
+
+Without heartbeats, the controller manager marks the pods of every worker as not ready, although
+they still serve. The drill then repeats the freeze with the controller manager stopped, which is
+what Gardener's dependency watchdog does in this situation. This time no request may fail.
+
+`timers` are the cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds
+since the drill began. `bystanders` are the user's own pods. `assume_killable` and
+`assume_drainable` end the drill as inconclusive if the fault would delete their data.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `pod-service` calls the Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
+  failing.
+- `lab.hold` waits while the probes run.
+"""
 
 from __future__ import annotations
 
@@ -43,31 +66,33 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     """
     timers = recovery.read_timers(lab)
     stop_managers = [RemoveStaticPod(node, MANAGER) for node in names(lab.control_planes())]
+    # Stop before any change if the cluster's configuration would make that fault ineffective.
     require_no_clash(lab.cluster, *stop_managers)
     for worker in names(lab.workers()):
-        bystanders.assume_killable(lab, worker, OUTAGE_SECONDS + REPORT_SECONDS)
-    workload.run_hello(lab, 2)
-    lab.baseline(5)
+        bystanders.assume_killable(lab, worker, seconds=OUTAGE_SECONDS + REPORT_SECONDS)
+    workload.run_hello(lab, replicas=2)
+    lab.baseline(seconds=5)
 
     frozen_at, thawed_at = lose_all_endpoints(lab, timers)
     second_freeze = freeze_under_a_watchdog(lab, timers, stop_managers if watchdog else [])
 
     lab.verify()
+    second_freeze_began_at, _ = second_freeze
     recovery_seconds = lab.require_recovery(
         "pod-service",
         REPORT_SECONDS + PROXY_SECONDS,
-        between=(thawed_at, second_freeze[0]),
+        between=(thawed_at, second_freeze_began_at),
         when="after the kubelets went on",
     )
     when = "while the kubelets hang again"
     if watchdog:
         when = "while the controller manager is stopped"
-    lab.require_downtime("pod-service", 0, between=second_freeze, when=when)
+    lab.require_downtime("pod-service", at_most=0, between=second_freeze, when=when)
     lab.summary = sum_up(lab, (frozen_at, thawed_at), recovery_seconds)
 
 
 def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
-    """Freeze the kubelets until their pods have left the Service. Return when they were frozen."""
+    """Freeze the kubelets until their pods have left the Service. Return the freeze's window."""
     frozen_at = lab.now()
     with freeze_kubelets(lab):
         lab.expect(
@@ -79,6 +104,7 @@ def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
         )
         unready_at = lab.now()
         lab.hold(OUTAGE_SECONDS)
+        # Record the cause of the failed requests, so that they are not excused by a busy host.
         recovery.blame_cluster(lab, unready_at, "no pod on a worker counted as ready")
         thawed_at = lab.now()
     await_recovery(lab)
@@ -99,8 +125,12 @@ def freeze_under_a_watchdog(
             watchdog.enter_context(lab.fault(*stop_managers, role="marks silent nodes"))
         with freeze_kubelets(lab):
             seconds_to_outage = timers.node_grace + timers.node_monitor + PROXY_SECONDS
+            # `hold` multiplies by the slowness of the nodes, but Kubernetes' timers do not. Cancel
+            # that.
             lab.hold(seconds_to_outage / lab.cluster.slow)
-        lab.hold(2)  # a kubelet that wakes may report its runtime as down, until its next check
+        lab.hold(
+            seconds=2
+        )  # a kubelet that wakes may report its runtime as down, until its next check
         recovery.await_nodes(lab, within=60)
     have_leaders = partial(checks.led_since, since=time.time())
     lab.expect(
@@ -115,9 +145,10 @@ def freeze_under_a_watchdog(
 
 
 def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """Freeze each worker's kubelet for a block.
+    """Suspend each worker's kubelet for a `with` block.
 
-    Before Kubernetes 1.35, a restart would mark its pods as not ready.
+    The kubelets are not stopped instead, because before Kubernetes 1.35 a restarted kubelet marks
+    its pods as not ready.
     """
     faults = [FreezeProcess(worker, "kubelet") for worker in names(lab.workers())]
     return lab.fault(*faults, role="sends its node's heartbeats")
@@ -126,17 +157,19 @@ def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
 def await_recovery(lab: Lab) -> None:
     """Wait until all nodes and pods are ready, and requests have shown whether they succeed."""
     recovery.await_nodes(lab, within=60)
-    workload.await_hello(lab, 2)
+    workload.await_hello(lab, replicas=2)
     lab.await_watched()
     recovery.await_requests(lab)
 
 
 def sum_up(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
-    """Say when the outage began and ended, and what the watchdog made of it."""
+    """Return the report's summary: when the outage began and ended, and the watchdog's effect."""
     frozen_at, thawed_at = freeze
     outages = lab.figures("pod-service").windows
+    # Find the outage that was going on when the kubelets were resumed.
     outage_starts = [start for start, end in outages if start < thawed_at < end]
     if not outage_starts:
+        # A doubt makes the run inconclusive.
         lab.doubts.append("no pod counted as ready, but no outage was seen")
         return ""
     return (

@@ -1,4 +1,24 @@
-"""A thousand nodes: how fast pods are placed, and how fast those of dead nodes are replaced."""
+"""The drill `many-nodes`: measure scheduling and eviction in a cluster of a thousand nodes.
+
+The nodes are "hollow": Node objects without a machine, whose heartbeats and pod status the
+simulator kwok provides. `lab.api.hollow()` returns {name: is Ready} for all of them. `timers` are
+the cluster's own timeouts, in seconds.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API.
+- `lab.expect` and `lab.require_seen` poll a function until a check of its result passes, for up to
+  `within` seconds. `predicted` is the expected time, for the log only. `lab.from_now` restarts that
+  clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
+  checks that no acknowledged API write was lost.
+- `lab.command` only logs a step, without running it; `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +38,11 @@ from kubedrill.api import (
     workload,
 )
 
-# Requests per second of the ReplicaSet controller, each of which creates a pod
-# (kube-controller-manager, --kube-api-qps).
+# Pods that the ReplicaSet controller can create per second (kube-controller-manager,
+# --kube-api-qps).
 PODS_PER_SECOND = 20
-# Nodes whose pods may be evicted per second (--node-eviction-rate): the larger the cluster, the
-# longer the wait.
+# Dead nodes per second whose pods the controller manager starts to evict (--node-eviction-rate). So
+# the more nodes die, the longer the last one waits.
 EVICTED_NODES_PER_SECOND = 0.1
 TOLERATION_SECONDS = 5
 DEAD_NODE_COUNT = 5
@@ -38,18 +58,19 @@ def many_nodes(lab: Lab, *, tolerate: int = TOLERATION_SECONDS) -> None:
             Kubernetes' 300.
     """
     node_count = len(lab.api.hollow())
+    # All configured hollow nodes must exist, and most of them must survive the fault.
     has_all_nodes = node_count == lab.cluster.spec.hollow > 2 * DEAD_NODE_COUNT
     lab.assume_true("the cluster has its hollow nodes", has_all_nodes, node_count)
-    workload.run_hello(lab, 1)
-    lab.baseline(5)
+    workload.run_hello(lab, replicas=1)
+    lab.baseline(seconds=5)
 
     pods = place_a_pod_per_node(lab, node_count, tolerate)
     lose_some_nodes(lab, pods, node_count, tolerate)
     report_control_plane_size(lab)
 
     lab.verify()
-    lab.require_downtime("api-read", 2)
-    lab.require_downtime("api-write", 2)
+    lab.require_downtime("api-read", at_most=2)
+    lab.require_downtime("api-write", at_most=2)
     lab.require_writes()
 
 
@@ -78,11 +99,15 @@ def place_a_pod_per_node(lab: Lab, count: int, tolerate: int) -> Sequence[PodSna
 
 
 def lose_some_nodes(lab: Lab, pods: Sequence[PodSnapshot], count: int, tolerate: int) -> None:
-    """Silence some nodes that have pods, and require that these pods are replaced in time."""
+    """Stop the heartbeats of some nodes, and require that their pods are replaced in time.
+
+    `count` is the number of replicas, and `tolerate` their toleration of a dead node in seconds.
+    """
     used_nodes = sorted({pod.node for pod in pods})
     dead_nodes = tuple(used_nodes[:DEAD_NODE_COUNT])
     lost_count = sum(pod.node in dead_nodes for pod in pods)
     timers = recovery.read_timers(lab)
+    # Note in the report that the user's pods would be evicted at another time than the drill's.
     recovery.say_own_toleration(lab, timers, tolerate)
     with lab.fault(SilenceHollowNodes(dead_nodes), role="have pods of the Deployment"):
         lab.expect(

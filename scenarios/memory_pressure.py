@@ -1,4 +1,27 @@
-"""A node runs out of memory, and its kubelet evicts pods one after another."""
+"""The drill `memory-pressure`: fill a worker's memory, and check the order of evictions.
+
+Four test pods, the "tenants", differ in QoS class, priority and memory use. A worker "has a size"
+if the cluster's configuration limits its memory; only such a worker can be filled without harm to
+the host.
+
+`lab.aim` returns the worker that runs the pods of a Service which the user asked to measure (a
+"watched" Service), or None. `bystanders` are the user's own pods. `assume_killable` and
+`assume_drainable` end the drill as inconclusive if the fault would delete their data.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
+  calls the Service's node ports from outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition.
+- `lab.command` only logs a step, without running it.
+"""
 
 from __future__ import annotations
 
@@ -38,9 +61,9 @@ class Tenant(NamedTuple):
     is_important: bool = False
 
 
-# In the order of their eviction. The kubelet first takes pods that use more than they request; of
-# those, the lowest priority; and of those, the largest excess
-# (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#pod-selection-for-kubelet-eviction).
+# Listed in the expected order of eviction. The kubelet first evicts pods that use more than they
+# request. Among these, it takes the lowest priority first, and then the largest excess.
+# https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#pod-selection-for-kubelet-eviction
 TENANTS = (
     Tenant("best-effort", 50, {}),
     Tenant("burstable", 50, {"requests": {"memory": "30Mi"}}),
@@ -58,9 +81,9 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
         priority: whether the pod that uses most has a higher priority; False is a negative control.
     """
     node = choose_worker(lab)
-    workload.run_hello(lab, 2)
+    workload.run_hello(lab, replicas=2)
     other_worker = next(name for name in names(lab.workers()) if name != node)
-    lab.baseline(5, inside=other_worker)
+    lab.baseline(seconds=5, inside=other_worker)
 
     run_tenants(lab, node, priority=priority)
     evicted_names = fill_the_memory(lab, node)
@@ -71,9 +94,9 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
     lab.require(
         "pods are evicted in the order of QoS and priority", is_in_order, ", ".join(evicted_names)
     )
-    # An eviction for memory has no grace period, so a few requests may still go to the pod of hello
-    # that is gone.
-    lab.require_failures("service", 5)
+    # Allow some failures. An eviction for memory has no grace period, so a few requests may still
+    # go to the evicted pod of `hello`.
+    lab.require_failures("service", percent=5)
 
 
 def choose_worker(lab: Lab) -> str:
@@ -102,7 +125,7 @@ def run_tenants(lab: Lab, node: str, *, priority: bool) -> None:
         "metadata": {"name": PRIORITY_CLASS},
         "value": 1000,
     }
-    # A pod keeps its priority when the class is gone.
+    # The PriorityClass is needed only while the pods are created; they keep their priority.
     with lab.fault(Objects(to_yaml([priority_class])), role="a PriorityClass for a new pod"):
         lab.apply(*(_pod(tenant, node, priority=priority) for tenant in TENANTS))
     lab.assume(
@@ -119,6 +142,7 @@ def run_tenants(lab: Lab, node: str, *, priority: bool) -> None:
 
 def fill_the_memory(lab: Lab, node: str) -> list[str]:
     """Fill a node's memory until all tenants are evicted. Return their names in that order."""
+    # The node's current time, in the form that `journalctl --since` accepts.
     since = lab.node(node).run(["date", "+@%s"], show=False).stdout.strip()
     with lab.fault(FillMemory(node), role="has a size"):
         lab.expect(
@@ -150,7 +174,8 @@ def await_end_of_pressure(lab: Lab, node: str) -> None:
 
 
 def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
-    deployment = workload.deployment("tenant", 1, spread=False, linger="0s", grace=1)
+    """Return the manifest of a tenant: a pod of `hello` that allocates `used_mib` of memory."""
+    deployment = workload.deployment("tenant", replicas=1, spread=False, linger="0s", grace=1)
     pod = deployment["spec"]["template"]
     (container,) = pod["spec"]["containers"]
     container["env"].append({"name": "HELLO_MEMORY", "value": str(tenant.used_mib)})
@@ -163,9 +188,9 @@ def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
 
 
 def _list_unmeasured(lab: Lab, node: str) -> list[str]:
-    """Return the tenants whose memory the kubelet has yet to see.
+    """Return the tenants whose full memory use the kubelet has not measured yet.
 
-    It measures each pod every 10 to 15 s.
+    The kubelet measures each pod every 10 to 15 s.
     """
     summary = lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout
     used_bytes = {}

@@ -1,4 +1,16 @@
-"""Network policies: all traffic is forbidden, and then one client is allowed."""
+"""The drill `network-policy`: deny all traffic in a namespace, then allow one client.
+
+Two client pods send requests: the "friend", which a policy later allows, and the "stranger", which
+stays blocked. A third pod checks that a policy applies from a new pod's very first packet.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+- Each `lab.require...` call adds a pass/fail criterion.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +21,9 @@ from kubedrill.api import CheckResult, Lab, Result, scenario, workload
 
 DENY_ALL = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
 REQUEST_HELLO = "curl -sS -m 2 -o /dev/null http://hello/healthz"
-# A request to another namespace, so that only the policy of the client can stop it.
+# CoreDNS is in another namespace, so only the client's egress policy can block this query.
 DNS_QUERY = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
+# dig's exit status if no server responds.
 DIG_TIMED_OUT = 9
 
 
@@ -21,10 +34,10 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
 
     Its negative control has no policies, so everybody gets a response.
     """
-    workload.run_hello(lab, 2)
+    workload.run_hello(lab, replicas=2)
     client_pods = run_clients(lab)
     await_outcome(lab, "stranger", client_pods["stranger"], has_response=True)
-    lab.baseline(3)
+    lab.baseline(seconds=3)
 
     if forbidden:
         lab.apply(_policy("deny-all", DENY_ALL))
@@ -92,7 +105,8 @@ def allow_dns_and_the_friend(lab: Lab) -> None:
 
 def query_from_a_new_pod(lab: Lab) -> int:
     """Run a pod that sends a DNS request as soon as it starts. Return the exit status of dig."""
-    (hello,) = workload.deployment("newcomer", 1)["spec"]["template"]["spec"]["containers"]
+    # Build a Deployment only to get the name of the image, which includes dig.
+    (hello,) = workload.deployment("newcomer", replicas=1)["spec"]["template"]["spec"]["containers"]
     container = {
         "name": "dig",
         "image": hello["image"],
@@ -114,6 +128,7 @@ def query_from_a_new_pod(lab: Lab) -> int:
 
 
 def _policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:
+    """Return a NetworkPolicy. Unless `spec` sets policyTypes, they follow from its rules."""
     kinds = [kind for kind in ("Ingress", "Egress") if kind.lower() in spec]
     return {
         "apiVersion": "networking.k8s.io/v1",

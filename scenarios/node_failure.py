@@ -1,4 +1,30 @@
-"""A worker dies without a word to the cluster."""
+"""The drill `node-failure`: kill a worker, and time how soon its pods are replaced.
+
+`node-failure` shortens Kubernetes' timers; `node-failure-default` keeps the defaults. The time
+limits are calculated from `timers`, the cluster's own settings: `node_grace` is the time without a
+heartbeat after which a node is NotReady, `node_monitor` the interval of that check, and `not_ready`
+the resulting average.
+
+A `Window` is a (start, end) pair in seconds since the drill began. `lab.aim` returns the worker
+that runs the pods of a Service which the user asked to measure (a "watched" Service), or None.
+`bystanders` are the user's own pods. `assume_killable` and `assume_drainable` end the drill as
+inconclusive if the fault would delete their data.
+
+A drill breaks a cluster on purpose and judges the result. `hello` is the sample web application
+that it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
+  calls the Service's node ports from outside; `pod-service` calls the Service from a pod; `address`
+  calls the Service's MetalLB address.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
+  failing.
+- `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +49,13 @@ from kubedrill.api import (
     workload,
 )
 
-# Seconds: the grace period of a new cluster, and the toleration of the drill's own pods. Both
-# shorten the drill.
+# Both values are shorter than Kubernetes' defaults, to shorten the drill: the time until a silent
+# node is NotReady, and the time for which the drill's pods tolerate that.
 GRACE_SECONDS = 20
 TOLERATION_SECONDS = 5
 # Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
 PROXY_SECONDS = 5
+# Flags for the controller manager, if a new cluster is created for the drill.
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
 DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
 # Parts of the run for which limits hold, as the report names them.
@@ -100,14 +127,15 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
 
-    # In a cluster that kubedrill did not create, some nodes cannot bear the fault, and are not
-    # among these workers.
+    # Prefer a pod on one of `workers`. In a cluster that kubedrill did not create, a pod may also
+    # run on a node that the drill cannot kill.
     node_of_pod = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
+    # With MetalLB, give the Service an address, and get the node that announces it; else None.
     announcer = None if watched_worker else workload.announce_hello(lab)
     worker_with_pod = Target(node_of_pod, "runs a pod of hello", "kubectl get pods")
     victim = lab.target(watched_worker or announcer or worker_with_pod)
-    # The node is back once the pods of hello run elsewhere, and it has booted.
-    bystanders.assume_killable(lab, victim.node, toleration + 60)
+    # The node stays down until its pods are evicted and replaced, and then has to boot.
+    bystanders.assume_killable(lab, victim.node, seconds=toleration + 60)
     if all(pod.node != victim.node for pod in pods):
         lab.note(
             f"{victim.node} takes no pod of hello, "
@@ -115,7 +143,8 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
         )
 
     survivor = next((worker for worker in workers if worker != victim.node), "")
-    lab.baseline(5, inside=survivor, dense=True)
+    # `dense` keeps the request rate high, to tell random failures from an outage.
+    lab.baseline(seconds=5, inside=survivor, dense=True)
     return NodeFailureSetup(
         victim, replicas, timers, toleration, announces_address=announcer is not None
     )
@@ -145,7 +174,7 @@ def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
         within=120,
         predicted=5,
     )
-    recovery.await_plugin(lab)
+    recovery.await_plugin(lab)  # the pods of the network plugin
     workload.await_hello(lab, setup.replicas, "the old pods are gone", predicted=5)
     lab.await_watched()
 
@@ -157,9 +186,12 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
     lab.fact("from the kill to all pods ready elsewhere", f"{replaced_at - killed_at:.1f} s")
 
     # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So
-    # single requests fail, but there is no long gap in which nothing succeeds.
+    # single requests fail at random (`by_chance`), but there must be no long outage. A shared
+    # cluster, one that other people use, is judged from inside.
     probe = "pod-service" if lab.shared else "service"
-    lab.require_downtime(probe, 5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True)
+    lab.require_downtime(
+        probe, at_most=5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True
+    )
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     recovery_seconds = lab.require_recovery(
         "pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD
@@ -167,6 +199,7 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
     if setup.announces_address:
         _require_address_moved(lab, until_replaced, recovery_limit)
 
+    # The worst case of each timer, plus 15 s for the new pods to start.
     replacement_limit = (
         timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
     )
@@ -247,9 +280,10 @@ def _note_dead_node_port(lab: Lab) -> None:
     The probe `service` calls each worker in turn, the dead one too, as a client without health
     checks does.
     """
-    node_ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
-    if node_ports and node_ports.seconds is None:
-        failed = f"{node_ports.failed} of {node_ports.samples} requests"
+    # The probe's recovery after the kill. Its `seconds` is None if it did not recover in time.
+    after_kill = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
+    if after_kill and after_kill.seconds is None:
+        failed = f"{after_kill.failed} of {after_kill.samples} requests"
         lab.note(f"the dead worker's node port failed until the undo ({failed} to all workers)")
 
 

@@ -1,6 +1,27 @@
-"""The network cuts etcd's leader off from the others, both ways or one way only.
+"""The drill `partition`: cut etcd's leader off, and check that it acknowledges no write.
 
-The minority must stay silent.
+A "cut" is a network partition between the leader's node (the minority) and the other two control
+planes. There are three cuts: in both directions, outgoing only, and incoming only. During each cut,
+the drill tries writes directly on the isolated API server.
+
+`controllers` are extra probes in a pod that use the API as a controller does, with watches.
+`timers` are the cluster's own timeouts, in seconds.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
+  in `NotUndone`). `role` labels the target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
+  failing. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -27,15 +48,14 @@ from kubedrill.api import (
     workload,
 )
 
-# Seconds for which the leader's messages still arrive: until its TCP window is full and it waits
-# for an acknowledgement.
+# Seconds for which the leader's messages still arrive when only its incoming packets are dropped.
+# Then its TCP window is full, and it waits for an acknowledgement.
 TCP_WINDOW_SECONDS = 1
-# Seconds after which TCP first repeats data that was lost in a cut. Each further wait is twice as
-# long (RFC 6298, 5.5).
-# Whatever etcd sends after the cut queues behind that data.
+# Seconds until TCP first retransmits data that was lost in a cut. Each further wait is twice as
+# long (RFC 6298, 5.5). Everything that etcd sends after the cut queues behind that data.
 FIRST_RETRANSMISSION = 0.21
-# Seconds until a cut-off API server ends its watches. Its etcd reports the loss of the leader after
-# about 5 s, and it then hopes 30 s for a new one (MaxInternalErrorRetryDuration in
+# Seconds until a cut-off API server closes its watches. Its etcd reports the loss of the leader
+# after about 5 s, and the API server then retries for 30 s (MaxInternalErrorRetryDuration in
 # k8s.io/apiserver/pkg/storage/cacher).
 WATCHES_END = 35
 # Seconds until the load balancer drops a cut-off API server: 2 s to its next check, and two checks
@@ -43,14 +63,15 @@ WATCHES_END = 35
 BALANCER_SECONDS = 6.5
 WRITES_PER_CUT = 3
 PEER_PORT = 2380
+# Explanation for the report: why watches saw a longer outage than other clients.
 STALE_SERVER = (
     "a cut-off API server responds to their pings, but reports no change until it gives up on etcd"
 )
 # Beginnings of the names of ConfigMaps that are written during a cut, and before it.
 MINORITY_PREFIX = "minority-"
 UNCUT_PREFIX = "uncut-"
-# kubectl's words for a request without a response in time, and for an API server that got no
-# response from etcd.
+# Matches kubectl errors after which the write may or may not have happened: the request timed out,
+# or the API server got no response from etcd.
 UNKNOWN_OUTCOME = re.compile(r"Timeout|timed out|deadline exceeded|connection|EOF", re.IGNORECASE)
 CUTS: dict[Direction, str] = {
     "both": "neither side hears the other",
@@ -87,7 +108,7 @@ class PlayedCut:
 # requests to the member that is cut off. The connections to that member work, so etcd's client
 # neither leaves it nor repeats a write elsewhere: it takes the members in turn, and knows nothing
 # of leaders (https://github.com/etcd-io/etcd/issues/8673).
-# Such a cluster does not go on as this one must.
+# So a cluster with an external etcd cannot meet this drill's limits.
 @scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"], endpoint=True)
 def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     """Cut etcd's leader off from the other two, in three ways;
@@ -101,23 +122,23 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         minority: whether the writes that must not be acknowledged are tried on the side of the
             minority. False is a negative control: the majority acknowledges them.
     """
-    workload.run_hello(lab, 1)
+    workload.run_hello(lab, replicas=1)
     controllers = ControllerProbes(lab)
-    lab.baseline(8)
+    lab.baseline(seconds=8)
     timers = recovery.read_timers(lab)
 
     cuts: list[PlayedCut] = []
     for direction in CUTS:
-        # One long cut is enough to see watches resume without the help of a repair. The others must
-        # stay short: after a cut of 27 s, TCP repeats etcd's data only at 53 s, and watches are
-        # deaf until then.
+        # Only the first cut is long, which is enough to see watches resume during a cut. Long cuts
+        # are costly: after a cut of 27 s, TCP retransmits etcd's data only at 53 s, and watches get
+        # no events until then.
         is_first = not cuts
         cut = cut_the_leader_off(
             lab, controllers, timers, direction, is_long=is_first, healed=healed, minority=minority
         )
         cuts.append(cut)
         await_healthy_cluster(lab)
-    lab.hold(3)
+    lab.hold(seconds=3)
     stored_writes = {
         node.name: lab.read(partial(_list_minority_writes, node)) for node in lab.control_planes()
     }
@@ -142,15 +163,20 @@ def cut_the_leader_off(
     healed: bool,
     minority: bool,
 ) -> PlayedCut:
-    """Cut etcd's leader off until the others go on without it, and try writes on its side."""
+    """Cut etcd's leader off until the others go on without it, and try writes on its side.
+
+    With `is_long`, the cut lasts until watches have resumed. `healed` and `minority` are as in
+    `partition`.
+    """
     description = CUTS[direction]
     controllers.await_watches()
     leader = lab.target(lab.read(lambda: targets.etcd_leader(lab.cluster)))
     followers = [node.name for node in lab.control_planes() if node.name != leader.node]
     writing_node = lab.node(leader.node if minority else followers[0])
-    # Only the cut may keep a write from being acknowledged. So the same write must succeed before.
+    # Prove that the same write succeeds without the cut, so that only the cut explains a failure.
     write_before = _try_write(lab, writing_node, f"{UNCUT_PREFIX}{direction}")
 
+    # If the API has a floating address, `seal` extends the partition to cover that address, too.
     fault: Fault = lab.endpoint.seal(Partition(leader, tuple(followers), direction))
     lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(followers)}: {description}")
     with lab.fault(fault if healed else NotUndone(fault), role=leader.role):
@@ -166,7 +192,8 @@ def cut_the_leader_off(
             # Watches may resume early, before new connections from pods have recovered.
             lab.hold(max(0, round(cut_at + WATCHES_END - lab.now())))
             recovery.await_requests(lab)
-    return PlayedCut(description, lab.span(), write_before, writes_during)
+    window = lab.span()  # (start, end) of the fault
+    return PlayedCut(description, window, write_before, writes_during)
 
 
 def await_healthy_cluster(lab: Lab) -> None:
@@ -174,8 +201,8 @@ def await_healthy_cluster(lab: Lab) -> None:
     cut_at, healed_at = lab.span()
     predicted = _predict_retransmission(cut_seconds=healed_at - cut_at)
     recovery.await_members(lab, within=90, predicted=predicted)
-    # Two members that are each healthy through the leader may not hear each other yet. The next
-    # election needs that.
+    # Both followers may be healthy while the connection between them still waits to retransmit.
+    # The next election needs that connection.
     lab.expect(
         "no connection between etcd's members waits to repeat lost data",
         lambda: [node.name for node in lab.control_planes() if _waits_to_retransmit(node)],
@@ -259,7 +286,7 @@ def require_quick_failovers(
         controllers.require_resumed(between=cut.window, when=when)
     long_cut = cuts[0]
     controllers.require_connections(between=long_cut.window, when=long_cut.description)
-    lab.require_downtime("service", 1)
+    lab.require_downtime("service", at_most=1)
     controllers.require_ready_workers()
     controllers.explain(STALE_SERVER)
 
@@ -318,6 +345,7 @@ def _require_only_stale_reads(lab: Lab, node: Node) -> None:
     """Require that a cut-off member serves its old data, but refuses a linearizable read."""
 
     def read_status(consistency: str) -> int:
+        """Return etcdctl's exit status for a serializable ('s') or linearizable ('l') read."""
         script = (
             f"{etcd.ETCDCTL} get /registry/namespaces/default --keys-only --command-timeout=3s "
             f"--consistency={consistency}"
@@ -348,6 +376,7 @@ def _predict_retransmission(*, cut_seconds: float) -> float:
 
 
 def _waits_to_retransmit(node: Node) -> bool:
+    """Return whether an etcd peer connection of the node is in TCP's retransmission back-off."""
     peer_filter = f"sport = :{PEER_PORT} or dport = :{PEER_PORT}"
     sockets = node.run(["ss", "--tcp", "--info", "state", "established", peer_filter], show=False)
     return "backoff:" in sockets.stdout

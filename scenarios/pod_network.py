@@ -1,6 +1,20 @@
-"""iptables drops forwarded packets: traffic between nodes stops, but all nodes stay Ready.
+"""The drill `pod-network`: drop forwarded packets on the workers, and diagnose the outage.
 
-The course calls this a trap.
+Pods on different nodes lose contact, but all nodes stay Ready, because the nodes' own traffic is
+not forwarded. This imitates a common mistake: a FORWARD chain whose policy is DROP.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe
+  `pod-service` calls the Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition.
+- `lab.hold` waits while the probes run.
 """
 
 from __future__ import annotations
@@ -21,17 +35,17 @@ def run(lab: Lab, fault: Fault) -> None:
 
     Its fault is an argument, so that the negative control can leave out the undo.
     """
-    client, server = workload.run_hello(lab, 2)
+    client, server = workload.run_hello(lab, replicas=2)
     is_reachable = _request(lab, client, server).status == 0
     lab.assume_true("pod reaches pod before the fault", is_reachable, _curl(server))
-    lab.baseline(5, inside=client.node)
+    lab.baseline(seconds=5, inside=client.node)
 
     with lab.fault(fault):
         await_lost_contact(lab, client, server)
         require_ready_nodes(lab)
         diagnose(lab, client, server)
     await_contact(lab, client, server)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
     require_failed_requests(lab)
@@ -101,7 +115,7 @@ def await_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
 def require_failed_requests(lab: Lab) -> None:
     """Require that the probe in a pod noticed the fault."""
     figures = lab.figures("pod-service")
-    bad_count = figures.failed + figures.unknown
+    bad_count = figures.failed + figures.unknown  # unknown: no response, such as a timeout
     lab.require(
         "pods notice the fault: their requests to the Service fail",
         bad_count > 0,
@@ -122,5 +136,6 @@ def _parse_sent_packets(text: str) -> int:
     rows = [line.split() for line in text.splitlines()]
     for index, row in enumerate(rows):
         if row[:1] == ["TX:"]:  # the heading: bytes, packets, errors, ...
-            return int(rows[index + 1][1])
+            values = rows[index + 1]
+            return int(values[1])
     return 0

@@ -1,4 +1,18 @@
-"""A control plane loses its power without a shutdown."""
+"""The drill `power-cut`: cut a control plane's power, and check that synced data survives.
+
+It needs a VM (the provider `vagrant`): killing a container loses no unsynced data, because the
+host's page cache survives. A file that is written without a sync proves that the cut was real.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
+  acknowledged API write was lost.
+"""
 
 from __future__ import annotations
 
@@ -19,26 +33,32 @@ def power_cut(lab: Lab, *, sync: bool = True) -> None:
         "prediction: etcd syncs a write to disk before it acknowledges it, "
         "so only data that nobody synced is lost"
     )
-    workload.run_hello(lab, 1)
-    lab.baseline(4)
+    workload.run_hello(lab, replicas=1)
+    lab.baseline(seconds=4)
 
     write_two_files(plane, sync=sync)
     with lab.fault(PowerCut(plane.name)):
+        # `silent_for` is the time since the probe's last success. `recovery.silent` checks that
+        # this is longer than it ever is with a working API.
         lab.expect(
             "the API is silent",
             lambda: lab.monitor.silent_for("api-read"),
             recovery.silent(lab),
             within=60,
         )
+    # The undo has started the VM. Require that API reads and writes succeed again within 120 s.
     is_api_back = recovery.require(lab, within=120)
     require_only_synced_file(lab, plane)
-    if is_api_back:  # without the API nobody can read the writes back
+    if is_api_back:  # checking the writes needs a working API
         lab.verify()
         lab.require_writes()
 
 
 def write_two_files(node: Node, *, sync: bool) -> None:
-    """Write a file and sync it to disk, then write another one without a sync."""
+    """Write a file and sync it to disk, then write another one without a sync.
+
+    With `sync=False`, the first file is not synced either.
+    """
     write_synced = f"echo kept >{SYNCED_FILE}"
     if sync:
         write_synced += f" && sync {SYNCED_FILE}"

@@ -1,4 +1,24 @@
-"""Patch night: every node is drained and rebooted in turn, and nobody tells the load balancer."""
+"""The drill `rolling-reboot`: drain and reboot every node in turn, as after an OS update.
+
+The load balancer is not told in advance, so it must notice each reboot by its health checks. etcd
+must keep its quorum, and the Service must lose no request. `bystanders` are the user's own pods.
+`assume_killable` and `assume_drainable` end the drill as inconclusive if the fault would delete
+their data.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe `api-write`
+  writes to the API; `service` calls the Service's node ports from outside; `pod-service` calls the
+  Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +41,7 @@ from kubedrill.api import (
 
 # Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
 WRITE_PAUSE_LIMIT = 6
-# Seconds for which an evicted pod serves on, so that each kube-proxy drops it first.
+# Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
 LINGER_SECONDS = 10
 
 
@@ -37,21 +57,25 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     etcd_nodes = [node for node in lab.cluster.nodes if node.role == "etcd"]
     for node in (*planes, *workers):
         bystanders.assume_drainable(lab, node.name)
-    lab.apply(workload.budget("hello", 1))
-    workload.run_hello(lab, 2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
+    lab.apply(workload.budget("hello", at_least=1))
+    workload.run_hello(lab, replicas=2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
+    # Tell the evaluation for how long an evicted pod is known to keep serving.
     lab.probe_limits.linger = LINGER_SECONDS
-    # Nodes that boot take the cores, and requests that wait for one would look like an outage.
-    lab.baseline(5, inside=planes[-1].name, every=0.5)
-    lab.monitor.end("service")  # it would call the node port of a worker that is down
+    # Send a request only every 0.5 s. Booting nodes use all cores, and requests that wait for CPU
+    # time would look like an outage.
+    lab.baseline(seconds=5, inside=planes[-1].name, every=0.5)
+    # Stop this probe, because it would call the node port of a worker that is down.
+    lab.monitor.end("service")
 
     if awaits_etcd:
         for node in (*etcd_nodes, *planes, *workers):
+            # Before the probe pod's own node reboots, move the pod to a node that is done.
             if node.name == lab.monitor.pod_node:
                 lab.monitor.move_pod(planes[0].name)
             reboot(lab, node)
     else:
         reboot_hastily(lab, planes[0], planes[1])
-    lab.await_watched()
+    lab.await_watched()  # the pods of any Service that the user asked to measure
     recovery.await_requests(lab)
 
     lab.verify()
@@ -68,6 +92,7 @@ def reboot(lab: Lab, node: Node) -> None:
         with lab.fault(StopNode(node.name), role="reboots"):
             lab.hold(lab.cluster.spec.reboot_seconds)
             boot_timestamp = time.time()
+        # `folded` prints this one line in place of the block's own log lines.
         with lab.folded(f"waiting until {node.name} works again; Ready alone does not show that"):
             if node.role != "worker":
                 await_control_plane(lab)
@@ -93,7 +118,7 @@ def reboot_hastily(lab: Lab, first: Node, second: Node) -> None:
 
 
 def drain(lab: Lab, node: Node) -> contextlib.AbstractContextManager[None]:
-    """Keep a node drained for a block. Kubernetes does not know the nodes of an external etcd."""
+    """Keep a node drained for a `with` block. An external etcd node has nothing to drain."""
     if node.role == "etcd":
         return contextlib.nullcontext()
     return lab.fault(Drain(node.name, delete_data=True), role="is next")
@@ -107,9 +132,11 @@ def await_control_plane(lab: Lab) -> None:
 
 
 def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
-    """Wait until a node has reported itself and its pods since its boot, in seconds since 1970."""
+    """Wait until a node has sent a heartbeat and restarted its pods since `boot_timestamp`."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
+    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all `nodes` are Ready,
+    # and ignores any status that the rebooted node reported before its boot.
     lab.expect(
         f"{node.name} has started its pods again",
         lambda: lifecycle.look(lab.api),
@@ -122,7 +149,7 @@ def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
 
 
 def sum_up(lab: Lab, node_count: int) -> str:
-    """Say what clients saw of all reboots."""
+    """Return the report's summary of what clients saw during all reboots."""
     pause = lab.figures("api-write").longest
     writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
     return f"{node_count} nodes rebooted in turn: {writes}, and the drill's Service lost no request"

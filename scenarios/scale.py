@@ -1,8 +1,24 @@
-"""The cluster grows to three control planes and three workers, and shrinks back, under load.
+"""The drill `scale`: grow to three control planes and three workers under load, then shrink.
 
-The second control plane brings a load balancer. The probes keep using the API endpoint of the
-beginning. So while the load balancer exists, an extra probe samples the API through it, as the
-users' kubeconfig does.
+Adding a second control plane also adds a load balancer. The usual probes keep using the original
+API endpoint. So while the load balancer exists, an extra probe sends requests through it, as a
+user's kubeconfig would.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
+  checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -30,6 +46,7 @@ from kubedrill.api import (
 )
 
 FULL_SIZE = 3
+# Node port of the Service that is created at the end.
 NEW_NODE_PORT = workload.NODE_PORT + 1
 BALANCER_PROBE = "api-balancer"
 # Seconds for which a control plane that is cut off stays behind the load balancer, in a negative
@@ -48,11 +65,14 @@ REMOVE_NODE_SECONDS = 10
 
 
 class _Resizer:
-    """Adds and removes nodes as the commands do, and keeps `lab.cluster` up to date.
+    """Adds and removes nodes like `invoke add-node` and `remove-node`, and updates `lab.cluster`.
+
+    `drained` and `balanced` are as in `scale`.
 
     Attributes:
-        planes_leave_at: when the first control plane began to leave; None until then.
-        balancer_unused_at: when nobody needed the load balancer any more; None until then.
+        planes_leave_at: when the removal of the first control plane began; None until then.
+        balancer_unused_at: when clients were switched away from the load balancer before its
+            removal; None until then.
     """
 
     def __init__(self, lab: Lab, *, drained: bool, balanced: bool) -> None:
@@ -85,17 +105,19 @@ class _Resizer:
         self._await_ready(lab.control_planes()[-1].name, predicted)
 
     def shrink_back(self) -> None:
-        """Shrink the cluster to its old size, whatever happened.
+        """Shrink the cluster to its original size, even after a failure.
 
-        The provider knows which nodes exist; `lab.cluster` may be out of date.
+        The cluster is read again first (`cluster.attach`), because after a failure `lab.cluster`
+        may not list all nodes.
         """
         lab = self._lab
         name = self._old_spec.name
         old_size = (self._old_spec.control_planes, self._old_spec.workers)
         lab.cluster = cluster.attach(self._platform.provider, name)
+        # `surplus` names the next node to remove, such as 'worker-3', or returns ''.
         while short_name := whole_cluster.surplus(lab.cluster.spec, *old_size):
             self._remove_node(short_name)
-        # This removes a load balancer whose control plane never joined.
+        # If a failure left a load balancer without a second control plane, remove it, too.
         whole_cluster.shrink(self._platform, name, *old_size, self._console)
         lab.cluster = cluster.attach(self._platform.provider, name)
 
@@ -125,6 +147,7 @@ class _Resizer:
             self.planes_leave_at = lab.now()
         lab.command(f"invoke remove-node {node} --name {self._old_spec.name}")
         with contextlib.ExitStack() as stack:
+            # The negative control makes the node unreachable while the load balancer still uses it.
             if is_plane and not self._balanced:
                 cut_off = Partition(node, ("load-balancer",))
                 stack.enter_context(lab.fault(cut_off, role="the control plane that leaves"))
@@ -136,7 +159,7 @@ class _Resizer:
                 node,
                 self._console,
                 drained=self._drained,
-                unbalanced=self._end_balancer_probe,
+                unbalanced=self._end_balancer_probe,  # called once the load balancer is unused
             )
         lab.expect(
             f"{node} is gone",
@@ -163,15 +186,17 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     """
     old_spec = lab.cluster.spec
     assume_room_to_grow(lab)
-    hello = workload.deployment("hello", 2 * FULL_SIZE, spread=False)
+    hello = workload.deployment("hello", replicas=2 * FULL_SIZE, spread=False)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     workload.await_hello(lab, 2 * FULL_SIZE)
     resizer = _Resizer(lab, drained=drained, balanced=balanced)
     old_addresses = _list_addresses(lab)
     old_members = etcd.healthy(lab.cluster)
-    lab.baseline(5, every=PROBE_INTERVAL)
+    lab.baseline(seconds=5, every=PROBE_INTERVAL)
 
     began_at = lab.now()
+    # The end of the block always calls `shrink_back`. If this process is killed, `invoke heal` does
+    # the same from the stored `ShrinkBack`.
     with lab.way_back(ShrinkBack(old_spec.control_planes, old_spec.workers), resizer.shrink_back):
         grow_to_full_size(lab, resizer, began_at)
         require_healthy_etcd(lab)
@@ -179,13 +204,13 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         shrink_began_at = lab.now()
     lab.fact("shrunk back in", f"{lab.now() - shrink_began_at:.0f} s")
     await_new_service(lab)
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
     require_old_cluster(lab, old_addresses, old_members)
     lab.require_no_failure("service")
-    lab.require_downtime("api-read", 3)
-    lab.require_downtime("api-write", 6)
+    lab.require_downtime("api-read", at_most=3)
+    lab.require_downtime("api-write", at_most=6)
     require_unnoticed_removals(lab, resizer, had_balancer=old_spec.control_planes > 1)
     lab.require_writes()
 
@@ -239,9 +264,9 @@ def spread_hello(lab: Lab) -> None:
 
 
 def await_new_service(lab: Lab) -> None:
-    """Check that a new Service works at once.
+    """Check that a newly created Service works immediately.
 
-    A component that has lost the API would go on with its old data.
+    Old Services prove nothing: a kube-proxy that has lost the API would keep serving them.
     """
     service = workload.service("hello", NEW_NODE_PORT)
     service["metadata"]["name"] = "late"
@@ -276,16 +301,16 @@ def require_old_cluster(lab: Lab, old_addresses: dict[str, str], old_members: li
 
 def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: bool) -> None:
     """Require that no read through the load balancer failed while control planes left."""
-    if resizer.planes_leave_at is None:
+    if resizer.planes_leave_at is None:  # no control plane was added, so none was removed
         return
     if had_balancer:
         probe = "api-read"  # all probes use the load balancer anyway
     else:
         probe = BALANCER_PROBE
-        lab.require_downtime(probe, 3)
+        lab.require_downtime(probe, at_most=3)
     ended_at = lab.now() if resizer.balancer_unused_at is None else resizer.balancer_unused_at
     window = (resizer.planes_leave_at, ended_at)
-    lab.require_downtime(probe, 0, between=window, when="control planes leave")
+    lab.require_downtime(probe, at_most=0, between=window, when="control planes leave")
 
 
 def _list_addresses(lab: Lab) -> dict[str, str]:

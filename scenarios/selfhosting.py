@@ -1,4 +1,31 @@
-"""Kubernetes runs Kubernetes: the control plane becomes DaemonSets, and must survive failures."""
+"""The drill `selfhosting`: run the control plane as DaemonSets, and check that it survives.
+
+The API server, scheduler and controller manager are moved from static pods to DaemonSets (the
+"pivot"), in nine steps that the log numbers from 1/9 to 9/9. The drill then deletes their pods,
+rolls out a flag, reboots a node, and cuts the power of all nodes. The undo of the fault
+`SelfHosted` restores the static pods.
+
+A "hosted" pod is a pod of one of these DaemonSets. The "checkpoint" is a script on each control
+plane, which a systemd timer runs. If no pod of a component runs, as after a cold boot, it starts
+the component as a temporary static pod. `lease_seconds` is the time that a new scheduler or
+controller manager needs to take over the Lease.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
+  checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.change` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +56,14 @@ from kubedrill.api import (
 )
 from kubedrill.api import selfhosting_manifests as hosted
 
+# The directory on each control plane with the saved manifests and the checkpoint's files.
 HOME = hosted.HOME
 MANIFESTS = hosted.MANIFESTS
 # The systemd timer of the checkpoint, which starts components as static pods while the API is down.
 TIMER = hosted.TIMER
 IN_KUBE_SYSTEM = ("--namespace", "kube-system")
+# The checkpoint's script. `AGENT static-serves COMPONENT` succeeds if the static pod responds, and
+# `AGENT own-serves COMPONENT` if the DaemonSet's pod does.
 AGENT = "kubedrill-selfhosted"
 # The flag that the drill changes. By default, Events live for an hour.
 FLAG = "--event-ttl=55m0s"
@@ -41,8 +71,8 @@ CONTROLLERS = ("kube-scheduler", "kube-controller-manager")
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
 CHECK_SECONDS = 3
 START_SECONDS = 5
-# Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new
-# one start slowly.
+# Seconds of downtime allowed if there is only one API server: the old process must end, and the
+# kubelet and the new process start slowly.
 SINGLE_RESTART = 60
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on
 # the node, and five checks per second would take a core from the component that is starting.
@@ -94,12 +124,13 @@ def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
 
     Return the seconds that a new leader waits for a Lease.
     """
+    # Stop before any change if the manifests have settings that the drill cannot move.
     require_no_clash(lab.cluster, self_hosted)
-    workload.run_hello(lab, 2, spread=False)
+    workload.run_hello(lab, replicas=2, spread=False)
     lease_seconds = recovery.read_timers(lab).takeover
     # Ten requests a second on each probe would take half of the CPU time that starting components
     # have on two cores.
-    lab.baseline(5, every=0.5)
+    lab.baseline(seconds=5, every=0.5)
     return lease_seconds
 
 
@@ -112,9 +143,9 @@ def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds:
     for node in control_planes:
         lab.node(node).run(["systemctl", "enable", "--quiet", "--now", TIMER])
     _share_ports(lab, control_planes)
-    _pivot(lab, CONTROLLERS, [control_planes])
+    _pivot(lab, CONTROLLERS, groups=[control_planes])  # on all nodes together
     pivoted_at = time.time()
-    _pivot(lab, ["kube-apiserver"], [[node] for node in control_planes])
+    _pivot(lab, ["kube-apiserver"], groups=[[node] for node in control_planes])
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
@@ -134,8 +165,9 @@ def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -
         batches = [victims]
         predicted_seconds = START_SECONDS + CHECK_SECONDS
     else:
-        # The only API server must outlive the deletion of the others' pods.
+        # Delete the pods one by one, because their replacement needs the only API server.
         batches = [[pod] for pod in reversed(victims)]
+        # The checkpoint gives the cluster 9 s to replace a pod before it steps in.
         predicted_seconds = 9 + START_SECONDS
     for batch in batches:
         pod_names = [pod.name for pod in batch]
@@ -220,7 +252,7 @@ def reboot_one_of_several(lab: Lab, control_planes: Sequence[str]) -> None:
         return
     lab.say(f"a control plane reboots: {control_planes[-1]}")
     with lab.fault(StopNode(control_planes[-1]), role="a self-hosted control plane"):
-        pass
+        pass  # the fault shuts the node down, and its undo starts it again
     _await_hosted_pods(lab, control_planes[-1:], within=120, predicted=15)
     _await_end_of_checkpoints(lab, control_planes)
 
@@ -230,7 +262,7 @@ def boot_cold(
 ) -> float:
     """Cut the power of all nodes for 2 s, and wait until the cluster works again.
 
-    Return the run's time then.
+    Return the time at which it did, in seconds since the drill began.
 
     Without a checkpoint, the API must stay down: that is the negative control.
     """
@@ -242,7 +274,7 @@ def boot_cold(
         "at boot, no API can tell the kubelets what to run"
     )
     with lab.fault(*(KillNode(node) for node in all_nodes), role="all nodes at once"):
-        lab.hold(2)
+        lab.hold(seconds=2)
     powered_at = lab.from_now()
     recovery.await_api(
         lab,
@@ -259,8 +291,8 @@ def boot_cold(
         lab, "hello responds", ["service"], within=100 + lease_seconds, predicted=40
     )
     recovery.await_apis(lab, within=60, predicted=40)
-    lab.require_within("after the cold boot the API was back", powered_at, responded_at, 60)
-    lab.hold(2)
+    lab.require_within("after the cold boot the API was back", powered_at, responded_at, at_most=60)
+    lab.hold(seconds=2)
     return lab.now()
 
 
@@ -279,13 +311,20 @@ def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
         )
     hosted_pods = lab.read(partial(_list_hosted_pods, lab))
     lab.require("no pod of the DaemonSets is left", not hosted_pods, _describe(hosted_pods))
-    lab.hold(3)
+    lab.hold(seconds=3)
 
 
 def require_short_outages(
     lab: Lab, before_boots: tuple[float, float], booted_at: float, undo_seconds: float
 ) -> None:
-    """Limit the API's outages outside the boots, require all writes, and write the summary."""
+    """Limit the API's outages outside the reboots, require all writes, and write the summary.
+
+    Args:
+        before_boots: (start, end) of the period from the pivot to the end of the rollout.
+        booted_at: when the cluster had recovered from the cold boot, and the undo began.
+        undo_seconds: how long the return to static pods took.
+    """
+    # Say in the report that the drill drained each API server at the load balancer first.
     recovery.note_help_of_balancer(lab)
     # With several control planes, another one always responds. But three API servers that start at
     # once on one machine leave little CPU to others. A single API server restarts three times: for
@@ -314,7 +353,10 @@ def require_short_outages(
 
 
 def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
-    """Steps 1 to 3: restart the static pods with flags that let a second process share a port."""
+    """Restart the static pods with flags that let a second process share their port.
+
+    These are steps 1 to 3 of the pivot.
+    """
     for component in hosted.COMPONENTS:
         pods = lab.read(partial(_list_static_pods, lab, component, nodes))
         lab.say(
@@ -344,7 +386,10 @@ def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
 
 
 def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
-    """Steps 4 to 9: turn static pods into DaemonSets, on one group of nodes after another."""
+    """Replace static pods with DaemonSets, on one group of nodes after another.
+
+    These are steps 4 to 9 of the pivot.
+    """
     began_at = lab.from_now()
     _create_daemon_sets(lab, components, template_node=groups[0][0])
     labelled_nodes: list[str] = []
@@ -361,8 +406,9 @@ def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]])
 
 
 def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str) -> None:
-    """Steps 4 and 5: create a DaemonSet from the static pod of each component."""
+    """Create a DaemonSet from each component's manifest on `template_node` (steps 4 and 5)."""
     node = lab.node(template_node)
+    # A .shared file is the manifest with the flags for sharing the port.
     manifests = [
         node.run(["cat", f"{HOME}/as-found/{name}.shared"], show=False).stdout
         for name in components
@@ -383,7 +429,10 @@ def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str)
 def _start_hosted_pods(
     lab: Lab, components: Sequence[str], group: Sequence[str], all_nodes: Sequence[str]
 ) -> None:
-    """Step 6: label a group of nodes, and wait until pods serve on all labelled nodes."""
+    """Label the nodes of `group`, so that the DaemonSets start pods on them (step 6).
+
+    Then wait until pods serve on `all_nodes`, which are all nodes that have been labelled so far.
+    """
     labels = [f"{hosted.node_label(component)}=" for component in components]
     lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
     lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
@@ -399,7 +448,7 @@ def _start_hosted_pods(
 
 
 def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str]) -> None:
-    """Steps 7 and 8: remove the manifests from a group of nodes, and wait until the pods end."""
+    """Remove the manifests from a group of nodes, and wait until the pods end (steps 7 and 8)."""
     lab.change(
         f"7/9: mv the manifest of {' and '.join(components)} out of {MANIFESTS}: "
         "the kubelet stops the static pod"
@@ -476,8 +525,8 @@ def _change_daemon_set_once(lab: Lab, daemon_set: str, command: Sequence[str]) -
 
 def _await_hosted_pods(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
     """Wait until the DaemonSets' own containers run on these nodes, and respond."""
-    # The API server comes first, because it is the last to serve: each check takes CPU time from
-    # those that start.
+    # Wait for the API server first, because it is the slowest to start. Polling the others
+    # meanwhile would only take CPU time from it.
     for component in reversed(hosted.COMPONENTS):
         for node in nodes:
             expectation = f"the DaemonSet's {component} serves on {node}"

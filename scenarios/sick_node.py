@@ -1,4 +1,30 @@
-"""A worker falls sick before it dies, and Kubernetes goes on sending requests to its pods."""
+"""The drill `sick-node`: kill a worker that is NotReady already, and see its pods stay in use.
+
+In a "clean death", a node dies while it is Ready, and Kubernetes soon takes its pods out of their
+Services. A "sick" node became NotReady earlier (here, its containerd is stopped), and then
+Kubernetes keeps sending requests to its dead pods. The drill shows this, and requires that the
+out-of-service taint ends it.
+
+`timers` are the cluster's own timeouts, in seconds. `lab.aim` returns the worker that runs the pods
+of a Service which the user asked to measure (a "watched" Service), or None. `bystanders` are the
+user's own pods. `assume_killable` and `assume_drainable` end the drill as inconclusive if the fault
+would delete their data.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe
+  `pod-service` calls the Service from a pod.
+- `lab.expect` and `lab.require_seen` poll a function until a check of its result passes, for up to
+  `within` seconds. `predicted` is the expected time, for the log only. `lab.from_now` restarts that
+  clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_recovery` limits the seconds from a fault until requests stop failing.
+- `lab.hold` waits while the probes run.
+"""
 
 from __future__ import annotations
 
@@ -26,11 +52,11 @@ from kubedrill.api import (
 )
 
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+# Name of a StatefulSet with one pod. Without the taint, Kubernetes would not replace that pod.
 STATEFUL = "stateful"
 # Seconds from a change of a pod until kube-proxy on each node has followed it.
 PROXY_SECONDS = 5
-# Seconds for which the drill goes on sampling after a clean death would have been over. In a clean
-# death, a node dies while it is Ready, and Kubernetes soon takes its pods out of their Services.
+# Seconds for which the drill keeps measuring after a clean death would have been over.
 OBSERVE_SECONDS = 8
 # Seconds from the taint until requests must stop failing, and until the pods must run elsewhere.
 # The controller manager deletes the dead pods in a round that comes every 20 s.
@@ -42,10 +68,11 @@ REPLACEMENT_LIMIT = 45
 class Aftermath:
     """The state after a sick node's death, once a clean death would have been over.
 
-    All times are seconds of the run.
+    All times are seconds since the drill began.
 
     Args:
-        window: when the drill observed this state.
+        window: (start, end) of the period in which the drill observed this state.
+        eviction_due_at: when the pods' toleration of a NotReady node would end.
         is_routed: whether the dead pod still counted as ready then.
     """
 
@@ -65,7 +92,8 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
     timers = recovery.read_timers(lab)
     victim = run_pods(lab)
     survivors = [worker for worker in names(lab.workers()) if worker != victim.node]
-    lab.baseline(5, inside=survivors[-1], dense=True)
+    # `dense` keeps the request rate high, to tell random failures from an outage.
+    lab.baseline(seconds=5, inside=survivors[-1], dense=True)
 
     with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
         is_sick = partial(_is_not_ready, victim.node)
@@ -90,12 +118,12 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
 
 
 def run_pods(lab: Lab) -> Target:
-    """Choose a worker, and give it a pod of hello and a StatefulSet's, with default tolerations."""
+    """Choose the worker to kill, and run a pod of `hello` and a StatefulSet's pod on it."""
     workers = names(lab.workers())
     victim = lab.aim(workers) or Target(workers[0], "runs a pod of hello")
     bystanders.assume_drainable(lab, victim.node)  # the taint evicts all pods
     lab.apply(workload.stateful_set(STATEFUL, near=victim.node))
-    pods = workload.run_hello(lab, 2, near=victim.node)
+    pods = workload.run_hello(lab, replicas=2, near=victim.node)
     is_ready = partial(checks.pods_running, count=1)
     pods += lab.assume("the StatefulSet is ready", partial(lab.pods, STATEFUL), is_ready)
     victims_pods = [pod for pod in pods if pod.node == victim.node]
@@ -108,6 +136,7 @@ def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction_due_at: 
     died_at = lab.now()
     clean_death_seconds = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     lab.say(f"after a clean death, requests would stop failing within {clean_death_seconds:g} s")
+    # `hold` multiplies by the slowness of the nodes, but Kubernetes' timers do not. Cancel that.
     lab.hold((clean_death_seconds + OBSERVE_SECONDS) / lab.cluster.slow)
     pods = lab.read(partial(lab.pods, "hello"))
     is_routed = any(pod.node == node and pod.ready and not pod.deleting for pod in pods)
@@ -117,7 +146,7 @@ def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction_due_at: 
 
 
 def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float, float]:
-    """Taint the dead node until its pods run elsewhere, and return that part of the run."""
+    """Taint the dead node until its pods run elsewhere. Return the (start, end) of that period."""
     taint = Taint(node, OUT_OF_SERVICE, delete_data=True)
     start = lab.from_now()
     with lab.fault(taint, role="is dead") if tainted else contextlib.nullcontext():
@@ -132,7 +161,7 @@ def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float
 
 
 def sum_up(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> str:
-    """Say what the sickness has added to a clean death, and how soon the taint ended that."""
+    """Return the report's summary: how long requests failed, and how soon the taint helped."""
     start, end = aftermath.window
     samples = lab.monitor.samples()["pod-service"]
     requests = [sample for sample in samples if start <= sample.start < end]
@@ -140,6 +169,7 @@ def sum_up(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> str:
     if not aftermath.is_routed:
         return "this cluster took the dead pod out of its Service by itself, as after a clean death"
     if not failed_count:
+        # A doubt makes the run inconclusive.
         lab.doubts.append("the dead pod was still in its Service, but no request was seen to fail")
     seconds_dead = start - aftermath.died_at
     seconds_to_eviction = aftermath.eviction_due_at - aftermath.died_at

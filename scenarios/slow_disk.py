@@ -1,4 +1,18 @@
-"""The disk under etcd gets slower and slower: on a follower, on the leader, then on all members."""
+"""The drill `slow-disk`: delay etcd's disk syncs on a follower, the leader, and all members.
+
+`DiskCheck.play` delays the syncs of some members for a while, and records the effects.
+`lab.endpoint.swapped` is set if the user's own load balancer configuration (`--endpoint`) is in
+front of the API. The drill then also checks that its health checks do not take every API server out
+of service when etcd is slow.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside=None` leaves out the probes that run in a pod.
+- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
+  acknowledged API write was lost.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +20,10 @@ from collections.abc import Sequence
 
 from kubedrill.api import DiskCheck, Lab, recovery, scenario, workload
 
-# Milliseconds: a busy network disk, a throttled one, and a stall beyond etcd's election timeout.
+# Milliseconds per sync: a busy network disk, a throttled disk, and a stall that exceeds etcd's
+# election timeout.
 DELAYS = (100, 500, 3000)
-# Seconds for which the set-up of `--endpoint` may lead to no API server, although all of them run.
+# Seconds for which the user's load balancer may reach no API server, although all are running.
 UNREACHABLE_LIMIT = 3
 
 
@@ -19,13 +34,16 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
     Args:
         healed: whether the last delay ends; False is a negative control.
     """
-    workload.run_hello(lab, 1)
-    lab.baseline(3, inside=None, every=0.5 if lab.endpoint.swapped else 0.25)
+    workload.run_hello(lab, replicas=1)
+    lab.baseline(seconds=3, inside=None, every=0.5 if lab.endpoint.swapped else 0.25)
     check = DiskCheck(lab)
     if lab.endpoint.swapped:
         check.watch_endpoint()
+    # Measure a sync without a delay, to learn the overhead of the tool that injects it (strace).
     check.calibrate()
 
+    # Before each step, `choose_leader` moves etcd's leadership to the node of the active controller
+    # manager, so that the result does not depend on where the two happen to be.
     for delay in delays:
         leader = check.choose_leader()
         followers = [member for member in check.members if member != leader]
@@ -39,10 +57,10 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
     check.await_quick_syncs()
     recovery.await_apis(lab, within=120)
     recovery.await_balancer(lab, within=30)
-    recovery.require(lab, within=60)
+    recovery.require(lab, within=60)  # API reads and writes succeed again
 
     lab.verify()
-    check.sum_up()
+    check.sum_up()  # writes the report's summary
     if lab.endpoint.swapped:
         check.require_endpoint(UNREACHABLE_LIMIT)
     lab.require_writes()

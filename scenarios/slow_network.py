@@ -1,4 +1,23 @@
-"""The network gets slow: between two nodes, towards a Service, and around etcd's leader."""
+"""The drill `slow-network`: add latency between nodes, to a Service, and around etcd's leader.
+
+The first two parts check that a delay has the expected size and loses no request. The third raises
+the delay step by step, to find where etcd elects another leader. A `Window` is a (start, end) pair
+in seconds since the drill began.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
+  in `NotUndone`). `role` labels the target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-write` writes to the API; `service` calls the Service's node ports from
+  outside.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
+  outage, in seconds. `require_writes` checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -20,19 +39,19 @@ from kubedrill.api import (
     workload,
 )
 
-# Milliseconds for the first two faults.
+# The delay between two nodes, and to the Service.
 DELAY_MS = 100
 JITTER_MS = 10
-# Delays around etcd's leader, in election timeouts. A follower begins an election after one or two
-# of those without a heartbeat. A sudden delay is one such silence; after it, heartbeats arrive at
-# their usual rate again.
+# The delays of etcd's leader, as multiples of the election timeout. A follower starts an election
+# after one to two timeouts without a heartbeat. Only the onset of a delay causes such a pause;
+# afterwards, heartbeats arrive at their usual rate again.
 LEADER_DELAY_FACTORS = (0.25, 0.5, 1, 1.5, 2, 3)
 # Milliseconds. `SlowNetwork` takes no longer delay.
 LONGEST_DELAY_MS = 10_000
-# A write takes several round trips of etcd. With more delay than this, they may exceed the probe's
-# timeout of 1 s.
+# The longest delay at which writes are still required to succeed. A write takes several round trips
+# of etcd, and with more delay they may exceed the probe's timeout of 1 s.
 WRITABLE_DELAY_MS = 100
-# Seconds of each fault, unless its delay is longer than half of that.
+# Seconds for which each delay of the leader lasts, or twice the delay if that is longer.
 FAULT_SECONDS = 6
 PING_COUNT = 50
 
@@ -47,10 +66,10 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
     Args:
         healed: whether the first delay ends; False is a negative control.
     """
-    workload.run_hello(lab, 1)
+    workload.run_hello(lab, replicas=1)
     election_timeout = recovery.read_timers(lab).etcd_timeout
     leader_delays = [round(1000 * election_timeout * factor) for factor in LEADER_DELAY_FACTORS]
-    lab.baseline(5)
+    lab.baseline(seconds=5)
 
     delay_between_nodes(lab, healed=healed)
     slow_service = delay_the_service(lab)
@@ -62,6 +81,7 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
     lab.verify()
     require_election(lab, fatal_delay, tolerated=leader_delays[0], certain=leader_delays[-1])
     require_slow_but_working_service(lab, slow_service)
+    # Judge the writes only if the leader survived the step with that delay.
     if fatal_delay > WRITABLE_DELAY_MS:
         when = f"while etcd's leader is {WRITABLE_DELAY_MS} ms away"
         lab.require_downtime("api-write", 5, between=slow_leader, when=when)
@@ -94,7 +114,10 @@ def delay_the_service(lab: Lab) -> Window:
     fault = SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY_MS, JITTER_MS)
     with lab.fault(fault, role="the drill's Service"):
         began_at = lab.now()
-        lab.hold(15)  # enough requests for a percentile, even if a busy host sends two a second
+        lab.hold(
+            seconds=15
+        )  # enough requests for a percentile, even if a busy host sends two a second
+        # Leave out the last half second, whose requests may still be in flight during the undo.
         return began_at, lab.now() - 0.5
 
 
@@ -110,7 +133,7 @@ def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, Window]:
         if not _does_leader_survive(lab, delay):
             return delay, writable_window
         if delay == WRITABLE_DELAY_MS:
-            writable_window = lab.span()
+            writable_window = lab.span()  # (start, end) of the last fault
     return 0, writable_window
 
 
@@ -147,6 +170,7 @@ def require_slow_but_working_service(lab: Lab, window: Window) -> None:
     # A request takes two round trips: one opens its connection.
     expected_seconds = 2 * (DELAY_MS + JITTER_MS) / 1000
     when = f"while it is {DELAY_MS} ms away"
+    # Limit the 99th percentile, with a margin of 150 ms, and allow no failed request.
     lab.require_latency("service", expected_seconds + 0.15, between=window, when=when)
     lab.require_failures("service", 0, between=window, when=when)
 
@@ -178,7 +202,7 @@ def _does_leader_survive(lab: Lab, delay: int) -> bool:
 
 
 def _read_term(lab: Lab, members: Sequence[str]) -> int:
-    """Return the newest term that members know. Each election begins a new one."""
+    """Return the highest Raft term that these members know. Each election starts a new term."""
     command = ["sh", "-c", f"{etcd.ETCDCTL} endpoint status -w json"]
 
     def read_statuses() -> list[str]:

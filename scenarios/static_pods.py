@@ -1,6 +1,20 @@
-"""Static pods: a kubelet starts them from a file, without the API.
+"""The drill `static-pods`: show how a kubelet runs a pod from a file, without the API.
 
-The drill also shows how a DaemonSet differs.
+It creates, changes and removes a static pod on a worker, and compares it with a DaemonSet. The
+fault `StaticPod` writes a manifest to the worker, and its undo removes the file. `lab.shared` is
+true on a shared cluster, one that other people use; there the disruptive parts are skipped.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it.
 """
 
 from __future__ import annotations
@@ -33,15 +47,15 @@ from kubedrill.api import (
 )
 
 MANIFESTS = pod_faults.MANIFESTS
-# Seconds. The kubelet is notified of changes in its directory (inotify), and also lists the
-# directory every 20 s (fileCheckFrequency:
-# https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). If it did not exist
-# before, the kubelet only lists it. kubeadm creates none on workers.
+# Seconds. The kubelet watches its manifest directory with inotify, and also lists it every 20 s
+# (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). A
+# directory that did not exist before is only listed, and kubeadm creates none on workers.
 LIST_INTERVAL = 20
 NOTICE_SECONDS = 1
 START_SECONDS = 2
-# Seconds. A static pod starts only when the last one of its name has ended. The kubelet checks that
-# after 10 to 15 s (backOffPeriod and jitter, allowPodStart in pkg/kubelet/pod_workers.go).
+# Seconds. A changed static pod starts only after the old pod of the same name has ended. The
+# kubelet checks that after 10 to 15 s (backOffPeriod and jitter, allowPodStart in
+# pkg/kubelet/pod_workers.go).
 RECHECK_MIN = 10
 RECHECK_MAX = 15
 REPLACE_SECONDS = (RECHECK_MIN + RECHECK_MAX) / 2 + START_SECONDS
@@ -50,6 +64,7 @@ REPLACE_SECONDS = (RECHECK_MIN + RECHECK_MAX) / 2 + START_SECONDS
 RESYNC_MIN = 60
 RESYNC_MAX = 90
 RESYNC_MEAN = (RESYNC_MIN + RESYNC_MAX) / 2
+# Name of the main static pod, and the `app` label of all static pods of the drill.
 NAME = "by-file"
 DAEMON_SET = "by-controller"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
@@ -63,29 +78,29 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
 
     Its negative control uses a plain pod of the same name instead of a static one.
     """
-    workload.run_hello(lab, 1)
+    workload.run_hello(lab, replicas=1)
     worker = lab.workers()[0]
     lab.say(
         f"the kubelet of {worker.name} runs every manifest in {MANIFESTS} "
         "(staticPodPath in its configuration)"
     )
-    # Keep the pod that samples from inside off the worker: a drain would remove it, since no
-    # controller owns it.
-    lab.baseline(5, inside=(lab.control_planes() or lab.workers())[-1].name)
+    # Keep the probe pod off the worker. It has no controller, so a drain would remove it for good.
+    lab.baseline(seconds=5, inside=(lab.control_planes() or lab.workers())[-1].name)
     has_directory = worker.run(["test", "-d", MANIFESTS], check=False).status == 0
     if lab.shared:
         assume_usual_manifest_directory(lab, worker)
 
     faults = [StaticPod(worker.name, NAME, manifest(NAME), lab.namespace)] if static else []
     with lab.fault(*faults):
-        if not static:
+        if not static:  # the negative control: an ordinary pod under the mirror pod's name
             lab.apply(_pod(_mirror_name(worker), nodeName=worker.name))
         pod = await_the_mirror_pod(lab, worker, had_directory=has_directory)
+        # Otherwise this slow check is a part of `compare_with_a_daemon_set`.
         if lab.shared or not static:
             delete_the_mirror_pod(lab, worker, pod)
         require_no_scheduler(lab, worker)
         add_a_malformed_file(lab, worker)
-        if not lab.shared:  # the rest evicts the pods of others, or stops the control plane
+        if not lab.shared:  # these parts evict other people's pods, or stop the control plane
             change_the_file(lab, worker)
             drain_the_worker(lab, worker)
             start_without_the_api(lab, worker)
@@ -96,7 +111,7 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
         "and waited until container and mirror pod were gone"
     )
     time_a_removal(lab, worker)
-    workload.await_hello(lab, 1)
+    workload.await_hello(lab, replicas=1)
 
     lab.verify()
     files = worker.run(["sh", "-c", f"ls -A {MANIFESTS}"], check=False).stdout.split()
@@ -197,6 +212,7 @@ def change_the_file(lab: Lab, worker: Node) -> None:
         "whether the new pod of the same name may start"
     )
     lab.from_now()
+    # `linger` is a setting of `hello`. It serves only to make the file differ.
     _write_manifest(worker, NAME, manifest(NAME, linger="1s"))
     new_pod = lab.expect(
         "the kubelet has replaced the pod",
@@ -325,10 +341,7 @@ def start_without_the_api(lab: Lab, worker: Node) -> None:
 
 
 def compare_with_a_daemon_set(lab: Lab, worker: Node) -> None:
-    """Compare with a DaemonSet.
-
-    It also runs a pod on each node, but the controller manager creates its pods.
-    """
+    """Show how a DaemonSet's pod differs: it depends on the controller manager and on taints."""
     lab.apply(workload.daemon_set(DAEMON_SET, worker.name))
     _delete_daemon_pod(lab)
     _roll_out_daemon_set(lab)
@@ -368,6 +381,7 @@ def time_a_removal(lab: Lab, worker: Node) -> None:
 
 
 def _delete_daemon_pod(lab: Lab) -> None:
+    """Check that a deleted pod of the DaemonSet is replaced by a pod with another name."""
     old_pod = _await_daemon_pod(lab, "the DaemonSet's pod is Ready")
     lab.command(f"kubectl delete pod --namespace {lab.namespace} {old_pod.name}")
     lab.from_now()
@@ -394,6 +408,7 @@ def _roll_out_daemon_set(lab: Lab) -> None:
 
 
 def _compare_under_a_taint(lab: Lab, worker: Node) -> None:
+    """Check that the taint NoSchedule blocks the DaemonSet's pod, but not a static pod."""
     daemon_pod = _await_daemon_pod(lab, "the DaemonSet's pod is Ready")
     old_hash = _config_hash(_await_static_pod(lab))
     with lab.fault(Taint(worker.name, "drill=yes:NoSchedule")):
@@ -407,7 +422,7 @@ def _compare_under_a_taint(lab: Lab, worker: Node) -> None:
             within=60,
             predicted=REPLACE_SECONDS,
         )
-        lab.hold(3)
+        lab.hold(seconds=3)
         daemon_pods = lab.read(lambda: lab.pods(DAEMON_SET))
         lab.require(
             "the DaemonSet does not tolerate the taint, and creates no pod",
@@ -418,6 +433,7 @@ def _compare_under_a_taint(lab: Lab, worker: Node) -> None:
 
 
 def _compare_without_controller_manager(lab: Lab, worker: Node) -> None:
+    """Check that without a controller manager a mirror pod returns, but no DaemonSet pod does."""
     planes = lab.control_planes()
     with lab.fault(*(RemoveStaticPod(node.name, "kube-controller-manager") for node in planes)):
         lab.expect(
@@ -439,6 +455,7 @@ def _compare_without_controller_manager(lab: Lab, worker: Node) -> None:
             not daemon_pods,
             f"DaemonSet: {_describe(daemon_pods)}",
         )
+    # Seconds until a restarted controller manager has taken over the Lease.
     takeover = recovery.read_timers(lab).manager.takeover
     _await_daemon_pod(
         lab,
@@ -506,6 +523,7 @@ def _await_static_pod(lab: Lab) -> PodSnapshot:
 
 
 def _find_container(lab: Lab, worker: Node, pod: str) -> Container:
+    """Return a running container of a pod on the worker, or a placeholder if there is none."""
     pod_containers = lab.read(lambda: containers(worker, pod))
     return pod_containers[-1] if pod_containers else Container("none", "", 0)
 

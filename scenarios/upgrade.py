@@ -1,6 +1,25 @@
-"""The cluster is upgraded to the next Kubernetes version under load.
+"""The drill `upgrade`: upgrade to the next Kubernetes version under load, with an interruption.
 
-The upgrade is interrupted and resumed.
+It first checks that skipping a minor version is refused. Then it starts an upgrade, interrupts it,
+and resumes it. No request to the Service may fail, and no write may be lost.
+
+A checkpoint is a saved copy of all nodes. The drill takes one first and restores it at the end,
+because an upgrade cannot be undone. `platform` gives access to Docker and to the provider of the
+nodes, and `cluster.attach` reads a cluster's current state from that provider.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
+  Service's node ports from outside; `pod-service` calls the Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
+  checks that no acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -39,13 +58,14 @@ from kubedrill.api import (
 
 CHECKPOINT = "before-upgrade"
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-# Seconds. An API server that is told to terminate keeps running for 30 s while clients watch
-# through it. The kubelet checks every 10 to 15 s whether the next one may start, which needs some 5
-# s (see configuration_change.py). With one control plane, the API is down for this time. With
+# The constants up to WORKER_SECONDS are predictions for the log, in seconds, and no limits.
+# A terminating API server keeps running for 30 s while clients watch through it. The kubelet checks
+# every 10 to 15 s (12.5 s on average) whether the new one may start, which then needs about 5 s
+# (see configuration_change.py). With one control plane, the API is down for this time. With
 # several, the load balancer uses the others.
 API_SERVER_SECONDS = 30 + 12.5 / 2 + 5
-# Seconds. etcd, the controller manager and the scheduler exit at once, but the kubelet checks no
-# more often.
+# etcd, the controller manager and the scheduler exit immediately, but each waits for the kubelet's
+# next check, too.
 OTHER_COMPONENTS_SECONDS = 3 * (12.5 / 2 + 3)
 # Seconds. A pod of CoreDNS still responds for 5 s (lameduck), and the second pod waits until the
 # first one is replaced.
@@ -67,6 +87,7 @@ WORKER_SECONDS = DRAIN_SECONDS + KUBELET_SECONDS
 # Seconds that the longest outage of reads, and that of writes, may last.
 LIMITS_WITH_ONE_PLANE = (75, 75)
 LIMITS_WITH_SEVERAL_PLANES = (3, 6)
+# Temporary file on a control plane, for the upgrade that kubeadm must refuse.
 REFUSED_CONFIG_FILE = "/root/kubeadm-upgrade-try.yaml"
 # Checksums of everything that a refused upgrade must not change.
 PRINT_CHECKSUMS = (
@@ -110,6 +131,8 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     platform = cluster.local_platform(Console())
     console = Console()
     assume_safe_checkpoint(lab, platform)
+    # The end of the block always restores the checkpoint. If this process is killed, `invoke heal`
+    # does the same from the stored `PutBack`.
     with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
         lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
         checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
@@ -122,11 +145,12 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
 def assume_safe_checkpoint(lab: Lab, platform: cluster.Platform) -> None:
     """End the drill as inconclusive unless it can restore a checkpoint without harm."""
     spec = lab.cluster.spec
+    supports_checkpoints = spec.kind.checkpoints
     lab.assume_true(
-        "nodes are not pods, which have no checkpoints", spec.kind.checkpoints, spec.provider
+        "nodes are not pods, which have no checkpoints", supports_checkpoints, spec.provider
     )
 
-    # Check this before the undo exists, because the undo would restore that old checkpoint.
+    # Check for a leftover checkpoint before the undo is registered, or the undo would restore it.
     old_checkpoints = checkpoints.listed(platform.provider, spec.name)
     has_old_checkpoint = any(checkpoint.name == CHECKPOINT for checkpoint in old_checkpoints)
     advice = (
@@ -150,26 +174,29 @@ def assume_safe_checkpoint(lab: Lab, platform: cluster.Platform) -> None:
 def upgrade_under_load(
     lab: Lab, platform: cluster.Platform, console: Console, replicas: int, linger: str
 ) -> None:
-    """Play the acts of the drill, between the checkpoint and its restore."""
+    """Run and judge the upgrade. `replicas` and `linger` are as in `run_pods`."""
     has_several_planes = len(lab.control_planes()) > 1
     old_minor = versions.minor_of(lab.cluster.spec.version())
     new_minor = versions.next_minor(old_minor)
+    # Fetch or build the binaries and images of the new version, before anything is measured.
     new_build = build.ensure(platform.docker, new_minor, platform.missing, console.say)
     version = new_build.store.kubernetes
     run_pods(lab, replicas, linger)
-    lab.baseline(5)
+    lab.baseline(seconds=5)
 
     try_to_skip_a_minor(lab, platform, old_minor)
-    settings = SettingsCheck(lab)
+    settings = SettingsCheck(lab)  # remembers the nodes' settings, for `require_kept`
     began_at = interrupt_the_upgrade(lab, platform, version)
-    lab.hold(3)
+    lab.hold(seconds=3)
     lab.say("resume the upgrade: finished steps are not repeated")
     lab.from_now()
     upgraded_cluster = _upgrade(lab, platform, console, version)
     lab.fact(f"from {lab.cluster.spec.version()} to {version} in", f"{lab.now() - began_at:.0f} s")
-    lab.hold(3)
+    lab.hold(seconds=3)
 
     lab.verify()
+    # Say in the report that each API server was drained at the load balancer first, which plain
+    # kubeadm does not do.
     recovery.note_help_of_balancer(lab)
     settings.require_kept()
     require_complete_upgrade(lab, upgraded_cluster, version)
@@ -184,7 +211,10 @@ def upgrade_under_load(
 
 
 def run_pods(lab: Lab, replicas: int, linger: str) -> None:
-    """Run hello with its Service and, if it has several pods, a PodDisruptionBudget."""
+    """Run hello with its Service and, if it has several pods, a PodDisruptionBudget.
+
+    `linger` is the time for which a terminating pod keeps serving, such as '5s'.
+    """
     hello = workload.deployment("hello", replicas, spread=False, everywhere=True, linger=linger)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     if replicas > 1:
@@ -278,7 +308,8 @@ def _upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: st
         lab.from_now()
 
     current_cluster = cluster.attach(platform.provider, name)
-    # Leave the probe's pod alone: no controller owns it, so it would not be replaced after a drain.
+    # `stay` keeps drains from evicting the probe pod, which has no controller to replace it. `done`
+    # is called after each node.
     return upgrades.upgrade(
         platform, current_cluster, target, console, stay="app!=kubedrill-probe", done=await_node
     )

@@ -1,4 +1,31 @@
-"""A zone is cut off, and later it dies. Only an application that is spread over zones survives."""
+"""The drill `zone-failure`: cut a zone off from the network, and later cut its power.
+
+Two applications run: `hello` is spread over the zones and must survive, while `unspread` runs only
+in the failing zone and must show an outage.
+
+`timers` are the cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds
+since the drill began. `lab.aim` returns the worker that runs the pods of a Service which the user
+asked to measure (a "watched" Service), or None. `bystanders` are the user's own pods.
+`assume_killable` and `assume_drainable` end the drill as inconclusive if the fault would delete
+their data.
+
+A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
+must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
+it deploys. `lab` is its handle on the cluster and the report:
+- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
+  target in the report.
+- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
+  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
+  calls the Service's node ports from outside; `pod-service` calls the Service from a pod.
+- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
+  `predicted` is the expected time, for the log only.
+- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
+  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_recovery`
+  limits the seconds from a fault until requests stop failing. `require_writes` checks that no
+  acknowledged API write was lost.
+- `lab.hold` waits while the probes run; `lab.change` only logs a step, without running it;
+  `lab.fact` adds a value to the report.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +52,8 @@ from kubedrill.api import (
     workload,
 )
 
-# The node monitor's grace period in a new cluster, and the toleration of the drill's own pods. Both
-# shorten the drill.
+# Both values are shorter than Kubernetes' defaults, to shorten the drill: the time until a silent
+# node is NotReady, and the time for which the drill's pods tolerate that.
 GRACE_SECONDS = 20
 TOLERATION_SECONDS = 5
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
@@ -65,13 +92,15 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     zone = choose_zone(lab)
     dns_outage = predict_dns_outage(lab, zone)
     timers = recovery.read_timers(lab)
+    # Note in the report that the user's pods would be evicted later than the drill's.
     recovery.say_own_toleration(lab, timers, TOLERATION_SECONDS)
     for node in zone.nodes:
-        bystanders.assume_killable(lab, node, TOLERATION_SECONDS + 60)
+        bystanders.assume_killable(lab, node, seconds=TOLERATION_SECONDS + 60)
     run_both_applications(lab, zone, spread=spread)
+    # Add a probe for the second application, and get its name.
     unspread_probe = lab.watch(f"{lab.namespace}/unspread:80/")
     survivor = next(name for name in names(lab.workers()) if name not in zone.nodes)
-    lab.baseline(5, inside=survivor, every=0.2, dense=True)
+    lab.baseline(seconds=5, inside=survivor, every=0.2, dense=True)
 
     cut_off = cut_the_zone_off(lab, zone)
     move_pods_back(lab, zone)
@@ -80,14 +109,14 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
 
     lab.verify()
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
-    # Your machine still reaches a zone that is cut off, so only a client in another zone sees that
-    # fault.
+    # Judge the partition from a pod in another zone, because the user's machine can still reach a
+    # zone that is cut off.
     for probe, limit, window, when in (
         ("pod-service", 5 + dns_outage, cut_off, f"while {zone.name} is cut off"),
         ("service", 5, powerless, f"while {zone.name} has no power"),
     ):
-        # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone.
-        # Those fail.
+        # Until the nodes are NotReady, kube-proxy sends every third connection to the lost zone. So
+        # single requests fail at random (`by_chance`), but there must be no long outage.
         lab.require_downtime(probe, limit, between=window, when=when, by_chance=True)
         lab.require_recovery("pod-service", recovery_limit, between=window, when=when)
         require_unspread_outage(lab, unspread_probe, window, when)
@@ -143,6 +172,7 @@ def run_both_applications(lab: Lab, zone: DoomedZone, *, spread: bool) -> None:
     """Run hello across the zones, and the application `unspread` in the doomed zone alone."""
     deployment = partial(workload.deployment, tolerate=TOLERATION_SECONDS, linger="2s", grace=5)
     hello_node = "" if spread else zone.worker
+    # `over` is the node label to spread by, and `near` a node that the pods prefer.
     hello = deployment("hello", REPLICAS, spread=spread, over=ZONE, near=hello_node)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     unspread = deployment("unspread", 2, spread=False, near=zone.worker)
@@ -177,7 +207,7 @@ def move_pods_back(lab: Lab, zone: DoomedZone) -> None:
         "hello has a pod in the zone again", bool(pods_in_zone), ", ".join(pods_in_zone) or "none"
     )
     _await_unspread(lab, zone.nodes)
-    lab.hold(2)
+    lab.hold(seconds=2)
 
 
 def cut_the_power(lab: Lab, zone: DoomedZone) -> Window:
@@ -196,7 +226,11 @@ def require_unspread_outage(lab: Lab, probe: str, window: Window, when: str) -> 
 
 
 def _spare_the_control_plane(lab: Lab, zone: str, zone_nodes: list[str]) -> list[str]:
-    """Return the nodes of a zone, without those of a control plane that could not bear the loss."""
+    """Return the nodes of a zone that the drill may take down.
+
+    The zone's control planes and etcd nodes are left out if etcd would lose its quorum, or no API
+    server would remain.
+    """
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
     planes = names(lab.control_planes())
     surviving_members = set(members) - set(zone_nodes)
@@ -228,9 +262,9 @@ def _await_unspread(lab: Lab, lost_nodes: Sequence[str]) -> None:
 
 
 def _lose_zone(lab: Lab, zone: DoomedZone, faults: Sequence[Fault], state: str) -> Window:
-    """Lose the zone until its pods are replaced, then wait for its return.
+    """Keep the faults in place until the zone's pods are replaced, then wait for its return.
 
-    Return when it was lost.
+    Return the window of the faults. `state` describes the zone meanwhile, for the report.
     """
     seconds_to_not_ready = recovery.read_timers(lab).not_ready
     with lab.fault(*faults, role=f"{zone.name} {state}"):
