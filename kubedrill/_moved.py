@@ -1,6 +1,8 @@
-"""Let programs import a released module under its old name. `_compat/modules.py` lists the names.
+"""Keep modules importable under the names that they had in earlier releases.
 
-Python itself finds and loads all current modules.
+Importing this module, as `kubedrill/__init__.py` does, installs an import hook. `MOVED` maps each
+old module name to its successors: the one or more current modules that contain its code. The hook
+handles only these old names. Python itself finds and loads all current modules.
 """
 
 from __future__ import annotations
@@ -15,29 +17,35 @@ from kubedrill._compat.modules import MOVED
 
 
 class _OldModuleFinder:
+    """An entry of `sys.meta_path` that recognizes old module names."""
+
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: object = None
     ) -> ModuleSpec | None:
-        """Claim the name of an old module. Leave all other names to Python."""
+        """Return a spec for an old module name. For other names, return None, so Python goes on."""
         if name not in MOVED:
             return None
-        # Some old modules had modules below them, which Python looks for in packages only.
+        # Declare a package: some old modules had submodules, and Python looks for submodules only
+        # in packages.
         return ModuleSpec(name, _OldModuleLoader(name, __file__), is_package=True)
 
 
 class _OldModuleLoader(SourceFileLoader):
+    """Fills an old module from its successors, instead of running a source file."""
+
     def exec_module(self, module: ModuleType) -> None:
-        """Make an old module stand for the modules that have replaced it."""
+        """Make the old module an alias of its successor, or a merged copy of several."""
         successors = [import_module(name) for name in MOVED[module.__name__]]
         if len(successors) == 1:
-            # One module under both names: what a program changes in one, it changes in the other.
+            # Register the same module object under both names, so that patching an attribute
+            # through one name also affects the other.
             sys.modules[module.__name__] = successors[0]
         else:
             _merge_into(module, successors)
 
 
 def _merge_into(old_module: ModuleType, successors: list[ModuleType]) -> None:
-    """Give a module that was split the names of all its parts."""
+    """Copy the attributes of all successors into a module that was split into several."""
     for successor in successors:
         for name, value in vars(successor).items():
             if not name.startswith("__"):
@@ -53,6 +61,6 @@ def _merge_into(old_module: ModuleType, successors: list[ModuleType]) -> None:
     vars(old_module)["__getattr__"] = find_in_successors
 
 
-# First, or Python would find the old name of a submodule in its renamed package, and load it a
-# second time.
+# Insert the hook before Python's own finders. They would find the old name of a submodule in its
+# renamed package, and load the submodule a second time.
 sys.meta_path.insert(0, _OldModuleFinder())

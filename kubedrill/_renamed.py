@@ -1,7 +1,8 @@
-"""Tools with which current code still accepts the names and calls of earlier releases.
+"""Decorators and descriptors that keep the names and calls of earlier releases working.
 
-Nothing here acts by itself: each use is written beside the function, class or module that changed.
-docs/contributing.md says which tool fits which change.
+Users' own scripts import kubedrill, so a name or signature that was once released must stay usable
+after a refactoring. Each helper here is applied next to the function, class or module that changed;
+importing this module has no effect. docs/contributing.md says which helper fits which change.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ def old_parameters(**new_names: str) -> Callable[[_Decorated], _Decorated]:
     def wrap(function: _Function) -> _Function:
         @wraps(function)
         def call(*args: Any, **kwargs: Any) -> Any:
-            # The old name wins, since dataclasses.replace() also passes each field by its new name.
+            # If both names are passed, the old name wins: dataclasses.replace(x, old_name=...) also
+            # passes the previous value under the new name.
             for old_name, new_name in new_names.items():
                 if old_name in kwargs:
                     kwargs[new_name] = kwargs.pop(old_name)
@@ -38,12 +40,13 @@ def old_parameters(**new_names: str) -> Callable[[_Decorated], _Decorated]:
 def old_signature(
     adapter_path: str, is_old_call: Callable[..., bool] | None = None
 ) -> Callable[[_Decorated], _Decorated]:
-    """Let a function or a dataclass pass calls that fit only its released signature to an adapter.
+    """Redirect calls that use an earlier signature of a function or dataclass to an adapter.
 
     Args:
-        adapter_path: 'module:function'. The adapter has the released parameters. Its module is
-            imported only if an old call comes.
-        is_old_call: for calls that fit both signatures. It gets the positional arguments.
+        adapter_path: 'module:function'. The adapter has the earlier signature. Its module is
+            imported only when such a call is made.
+        is_old_call: recognizes old-style calls that would also fit the new signature. It gets the
+            tuple of positional arguments.
     """
 
     def wrap(function: _Function) -> _Function:
@@ -69,7 +72,8 @@ class OldName:
 
     def __get__(self, instance: object, owner: type) -> object:
         if instance is None:
-            # A field has no value in the class itself.
+            # Access through the class. A dataclass field without a default is no class attribute,
+            # so fall back to this descriptor.
             return getattr(owner, self._new_name, self)
         return getattr(instance, self._new_name)
 
@@ -78,9 +82,9 @@ class OldName:
 
 
 class MovedMember:
-    """A released method or property whose code is at 'module:name' now. Imported on first use.
+    """A descriptor for a method or property whose code has moved to 'module:name'.
 
-    An instance's own attribute of the same name comes first.
+    That module is imported on first use. An instance attribute of the same name takes precedence.
     """
 
     def __init__(self, path: str) -> None:
@@ -91,7 +95,7 @@ class MovedMember:
 
 
 def moved_names(module_name: str, new_places: Mapping[str, str]) -> Callable[[str], object]:
-    """Return a `__getattr__` for a module whose released names are in other modules now.
+    """Return a module-level `__getattr__` that finds names which have moved to other modules.
 
     Assign it under `if not TYPE_CHECKING:`, or mypy would accept any name in that module.
 
@@ -110,7 +114,7 @@ def moved_names(module_name: str, new_places: Mapping[str, str]) -> Callable[[st
 
 
 def _apply(wrap: Callable[[_Function], _Function], decorated: _Decorated) -> _Decorated:
-    """Wrap a function. Of a class, wrap the constructor."""
+    """Apply a wrapper to a function, or to the constructor of a class."""
     if isinstance(decorated, type):
         cls = cast(Any, decorated)
         cls.__init__ = wrap(cls.__init__)

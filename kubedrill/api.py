@@ -1,7 +1,11 @@
-"""What kubedrill offers to drills and other programs. Everything else may move.
+"""The public API of kubedrill, for users' own drills and for other programs.
 
-The names of `__all__` are stable. Of the modules among them, the members that a shipped drill uses
-are stable.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It is a function
+with the decorator `scenario`, and gets a `Lab` object as its argument. This module only re-exports
+names; import them from here, since all other module paths may change.
+
+The names in `__all__` are stable. Some of them are modules. In these modules, only the members that
+a built-in drill uses are stable.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""All errors of kubedrill.
+"""The base class of kubedrill's errors, and the subclasses that many packages raise.
 
-Each one says what happened, shows evidence, and suggests what to do next.
+Each error has three parts: what happened, evidence, and suggestions for what to do next. The
+command line prints them instead of a traceback. In the class descriptions, a "bring-up" is the
+creation of a cluster by `invoke up`, and a "wait" is polling for a state with a time limit.
 """
 
 from __future__ import annotations
@@ -8,9 +10,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-# How kubectl begins the API server's own reason.
-_REFUSAL = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).*', re.MULTILINE)
-# Suggestion for features that only clusters of containers have.
+# Matches the line in which kubectl reports why the API server rejected a request.
+_API_REJECTION = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).*', re.MULTILINE)
+# A suggestion (`todo`) for errors about features that work only if the nodes are containers.
 OF_CONTAINERS = "use a cluster of containers instead: invoke up --name OTHER"
 
 
@@ -57,7 +59,7 @@ class CommandFailed(KubedrillError):
     ) -> None:
         ending = "timed out" if status is None else f"exit status {status}"
         message = f"a command failed on {where} ({ending})"
-        if refusal := _REFUSAL.search(output):
+        if refusal := _API_REJECTION.search(output):
             message += f": {refusal[0]}"
         last_lines = output.strip().splitlines()[-15:]
         super().__init__(message, evidence=[f"$ {command}", *last_lines], todo=todo)
