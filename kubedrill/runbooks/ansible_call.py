@@ -1,4 +1,10 @@
-"""The command line and the settings of `ansible-playbook`, for loading and running alike. Pure."""
+"""Build the command line and the environment of `ansible-playbook`.
+
+`invoke scenario --runbook` runs the user's playbook in a container, against a test cluster. The
+playbook is first loaded, to validate it, and then run; both steps use these settings. kubedrill
+generates its own inventory of the cluster's nodes, and never uses the user's credentials. The path
+constants are paths inside the container. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -9,18 +15,22 @@ from collections.abc import Sequence
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.preparation import HOME
 
+# The copy of the directory that contains the user's playbook.
 FILES = f"{HOME}/files"
+# The values of the flag `--variable`.
 VARIABLES = f"{HOME}/variables.json"
-# The roles and collections of requirements.yml.
+# The directory into which the roles and collections of requirements.yml are installed.
 REQUIRED = "/root/.ansible"
-# Ansible does not start if the password file of ansible.cfg is missing. This one opens no vault.
+# A dummy vault password file, which opens no vault. Ansible does not start if the password file
+# that ansible.cfg names is missing.
 NO_PASSWORD = "/etc/hostname"
-# The environment wins over ansible.cfg.
+# Environment variables take precedence over the user's ansible.cfg.
 ENVIRONMENT = (
     "LANG=C.UTF-8",
     "USER=root",
     "ANSIBLE_TRANSFORM_INVALID_GROUP_CHARS=ignore",
-    # Modules would log their arguments in the journal, which reports have.
+    # Modules would log their arguments, which may be secret, to the journal, and kubedrill's
+    # reports include the journal.
     "ANSIBLE_NO_TARGET_SYSLOG=1",
     "ANSIBLE_CACHE_PLUGIN=memory",
     "ANSIBLE_HOST_KEY_CHECKING=0",
@@ -30,11 +40,14 @@ ENVIRONMENT = (
     f"ANSIBLE_VAULT_PASSWORD_FILE={NO_PASSWORD}",
     f"ANSIBLE_VAULT_IDENTITY_LIST={NO_PASSWORD}",
 )
-_INVENTORY = "kubedrill-inventory.json"
+_INVENTORY_FILE_NAME = "kubedrill-inventory.json"
 
 
 def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
-    """Return the user's inventories, and the other arguments without those for credentials."""
+    """Split the user's arguments for `ansible-playbook` into inventories and other arguments.
+
+    Options for credentials are dropped: the parser consumes them, and their values are ignored.
+    """
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
     parser.add_argument("-i", "--inventory", "--inventory-file", action="append", default=[])
     parser.add_argument("--private-key", "--key-file")
@@ -49,24 +62,27 @@ def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
 
 
 def list_arguments(main: str, inventories: Sequence[str], others: Sequence[str]) -> list[str]:
-    """Return the arguments of `ansible-playbook`."""
+    """Return the arguments of `ansible-playbook`. `main` is the playbook's path within FILES."""
     options = [f"--inventory={inventory}" for inventory in inventories]
     return [*options, f"--extra-vars=@{VARIABLES}", f"./{main}", *others]
 
 
 def place_inventories(sources: Sequence[str], paths: Sequence[str]) -> list[str]:
-    """Return where our inventory goes: beside each of the user's, so that group_vars count.
+    """Return the paths at which to write the generated inventory.
+
+    One copy goes next to each inventory of the user, so that Ansible finds the user's group_vars.
 
     Args:
-        sources: the user's inventories, which need not exist.
-        paths: the files of the runbook's directory.
+        sources: absolute paths of the user's inventories. They need not exist.
+        paths: all files of the playbook's directory, relative to FILES.
     """
     full_paths = [posixpath.join(FILES, path) for path in paths]
     places = []
     for source in sources:
+        # A source is either a directory or a file. For a file, use its parent directory.
         for directory in (source, posixpath.dirname(source)):
             is_inside = f"{directory}/".startswith(f"{FILES}/")
             if is_inside and any(path.startswith(f"{directory}/") for path in full_paths):
-                places.append(f"{directory}/{_INVENTORY}")
+                places.append(f"{directory}/{_INVENTORY_FILE_NAME}")
                 break
-    return list(dict.fromkeys(places)) or [f"{HOME}/{_INVENTORY}"]
+    return list(dict.fromkeys(places)) or [f"{HOME}/{_INVENTORY_FILE_NAME}"]

@@ -1,4 +1,9 @@
-"""Build the image in which runbooks are loaded and run: the nodes' distribution, with Ansible."""
+"""Build the Docker image that runs users' runbooks: the nodes' distribution, plus Ansible.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. The image is built on first use. Its tag is a hash of the inputs, so a
+change of the inputs causes a new build.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +22,11 @@ from kubedrill.runbooks.assets import read_asset
 from kubedrill.system import dry_run, paths, shell
 
 IMAGE = "kubedrill/ansible"
+# The version of ansible-core.
 CORE = "2.18.19"
-# `ansible` is upstream's selection of collections for this core. Later ones lack the callback yaml.
-_WHEELS = f"""\
+# Requirements for pip. The package `ansible` is upstream's selection of collections for this
+# version of ansible-core. Later versions lack the `yaml` callback plugin.
+_PIP_REQUIREMENTS = f"""\
 ansible-core=={CORE} --hash=sha256:00f53c10d97ce001f6e49857820901b3e8d2f234cb9f5fd9fdf8092c14109fa0
 ansible==11.13.0 --hash=sha256:7f1c9c6a6026ff214d9240647e4d2b019b2a9d4c7a2bc733932bcf92af80ab04
 """
@@ -28,30 +35,36 @@ _PACKAGES = (
     "python3-jmespath python3-jsonpatch python3-kubernetes python3-netaddr python3-packaging "
     "python3-resolvelib python3-yaml"
 )
-# Seconds. The wheels have 60 MB.
+# Seconds. The wheels are 60 MB in size.
 _DOWNLOAD_TIMEOUT = 1800
 
 
 def ensure(docker: Docker, say: Callable[[str], None]) -> str:
-    """Return the name of the image. Build the image if it is missing."""
+    """Return the name of the image, and build it if it is missing. `say` prints progress."""
     script = read_asset("install_ansible.sh")
-    name = f"{IMAGE}:{digest.content_address(_WHEELS, _PACKAGES, script, *processor.mark())}"
+    name = (
+        f"{IMAGE}:{digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.mark())}"
+    )
     if docker.has_image(name):
         return name
 
+    # With --dry, this raises, and so ends the command before anything is built.
     dry_run.stop_before_change("fetch Ansible, and let it check the runbook")
-    base = build.ensure_base(docker, say)
+    base_image = build.ensure_base(docker, say)
     fetch_script = preparation.FETCH.format(packages=_PACKAGES)
-    packages = programs.fetch_in_image(
-        base, say, "ansible", fetch_script, "Python and ssh for Ansible"
+    packages_tar = programs.fetch_in_image(
+        base_image, say, "ansible", fetch_script, "Python and ssh for Ansible"
     )
     progress = cache.timed(say, f"fetching ansible-core {CORE}", "fetched Ansible")
+    # `workplace` is a temporary directory.
     with progress, cache.workplace(paths.cache()) as directory:
         wheels = _download_wheels(directory)
+        # Each entry is a directory in the container, and a tar archive to unpack there.
         archives = [("/", tar_stream(wheel, f"/build/{wheel.name}")) for wheel in wheels]
-        archives.append(("/", tar_stream(packages, "/build/programs.tar")))
+        archives.append(("/", tar_stream(packages_tar, "/build/programs.tar")))
+        # Run the installation in a container. `keep` saves the result as an image of that name.
         result, _ = docker.run_once(
-            base,
+            base_image,
             ["sh", "-c", script],
             host={},
             labels={BUILDER: "ansible"},
@@ -66,7 +79,7 @@ def ensure(docker: Docker, say: Callable[[str], None]) -> str:
 def _download_wheels(directory: Path) -> list[Path]:
     """Download with this host's pip, which knows the user's index, proxy and certificates."""
     requirements = directory / "requirements.txt"
-    requirements.write_text(_WHEELS)
+    requirements.write_text(_PIP_REQUIREMENTS)
     pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:"]
     try:
         shell.run(

@@ -1,4 +1,13 @@
-"""Read what a runbook did, from the logs of its tasks and of each node's witness. Pure."""
+"""Parse the logs that show what a runbook did to a cluster.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. The task log says when each Ansible task or script line began. The witness,
+a service on each node, logs reboots and the starts and ends of processes. Together they tell which
+task caused an outage.
+
+Parsed times are in seconds since the start of the run, and a `Window` is a pair (start, end). The
+parameter `zero` is the start of the run as a timestamp of the log's clock. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -47,11 +56,12 @@ class TaskLog:
 
 
 def parse_tasks(text: str, zero: float, end: float) -> TaskLog:
-    """Parse the log of assets/callback.py. `zero` is the start of the run on the log's clock."""
+    """Parse the task log, which assets/callback.py writes. `end` is when the runbook ended."""
     log = TaskLog()
     task_starts: list[tuple[float, str]] = []
     current_task = ""
-    # The subject is a task, a play or a node. The detail is a play's hosts, or an error.
+    # The subject is a task, a play or a node. The detail is a play's hosts, or an error. Bash may
+    # write the timestamp with a decimal comma.
     lines = re.findall(r"(?m)^(\d+[.,]\d+)\t(\w+)\t(.*?)\t(.*)", text)
     for timestamp, kind, subject, detail in lines:
         if kind == "task" and subject != current_task:
@@ -66,6 +76,7 @@ def parse_tasks(text: str, zero: float, end: float) -> TaskLog:
         elif kind in ("failed", "ignored"):
             failure = TaskFailure(current_task, subject, detail, is_ignored=kind == "ignored")
             log.failures.append(failure)
+    # The log has only the starts. Each task lasts until the next one begins.
     for (start, name), (next_start, _) in pairwise([*task_starts, (end, "")]):
         log.tasks.append(Phase(name, start, max(start, next_start)))
     return log
@@ -84,12 +95,13 @@ class ProgramRun:
 
 @dataclass
 class NodeHistory:
-    """What happened on a node. A time that has not ended ends at infinity.
+    """The reboots and processes of one node. A window that is still open ends at infinity.
 
     Args:
         reboots: each from the end of the shutdown to the next boot.
-        without_etcd: the times in which a member of etcd had no process, also during reboots.
+        without_etcd: the windows in which the node's etcd had no process, also during reboots.
         restarted: the programs that got a new process without a reboot.
+        runs: the processes whose version is known.
     """
 
     reboots: list[Window] = field(default_factory=list)
@@ -98,10 +110,17 @@ class NodeHistory:
     runs: list[ProgramRun] = field(default_factory=list)
 
     def list_outages(self) -> Iterator[tuple[str, Window]]:
-        """Yield each reboot, until its etcd is back, and each other stop of etcd."""
+        """Yield the label and window of each reboot, and of each other stop of etcd.
+
+        If etcd was down around a reboot, the two count as one outage, with etcd's longer window.
+        """
         etcd_stops = list(self.without_etcd)
         for start, end in self.reboots:
-            enclosing = [stop for stop in etcd_stops if stop[0] <= start and end <= stop[1]]
+            enclosing = [
+                (stop_start, stop_end)
+                for stop_start, stop_end in etcd_stops
+                if stop_start <= start and end <= stop_end
+            ]
             etcd_stops = [stop for stop in etcd_stops if stop not in enclosing]
             window = enclosing[0] if enclosing else (start, end)
             yield REBOOT, window
@@ -124,9 +143,11 @@ def parse_history(text: str, zero: float) -> NodeHistory:
         time = float(timestamp) - zero
         has_changed = state != last_states.get(subject, state)
         last_states[subject] = state
+        # The witness ends only when its node shuts down.
         if subject == "witness":
             shutdown_at = time
         elif subject == "boot":
+            # A new boot ID means a reboot. With the same ID, only the witness has restarted.
             if has_changed:
                 # Without an orderly shutdown, the start of the reboot is unknown.
                 reboot_start = time if shutdown_at is None else shutdown_at
@@ -138,7 +159,7 @@ def parse_history(text: str, zero: float) -> NodeHistory:
         elif state == "none":
             if subject == "etcd" and etcd_down_since is None:
                 etcd_down_since = time
-        else:
+        else:  # the program runs, and `state` is its PID
             if subject in started_since_boot and has_changed:
                 history.restarted.add(subject)
             started_since_boot.add(subject)
@@ -166,6 +187,7 @@ def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
     for timestamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (.+)$", text):
         time = float(timestamp) - zero
         pid, *details = state.split()
+        # A line with a version. It may come late, after its process was replaced.
         if details:
             latest_pid, start = processes[subject]
             if pid == latest_pid:
@@ -173,6 +195,8 @@ def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
                 open_runs[subject] = len(runs)
                 runs.append(ProgramRun(subject, version, start, server=server))
             continue
+        # Any other line ends a process: a boot or shutdown ends all, a new PID only its
+        # predecessor.
         ended_programs = list(open_runs) if subject in ("boot", "witness") else [subject]
         for program in ended_programs:
             if program in open_runs:
@@ -183,7 +207,11 @@ def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
 
 
 def list_down_together(histories: Mapping[str, NodeHistory], window: Window) -> list[str]:
-    """Return the most nodes and members of etcd that were down at once, in or after a window."""
+    """Return the largest group of nodes and etcd members that were down at the same time.
+
+    The search runs from the start of the window until the last outage that began by its end is
+    over.
+    """
     window_start, window_end = window
     outages = []
     for node, history in histories.items():
@@ -192,6 +220,7 @@ def list_down_together(histories: Mapping[str, NodeHistory], window: Window) -> 
             outages.append((name, start, end))
     latest_start = window_end + _SHUTDOWN_SECONDS
     last_end = max((end for _, start, end in outages if start <= latest_start), default=0)
+    # The group can grow only when an outage begins, so only these moments need a check.
     moments = [max(start, window_start) for _, start, _ in outages if start < last_end]
     groups = []
     for moment in moments:

@@ -1,4 +1,10 @@
-"""Recognize failures that only kubedrill's cluster causes, in the output of a runbook. Pure."""
+"""Recognize runbook failures that may be due to the test cluster, and not to the runbook.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. That cluster has no internet access and few packages, so a step that works
+in production may fail there. Such a reason is called an excuse: it makes the run inconclusive
+instead of failed. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +23,7 @@ _EXCUSES_BY_PATTERN = {
 
 
 def find(output: str) -> str:
-    """Return why a step may have failed only here; '' if the output shows no such reason."""
+    """Return the first excuse that matches a runbook's output; '' if none matches."""
     for pattern, excuse in _EXCUSES_BY_PATTERN.items():
         if re.search(pattern, output):
             return excuse

@@ -1,4 +1,10 @@
-"""Choose the files that go along with a runbook. Keys and kubeconfigs stay on the host."""
+"""Collect the files of a runbook's directory, leaving out secrets.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. The runbook runs in a container, and its whole directory is copied there.
+Private keys, kubeconfigs, vault passwords and hidden files are not copied, so that the runbook
+cannot get into production.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +21,26 @@ from pathlib import Path
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import GUIDE, Runbook
 
+# Limits on the size of the directory.
 MOST_FILES = 20_000
 MOST_MIB = 100
 _USE_OWN_DIRECTORY = "copy the runbook and what it needs into a directory of their own"
+# A reason in `RunbookFiles.left_out`. The test cluster's kubeconfig replaces such a file.
 KUBECONFIG = "a kubeconfig"
+# Patterns for file contents, by the kind of secret. LS0tLS1CRUdJTi is "-----BEGIN" in base64.
 _SECRETS = {
     "a private key": rb"PRIVATE KEY( BLOCK)?-----(\s|\\n)+(Proc-Type|[A-Za-z0-9+/]{40})"
     rb"|PuTTY-User-Key-File-\d:|AGE-SECRET-KEY-1\w{40}|LS0tLS1CRUdJTi\w{0,16}(UFJJVkFURS|QUklWQVRF|BSSVZBVE)",
     KUBECONFIG: rb"""(?m)^kind: *["']?Config["']?\s*$|"kind": *"Config"|^current-context:""",
 }
-_KEY_STORES = (".key", ".p12", ".pfx", ".jks")
+_KEY_FILE_SUFFIXES = (".key", ".p12", ".pfx", ".jks")
 # In DER, a private key is a sequence that begins with a small version number.
 _BINARY_KEY = re.compile(rb"(?s)\x30(\x82..|\x81.|.)\x02\x01[\x00\x01\x03]")
-# Ansible's modules show keys and kubeconfigs in their examples.
+# Modules of Ansible collections are not searched: their examples show keys and kubeconfigs.
 _MODULE_SUFFIX = ".py"
 _PASSWORD_FILE = re.compile(rb"(?m)^vault_password_file\s*[=:]\s*(\S+)")
 _USER_NAME = re.compile(r"[a-z_][a-z0-9_.-]{0,31}")
+# Matches a login name in an Ansible setting (group 1), or in `ssh USER@...` (group 2).
 _LOGIN_USER = re.compile(
     rb"""(?:remote_user|ansible(?:_ssh)?_user)["']?\s*[:=]\s*["']?([a-z_][a-z0-9_-]{0,31})\b"""
     rb"""|\b(?:ssh|scp|rsync)\b.{0,200}?[\s"']([a-z_][a-z0-9_-]{0,31})@"""
@@ -42,9 +52,9 @@ class RunbookFiles:
     """The directory of a runbook. Paths are relative to it.
 
     Args:
-        main: the runbook itself.
+        main: the path of the playbook or script itself.
         links: the target of each symbolic link.
-        left_out: the reason why each of these paths stays on the host.
+        left_out: for each path that is not copied, the reason.
     """
 
     directory: Path
@@ -54,7 +64,11 @@ class RunbookFiles:
     left_out: dict[str, str]
 
     def list_users(self, runbook: Runbook, also: Iterable[str] = ()) -> list[str]:
-        """Return the users as whom the runbook may log in: those of its files, and `also`."""
+        """Return the accounts to create on the nodes, since the runbook may log in with them.
+
+        These are some common names, the names in `also`, and those in the runbook's files and
+        flags.
+        """
         users = {"ubuntu", "debian", "admin", "ansible"}
         users.update(name for name in also if _USER_NAME.fullmatch(name))
         variables = [f"{name}={value}" for name, value in runbook.variables.items()]
@@ -69,7 +83,7 @@ class RunbookFiles:
         return sorted(users)
 
     def pack(self, below: str = "") -> bytes:
-        """Return a tar of the files and links, with their paths below a directory."""
+        """Return a tar archive of the files and links. `below` is a prefix for their paths."""
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             for path, content in self.contents.items():
@@ -98,7 +112,8 @@ def collect(runbook: Runbook) -> RunbookFiles:
         files = RunbookFiles(directory, main, contents={}, links={}, left_out={})
         _read_directory(files)
         _leave_out_vault_password(files)
-    except (OSError, RuntimeError) as error:  # the second is a loop of links
+    except (OSError, RuntimeError) as error:
+        # Path.resolve() raises RuntimeError for a loop of symbolic links.
         message = f"cannot read {runbook.file}"
         raise InvalidSpec(message, evidence=[str(error)], todo=[_USE_OWN_DIRECTORY]) from error
     if files.main not in files.contents:
@@ -109,10 +124,13 @@ def collect(runbook: Runbook) -> RunbookFiles:
 
 
 def _find_directory(file: Path, *, is_playbook: bool) -> Path:
-    """Return the directory that goes along with a runbook.
+    """Return the root directory of a runbook, which is the directory to copy.
 
-    Playbooks often lie in playbooks/, beside ansible.cfg and roles/.
+    A playbook is often in playbooks/, next to ansible.cfg and roles/, so its parents are searched
+    for these markers. The home directory is never copied as a whole.
     """
+    # Look for either marker in the file's directory and its parent. One level further up, only
+    # ansible.cfg counts.
     candidates = list(product(("ansible.cfg", "roles"), file.parents[:2]))
     candidates += product(("ansible.cfg",), file.parents[2:3])
     for marker, directory in candidates:
@@ -130,6 +148,7 @@ def _contains_home(directory: Path) -> bool:
 
 
 def _read_directory(files: RunbookFiles) -> None:
+    """Fill the `contents`, `links` and `left_out` of `files` from its directory."""
     size = 0
     for count, file in enumerate(_walk(files.directory), 1):
         size += file.lstat().st_size
@@ -139,7 +158,7 @@ def _read_directory(files: RunbookFiles) -> None:
                 f"{files.directory} has more than {limits}", todo=[_USE_OWN_DIRECTORY]
             )
         path = file.relative_to(files.directory).as_posix()
-        if reason := _find_reason_to_stay(file, files.directory):
+        if reason := _find_reason_to_leave_out(file, files.directory):
             files.left_out[path] = reason
         elif file.is_symlink():
             files.links[path] = os.path.relpath(file.resolve(), file.parent)
@@ -148,7 +167,7 @@ def _read_directory(files: RunbookFiles) -> None:
 
 
 def _leave_out_vault_password(files: RunbookFiles) -> None:
-    """A vault has the secrets of production, so it stays closed."""
+    """Remove the vault password file that ansible.cfg names: vaults hold production secrets."""
     for name in _PASSWORD_FILE.findall(files.contents.get("ansible.cfg", b"")):
         path = posixpath.normpath(name.decode(errors="replace"))
         if files.contents.pop(path, None) is not None:
@@ -156,27 +175,32 @@ def _leave_out_vault_password(files: RunbookFiles) -> None:
 
 
 def _walk(directory: Path) -> Iterator[Path]:
+    """Yield all entries recursively, without entering hidden or linked directories."""
     for entry in sorted(directory.iterdir()):
-        if not entry.name.startswith((".git", ".keep")):  # nobody would miss these
+        # Skip these silently. Other hidden entries are reported to the user as left out.
+        if not entry.name.startswith((".git", ".keep")):
             yield entry
         if entry.is_dir() and not entry.is_symlink() and not entry.name.startswith("."):
             yield from _walk(entry)
 
 
-def _find_reason_to_stay(file: Path, directory: Path) -> str:
+def _find_reason_to_leave_out(file: Path, directory: Path) -> str:
+    """Return why a file must not be copied; '' if it may be."""
     if file.name.startswith("."):
         return "hidden"
     if file.is_symlink():
         return "" if file.resolve().is_relative_to(directory) else "a link to the outside"
-    if file.suffix in _KEY_STORES:
+    if file.suffix in _KEY_FILE_SUFFIXES:
         return "a private key"
     if not file.is_file():
         return ""
     content = file.read_bytes()
     if _BINARY_KEY.match(content):
         return "a private key"
-    content = content.replace(b"\0", b"")  # also finds secrets in UTF-16
+    # Without the NUL bytes, the patterns also find secrets in UTF-16 text.
+    content = content.replace(b"\0", b"")
     if file.suffix == _MODULE_SUFFIX and "ansible_collections" in file.parts:
         return ""
     secret_kinds = [kind for kind, pattern in _SECRETS.items() if re.search(pattern, content)]
+    # A kubeconfig with an embedded key matches both patterns, and counts as a kubeconfig.
     return secret_kinds[-1] if secret_kinds else ""

@@ -1,7 +1,13 @@
-"""Map the hosts and groups of a user's inventory to the nodes of a cluster. Pure.
+"""Map the hosts and groups of a user's Ansible inventory to the nodes of a test cluster.
 
-Each node stands for one host of the user's, and gets that host's groups and variables. It keeps its
-own name, by which Kubernetes knows it. The host's name becomes a group of this one node.
+This lets `invoke scenario --runbook` run a production playbook unchanged. Here, a "host" is always
+an entry of the user's inventory, and a "node" belongs to the test cluster. Each node stands in for
+one host of the same role, and gets that host's groups and variables. The node keeps its own name,
+by which Kubernetes knows it. The host's name becomes a group that contains only this node.
+
+A host's role is guessed from its group names. The user can override the guess with `--group
+NAME=VALUE`. VALUE is a list of nodes such as `worker-1`, or a "kind": control-planes, workers,
+etcd, all or none. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -15,7 +21,8 @@ from typing import Any
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import USUAL_GROUPS, list_usual_groups
 
-# These replace the user's connection settings. A host's variables win over those of any group.
+# These variables replace the user's connection settings. They are set for each node, since host
+# variables take precedence over all group variables.
 _CONNECTION = {
     "ansible_connection": "ssh",
     **dict.fromkeys(("ansible_port", "ansible_ssh_port"), 22),
@@ -26,16 +33,17 @@ _CONNECTION = {
     "ansible_ssh_args": "-o ControlMaster=auto -o ControlPersist=60s",
     "ansible_python_interpreter": "/usr/bin/python3",
 }
-_ADDRESSES = ("ansible_host", "ansible_ssh_host")
-_ROLES = {"control-planes": "control-plane", "workers": "worker", "etcd": "etcd"}
-# Names of groups that say what their hosts are, beyond the usual ones.
+_ADDRESS_VARIABLES = ("ansible_host", "ansible_ssh_host")
+_ROLE_BY_KIND = {"control-planes": "control-plane", "workers": "worker", "etcd": "etcd"}
+# Patterns that reveal the kind of a group whose name is not in USUAL_GROUPS.
 _GROUP_NAME_PATTERNS = {
     "control-planes": re.compile(r"master|control|(^|[_-])cps?($|[_-])", re.IGNORECASE),
     "workers": re.compile(r"worker", re.IGNORECASE),
 }
-# Hosts in such groups count as workers if no group is called so. They may be hypervisors, too.
+# Hosts in such groups count as workers only if no host is clearly a worker. These names are
+# ambiguous: they may also mean hypervisors.
 _PERHAPS_WORKERS = re.compile(r"node|data.?plane|agent|compute", re.IGNORECASE)
-_LOCAL = ("localhost", "127.0.0.1")
+_LOCALHOST_NAMES = ("localhost", "127.0.0.1")
 _IMPLICIT_GROUPS = ("all", "ungrouped")
 
 
@@ -76,7 +84,7 @@ class UserInventory:
 
 
 class InventoryMap:
-    """The inventory that a playbook gets.
+    """The mapping from hosts to nodes, from which the playbook's inventory is generated.
 
     Args:
         chosen: the values of `--group`, by the name of a group or a host.
@@ -91,10 +99,10 @@ class InventoryMap:
         self._inventory = inventory
         self._nodes = nodes
         # By the name of a group or a host: the nodes that `--group` gives it.
-        self._chosen = {name: self._select_nodes(value) for name, value in chosen.items()}
+        self._nodes_from_flag = {name: self._select_nodes(value) for name, value in chosen.items()}
         # By the name of a group: what it holds, as a value of `--group` such as 'workers'.
-        self._kinds = list_usual_groups() | dict(chosen)
-        self._roles = self._find_roles()
+        self._kind_by_group = list_usual_groups() | dict(chosen)
+        self._role_by_host = self._find_roles()
         self.hosts = self._assign_hosts()
 
     def build(self) -> dict[str, Any]:
@@ -105,23 +113,28 @@ class InventoryMap:
         for name, group in self._inventory.groups.items():
             entry = content.setdefault(name, {})
             entry["vars"] = group.variables
-            # The depth of a group decides whose variables win.
-            if name not in self._chosen and name not in _IMPLICIT_GROUPS:
+            # Keep the nesting of groups, since the depth of a group decides whose variables win.
+            if name not in self._nodes_from_flag and name not in _IMPLICIT_GROUPS:
                 entry["children"] = dict.fromkeys(group.children)
         hosts = {node.name: self._list_variables(node) for node in self._nodes}
         content["all"] = {**content.pop("all", {}), "hosts": hosts}
+        # Put the group `all` first.
         return {"all": content.pop("all"), **content}
 
     def list_groups(self) -> dict[str, list[InventoryNode]]:
-        """Return the nodes of each group that is known. Some of these may have no node."""
+        """Return the nodes of each known group. A group may be empty.
+
+        `--group` takes precedence over the user's inventory, and that over the usual group names.
+        """
         usual = {name: self._select_nodes(kind) for name, kind in list_usual_groups().items()}
-        return usual | self._list_user_groups() | self._chosen
+        return usual | self._list_user_groups() | self._nodes_from_flag
 
     def _list_user_groups(self) -> dict[str, list[InventoryNode]]:
         """Return the nodes of each group and each host in the user's inventory."""
         groups: dict[str, list[InventoryNode]] = {}
+        # Begin with an empty group for each host that has a role, and for each of its groups.
         for host_name, host in self._inventory.hosts.items():
-            if self._roles[host_name]:
+            if self._role_by_host[host_name]:
                 for group in [host_name, *host.groups]:
                     groups.setdefault(group, [])
         for node in self._nodes:
@@ -131,13 +144,14 @@ class InventoryMap:
         for host_name, node in self.list_aliases().items():
             if not groups[host_name]:
                 groups[host_name] = [node]
-        # The cluster may have its etcd elsewhere than the user's has.
+        # Drop these groups: the test cluster may run etcd on other nodes than production does, and
+        # Ansible fills the implicit groups itself.
         for group in ("etcd", *_IMPLICIT_GROUPS):
             groups.pop(group, None)
         return groups
 
     def list_aliases(self) -> dict[str, InventoryNode]:
-        """Return the first node that stands for each host of the user's."""
+        """Return, by host name, the first node that stands in for the host."""
         aliases: dict[str, InventoryNode] = {}
         for node in self._nodes:
             if node.key in self.hosts:
@@ -145,28 +159,33 @@ class InventoryMap:
         return aliases
 
     def list_replaced_settings(self, group_variables: Iterable[str]) -> list[str]:
-        """Return the user's connection settings, given the names of the variables in group_vars."""
+        """Return the names of the user's connection variables that kubedrill overrides.
+
+        Args:
+            group_variables: the names of the variables in the user's group_vars.
+        """
         names = set(group_variables)
         for host in self.hosts.values():
             names.update(self._inventory.hosts[host].variables)
         for group in self._inventory.groups.values():
             names.update(group.variables)
-        return sorted(names & {*_CONNECTION, *_ADDRESSES})
+        return sorted(names & {*_CONNECTION, *_ADDRESS_VARIABLES})
 
     def list_unknown_groups(self, hosts: str, made_groups: Sequence[str] = ()) -> list[str]:
-        """Return the parts of a play's hosts that name no known group and no node.
+        """Return the names in a play's host pattern that match no known group and no node.
 
         Args:
+            hosts: the play's pattern, such as 'masters[0]:workers'.
             made_groups: patterns for the groups that `group_by` makes while the playbook runs.
         """
         node_names = [node.name for node in self._nodes]
-        known_names = {*self.list_groups(), *node_names, "all", *_LOCAL}
+        known_names = {*self.list_groups(), *node_names, "all", *_LOCALHOST_NAMES}
         user_names = {*self._inventory.groups, *self._inventory.hosts}
         without_subscripts = re.sub(r"\[.*?\]", "", hosts)
         unknown = []
         for part in re.split("[:,]", without_subscripts):
             name = part.strip().removeprefix("&")
-            # In Ansible's patterns, ! excludes hosts, and ~ begins a regular expression.
+            # Skip exclusions (!), regular expressions (~), templates, and known names.
             if not name or name[0] in "!~" or "{{" in hosts or fnmatch.filter(known_names, name):
                 continue
             is_made_later = any(fnmatch.fnmatch(name, pattern) for pattern in made_groups)
@@ -182,7 +201,7 @@ class InventoryMap:
             etcd_nodes = [node for node in self._nodes if node.role == "etcd"]
             return etcd_nodes or self._select_nodes("control-planes")
         if value in USUAL_GROUPS:
-            return [node for node in self._nodes if node.role == _ROLES.get(value)]
+            return [node for node in self._nodes if node.role == _ROLE_BY_KIND.get(value)]
         by_key = {node.key: node for node in self._nodes}
         for key in value.split(","):
             if key not in by_key:
@@ -195,35 +214,44 @@ class InventoryMap:
         roles = {name: self._find_role(name) for name in self._inventory.hosts}
         if "control-plane" in roles.values() and "worker" not in roles.values():
             for name, host in self._inventory.hosts.items():
-                is_unassigned = not roles[name] and name not in (*self._chosen, *_LOCAL)
-                unmapped = [group for group in host.groups if group not in self._chosen]
+                is_exempt = name in self._nodes_from_flag or name in _LOCALHOST_NAMES
+                is_unassigned = not roles[name] and not is_exempt
+                unmapped = [group for group in host.groups if group not in self._nodes_from_flag]
                 if is_unassigned and any(map(_PERHAPS_WORKERS.search, unmapped)):
                     roles[name] = "worker"
         return roles
 
     def _find_role(self, name: str) -> str:
         """Return the role of a user's host, by its groups; '' if it is no node of Kubernetes."""
-        if name in _LOCAL:
+        if name in _LOCALHOST_NAMES:
             return ""
-        if name in self._chosen:
-            return self._chosen[name][0].role if self._chosen[name] else ""
+        if name in self._nodes_from_flag:
+            return self._nodes_from_flag[name][0].role if self._nodes_from_flag[name] else ""
         groups = self._inventory.hosts[name].groups
-        kinds = {self._kinds[group] for group in groups if group in self._kinds}
-        if kinds.isdisjoint(_ROLES):
-            unmapped = [group for group in groups if group not in self._kinds]
+        kinds = {self._kind_by_group[group] for group in groups if group in self._kind_by_group}
+        # If no group has a known kind, guess the kind from the group names.
+        if kinds.isdisjoint(_ROLE_BY_KIND):
+            unmapped = [group for group in groups if group not in self._kind_by_group]
             for kind, pattern in _GROUP_NAME_PATTERNS.items():
                 if any(map(pattern.search, unmapped)):
                     kinds.add(kind)
-        return next((role for kind, role in _ROLES.items() if kind in kinds), "")
+        # If a host has several kinds, the first in _ROLE_BY_KIND wins.
+        return next((role for kind, role in _ROLE_BY_KIND.items() if kind in kinds), "")
 
     def _assign_hosts(self) -> dict[str, str]:
-        """Pair nodes and hosts of the same role, in order. Further nodes copy the last host."""
+        """Return the host that each node stands in for, by the node's key.
+
+        `--group` is applied first. The remaining nodes and hosts of each role are paired in their
+        order. If there are more nodes than hosts, the surplus nodes all stand in for the last host.
+        """
         hosts: dict[str, str] = {}
         for name in self._inventory.hosts:
-            hosts |= {node.key: name for node in self._chosen.get(name, ())}
-        for role in _ROLES.values():
-            role_hosts = [name for name, host_role in self._roles.items() if host_role == role]
-            free_hosts = [name for name in role_hosts if name not in self._chosen]
+            hosts |= {node.key: name for node in self._nodes_from_flag.get(name, ())}
+        for role in _ROLE_BY_KIND.values():
+            role_hosts = [
+                name for name, host_role in self._role_by_host.items() if host_role == role
+            ]
+            free_hosts = [name for name in role_hosts if name not in self._nodes_from_flag]
             if not free_hosts:
                 continue
             free_nodes = [node for node in self._nodes if node.role == role]
@@ -233,14 +261,14 @@ class InventoryMap:
         return {node.key: hosts[node.key] for node in self._nodes if node.key in hosts}
 
     def _list_variables(self, node: InventoryNode) -> dict[str, Any]:
-        """Return the variables of a node. The name and address of its host become its own."""
+        """Return a node's variables: those of its host, with the node's own name and address."""
         variables = {}
         if name := self.hosts.get(node.key, ""):
             variables = dict(self._inventory.hosts[name].variables)
-            addresses = [variables[key] for key in _ADDRESSES if key in variables]
+            addresses = [variables[key] for key in _ADDRESS_VARIABLES if key in variables]
             for key, value in variables.items():
                 if value == name and not re.fullmatch(r"[\d.]+", name):
                     variables[key] = node.name
                 elif value in (name, *addresses):
                     variables[key] = node.address
-        return variables | _CONNECTION | dict.fromkeys(_ADDRESSES, node.address)
+        return variables | _CONNECTION | dict.fromkeys(_ADDRESS_VARIABLES, node.address)

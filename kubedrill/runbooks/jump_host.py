@@ -1,4 +1,13 @@
-"""The container in which a runbook runs. It is in the cluster's network, and in no inventory."""
+"""Run a user's runbook in a "jump host": a container in the test cluster's network.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. From the jump host, it reaches the nodes over ssh, as it would from an
+administrator's machine. A firewall, called the guard, keeps it from reaching anything outside the
+cluster. The jump host itself is in no inventory.
+
+A "store" is a Docker volume with the binaries of one Kubernetes version. HOME is kubedrill's
+working directory in the container.
+"""
 
 from __future__ import annotations
 
@@ -25,18 +34,20 @@ from kubedrill.runbooks.loading import LoadedRunbook
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.runbook import Runbook
 
-# The jump host's place in the cluster's subnet. The load balancer has 2, and the proxy 3.
+# The last byte of the jump host's IP address. The load balancer has 2, and the proxy 3.
 _ADDRESS_INDEX = 4
-# Ansible loads the plugins of this directory whatever a user's ansible.cfg says.
+# Ansible always loads the plugins in this directory, whatever the user's ansible.cfg says.
 _PLUGINS = "/usr/lib/python3/dist-packages/ansible/plugins/callback"
 _CALLBACK = "callback.py"
-# If kubedrill is killed, it no longer touches this file. The container then ends after a minute.
-_ALIVE = "/tmp/alive"
-_WHILE_ALIVE = f"""\
-touch --date='15 minutes' {_ALIVE}
-while [ -n "$(find {_ALIVE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
-# The script's argument is the store with the cluster's binaries.
-_PREPARE = f"""\
+# A heartbeat file, which kubedrill touches at each poll. If kubedrill is killed, the file gets old,
+# and the container's main process exits after a minute.
+_HEARTBEAT_FILE = "/tmp/alive"
+_RUN_UNTIL_HEARTBEAT_STOPS = f"""\
+touch --date='15 minutes' {_HEARTBEAT_FILE}
+while [ -n "$(find {_HEARTBEAT_FILE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
+# Loads the firewall, links the cluster's binaries, and creates an ssh key. The script's argument is
+# the directory of the store.
+_SETUP_SCRIPT = f"""\
 set -e; cd {HOME}
 nft -f guard.nft; cat hosts >>/etc/hosts
 for program in "$1"/bin/* "$1"/containerd/snapshots/*/fs/usr/local/bin/etcd[cu]tl; do
@@ -54,18 +65,20 @@ StrictHostKeyChecking no
 UserKnownHostsFile /dev/null
 LogLevel ERROR
 """
-# Each line of a script for bash counts as a task. The last argument keeps $_ as it is.
-_TRACE = f"""\
+# Bash sources this through BASH_ENV, and then logs each line of the user's script as a task.
+# Passing "$_" as the last argument preserves the value of $_.
+_BASH_TRACE_SCRIPT = f"""\
 unset BASH_ENV; set -T
 _kubedrill() {{ printf '%s\\ttask\\t%s\\t\\n' "$EPOCHREALTIME" "$1" >>{HOME}/tasks || true; }}
 trap '_kubedrill "${{BASH_SOURCE##*/}}:$LINENO" "$_"' DEBUG
 """
+# Limits on the runbook's output: the lines shown per poll, and the bytes kept at the end.
 _MOST_LINES = 2000
 _MOST_BYTES = 2**20
 
 
 class JumpHost:
-    """Runs one runbook. It has Docker's usual isolation, and nothing of the host."""
+    """The container for one runbook. It has Docker's usual isolation, and mounts no host path."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -74,6 +87,8 @@ class JumpHost:
         subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
         address = str(subnet[_ADDRESS_INDEX])
         name = f"{cluster.spec.name}-jump-host"
+        # Wrap the container as a node, to run commands and write files in it. Its callbacks do
+        # nothing, and its role is a placeholder.
         shells = Shells(_do_nothing)
         self.node: Node = DockerNode(self._docker, shells, name, "worker", address, _do_nothing)
         self._lines_read = 0
@@ -81,11 +96,14 @@ class JumpHost:
     def create(
         self, image: str, other_names: Mapping[str, str], more_stores: Mapping[str, str]
     ) -> dict[str, str]:
-        """Start the container, guard it, and return the secrets for `prepare_servers`.
+        """Start the container with its firewall, and return the ssh key pair and the kubeconfig.
+
+        The result maps file names to contents. `preparation.prepare_servers` copies these files to
+        the nodes.
 
         Args:
-            other_names: the addresses of names that resolve, besides those of the nodes.
-            more_stores: volumes with binaries, by their Kubernetes version.
+            other_names: entries for /etc/hosts besides the nodes, as {name: IP address}.
+            more_stores: further stores to mount, as {Kubernetes version: volume}.
         """
         self.remove()
         cluster_name = self._cluster.spec.name
@@ -101,7 +119,7 @@ class JumpHost:
             address=self.node.address,
             labels={labels.HELPS: cluster_name},
             environment={"LANG": "C.UTF-8", "USER": "root"},
-            entrypoint=["sh", "-c", _WHILE_ALIVE],
+            entrypoint=["sh", "-c", _RUN_UNTIL_HEARTBEAT_STOPS],
         )
         self._docker.act("start", self.node.name)
         kubeconfig = logs.text_of(control_plane.read_tree("/etc/kubernetes/admin.conf"))
@@ -113,21 +131,21 @@ class JumpHost:
         ]
         self.node.write([*preparation.list_guard_files(self._cluster, other_names), *files])
         store = f"{STORES}/{next(iter(cluster_stores))}"
-        self.node.run(["sh", "-c", _PREPARE, "sh", store], timeout=self._cluster.limit(120))
+        self.node.run(["sh", "-c", _SETUP_SCRIPT, "sh", store], timeout=self._cluster.limit(120))
         return {name: self.read(name) for name in ("key", "key.pub", "kubeconfig")}
 
     def remove(self) -> None:
-        """End the runbook, and delete its files."""
+        """Remove the container, which ends the runbook and deletes its files."""
         for container in self._docker.containers(f"{labels.HELPS}={self._cluster.spec.name}"):
             if f"/{self.node.name}" in container["Names"]:
                 self._docker.remove_container(container["Id"])
 
     def read(self, name: str) -> str:
-        """Return one of the jump host's own files."""
+        """Return the text of a file in the container's HOME."""
         return self.node.run(["cat", f"{HOME}/{name}"], timeout=60).stdout
 
     def spread_file(self, path: str, source: Node, targets: Sequence[Node]) -> None:
-        """Copy a file from a node to the same path here, and on other nodes."""
+        """Copy a file from one node to the same path on the jump host and on other nodes."""
         copy = ["rsync", "--archive", "--mkpath"]
         self.node.run([*copy, f"{source.name}:{path}", path], timeout=600)
         for target in targets:
@@ -139,7 +157,10 @@ class JumpHost:
         return self.node.run(command, show=False, timeout=60).stdout
 
     def list_work(self) -> list[work.Work]:
-        """Return the work of the package modules that ran, and of commands in this container."""
+        """Return the upgrades, installations and restores that the jump host's logs show.
+
+        The logs cover the commands that ran in this container, and Ansible's package tasks.
+        """
         work_done = work.find(preparation.read_commands(self.node))
         for line in self.read("package-tasks").splitlines():
             work_done += work.find_in_task(*json.loads(line))
@@ -155,9 +176,10 @@ class JumpHost:
             call = self._build_script_call(runbook, loaded)
         texts = {
             **loaded.texts,
-            f"{HOME}/trace.sh": _TRACE,
+            f"{HOME}/trace.sh": _BASH_TRACE_SCRIPT,
             f"{HOME}/run.sh": f"set -e\ncd {FILES}\n{call}\n",
         }
+        # The user's kubeconfigs were not copied. Put the test cluster's kubeconfig in their place.
         for path, reason in loaded.files.left_out.items():
             if reason == KUBECONFIG:
                 texts[f"{FILES}/{path}"] = self.read("kubeconfig")
@@ -166,12 +188,14 @@ class JumpHost:
         self.node.run(["sh", "-c", f"setsid --fork sh -c '{script}' >/dev/null 2>&1"], timeout=60)
 
     def follow(self, show: Callable[[str], None]) -> int | None:
-        """Show the new lines of output. Return the exit status once the runbook has ended."""
+        """Pass new output lines to `show`. Return the exit status, or None before the end."""
         new_lines = f"tail -n +{self._lines_read + 1} output | head -n {_MOST_LINES}"
-        script = f"cd {HOME}; touch {_ALIVE}; echo $(cat status); {new_lines}"
+        script = f"cd {HOME}; touch {_HEARTBEAT_FILE}; echo $(cat status); {new_lines}"
         text = self.node.run(["sh", "-c", script], timeout=60).stdout
+        # The first line is the exit status, which is empty while the runbook runs.
         status, *lines, unfinished = text.split("\n")
         self._lines_read += len(lines)
+        # After a full batch of lines, more output may be left for the next call.
         has_ended = status and len(lines) < _MOST_LINES
         if has_ended and unfinished:
             lines.append(unfinished)
@@ -181,7 +205,7 @@ class JumpHost:
 
     def list_leftovers(self) -> list[str]:
         """Return the programs that the runbook has started here, and that still run."""
-        script = f"touch {_ALIVE}; ps -o comm= --sid $(cat {HOME}/session)"
+        script = f"touch {_HEARTBEAT_FILE}; ps -o comm= --sid $(cat {HOME}/session)"
         return self.node.run(["sh", "-c", script], check=False, timeout=60).stdout.split()
 
     def _build_script_call(self, runbook: Runbook, loaded: LoadedRunbook) -> str:
@@ -189,7 +213,7 @@ class JumpHost:
         main = loaded.files.main
         has_interpreter = loaded.files.contents[main].startswith(b"#!")
         command = [f"./{main}"] if has_interpreter else ["bash", f"./{main}"]
-        # The answers never end, since each ssh of the script swallows some.
+        # Repeat the value of --answer endlessly, since each ssh in the script swallows some input.
         answers = "" if runbook.answer is None else f"yes -- {shlex.quote(runbook.answer)} | "
 
         def call_on(node: Node) -> str:
@@ -212,7 +236,7 @@ class JumpHost:
 
 
 def list_host_names(loaded: LoadedRunbook) -> dict[str, str]:
-    """Return the name of each host of the user's, with the address of its node."""
+    """Return {host name: node IP} for the hosts of the user's inventory that have DNS names."""
     aliases = loaded.inventory.list_aliases().items()
     return {name: node.address for name, node in aliases if re.fullmatch(r"[A-Za-z][\w.-]*", name)}
 

@@ -1,4 +1,13 @@
-"""Load a runbook, and refuse one that cannot work. This needs no cluster."""
+"""Validate a runbook before it runs, and assemble everything that its container needs.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. A runbook is refused if it cannot pass: for example, if it waits for input,
+or if none of its plays has a host. No running cluster is needed for this.
+
+`Work` is an operation that needs special checks afterwards: a Kubernetes upgrade, a package
+installation, or an etcd restore. A runbook that is certain to do such work is refused unless the
+chosen drill (the test scenario) checks that work.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +33,12 @@ class LoadedRunbook:
     """A runbook that can start, with all that its container needs.
 
     Args:
-        archives: each a directory of the container, and a tar to unpack there.
+        archives: pairs of a directory in the container, and a tar archive to unpack there.
         texts: further files, by their paths in the container.
-        arguments: those of `ansible-playbook`.
-        users: who logs in to the nodes.
+        arguments: the arguments of `ansible-playbook`.
+        users: the accounts with which the runbook may log in to the nodes.
         made_groups: patterns for the names of the groups that `group_by` makes.
-        notes: what is left out or replaced.
+        notes: messages for the user about what was left out or replaced.
         warnings: why the run may end without a verdict.
     """
 
@@ -54,7 +63,8 @@ def load(
     """Return a runbook that can start on these nodes. Raise InvalidSpec if it cannot pass.
 
     Args:
-        checked_work: the work that the drill will check.
+        checked_work: the kinds of work that the drill will check.
+        say: prints progress.
     """
     text = files.contents[files.main].decode(errors="replace")
     if runbook.file.suffix == ".j2" or "\0" in text:
@@ -84,10 +94,12 @@ def load_playbook(
     ansible: OfflineAnsible,
 ) -> LoadedRunbook:
     """Map the user's inventory to the nodes, and let Ansible load the playbook with the result."""
+    # In the user's variables, {address} means the address of the node on which a task runs.
     runbook = placeholders.fill(runbook, {placeholders.ADDRESS: "{{ansible_host}}"})
     notes = []
     if error := ansible.fetch_requirements():
         notes.append(f"requirements.yml could not be installed: {error}")
+    # First, read the user's own inventory. Its paths must be relative to the copied directory.
     sources, other_arguments = ansible_call.split_arguments(runbook.arguments)
     sources = [source.removeprefix(f"{files.directory}/") for source in sources]
     texts = {ansible_call.VARIABLES: json.dumps(dict(runbook.variables))}
@@ -97,6 +109,7 @@ def load_playbook(
         todo = [f"name an existing file with hosts, in {files.directory}"]
         raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
 
+    # Then generate an inventory of the nodes, and load the playbook with it.
     inventory = InventoryMap(user_inventory, nodes, runbook.groups)
     for host in inventory.hosts.values():
         if error := user_inventory.hosts[host].error:
@@ -107,9 +120,11 @@ def load_playbook(
     try:
         playbook = ansible.read_playbook(arguments, texts)
     except InvalidSpec as refusal:
+        # Add the notes: a failed installation of requirements may be the cause.
         evidence = [*refusal.evidence, *notes]
         raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
 
+    # Finally, check the plays. Each `_require_*` function raises if the run cannot pass.
     tasks = [task for play in playbook.plays for task in play.tasks]
     made_groups = [_to_group_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)
@@ -132,11 +147,12 @@ def load_playbook(
 
 
 def advise_on_group(group: str) -> str:
-    """Say how to give nodes to a group or a host."""
+    """Return advice on how to assign nodes to an inventory group or host with `--group`."""
     return f"add --group {group}=control-planes, =workers, =all, =none or a node, such as =worker-1"
 
 
 def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
+    """Raise if a script has Windows line endings, or prompts for input without `--answer`."""
     if text.partition("\n")[0].endswith("\r"):
         raise InvalidSpec(f"{name} has the line endings of Windows", todo=["save it with LF"])
     prompt = re.search(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)", text)
@@ -148,6 +164,7 @@ def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
 def _require_answers(
     runbook: Runbook, plays: Sequence[LoadedPlay], tasks: Sequence[LoadedTask]
 ) -> None:
+    """Raise if the playbook would wait for input that the user has not supplied."""
     for play in plays:
         for name in play.prompts:
             todo = [f"give its value: --variable {name}=VALUE"]
@@ -163,7 +180,7 @@ def _require_answers(
 def _require_hosts(
     main: str, plays: Sequence[LoadedPlay], inventory: InventoryMap, made_groups: Sequence[str]
 ) -> list[str]:
-    """Return a warning for each unknown group. Raise if no play then has a node."""
+    """Return a warning for each unknown group. Raise if, as a result, no play has any host."""
     unknown: list[str] = []
     for play in plays:
         unknown += inventory.list_unknown_groups(play.hosts, made_groups)
@@ -193,7 +210,7 @@ def _list_unused_groups(
 
 
 def _to_group_pattern(task: LoadedTask) -> str:
-    """Return the pattern for the groups of a `group_by`: os_* for the key os_{{ family }}."""
+    """Return a glob for the groups that a `group_by` task makes: os_* for os_{{ family }}."""
     return re.sub(r"\{[{%].*[}%]\}", "*", task.arguments.get("key", ""))
 
 
@@ -201,7 +218,8 @@ def _list_planned_work(tasks: Sequence[LoadedTask]) -> list[PlannedWork]:
     planned = []
     for task in tasks:
         for kind in work.find_in_task(task.module, task.arguments, task.loop):
-            # A playbook that sets up a cluster installs packages, too, and may be worth a run.
+            # An installation never counts as certain, so it causes only a warning: a playbook that
+            # sets up a cluster installs packages, too, and may be worth a run.
             is_certain = task.is_certain and kind is not Work.INSTALL
             planned.append(PlannedWork(kind, f'the task "{task.name}"', is_certain))
     return planned
@@ -224,6 +242,7 @@ def _require_checked(planned: Sequence[PlannedWork], checked_work: Collection[Wo
 def _describe_inventory(
     user_inventory: UserInventory, inventory: InventoryMap, group_variables: Sequence[str]
 ) -> list[str]:
+    """Return notes that tell the user how the inventory was mapped to the nodes."""
     notes = []
     if inventory.hosts:
         pairs = [f"{key} for {host}" for key, host in inventory.hosts.items()]

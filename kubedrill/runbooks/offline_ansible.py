@@ -1,4 +1,12 @@
-"""Ask Ansible about a playbook. That runs the user's plugins, so it happens in a container."""
+"""Inspect a user's Ansible playbook and inventory without running them.
+
+`invoke scenario --runbook` does this to validate the playbook first. Loading a playbook executes
+the user's plugins, so it happens in a throwaway container without a network. There, the script
+`assets/load.py` writes a summary as JSON, which this module turns into dataclasses.
+
+FILES is the container's copy of the playbook's directory, and REQUIRED is the directory for the
+roles and collections of requirements.yml.
+"""
 
 from __future__ import annotations
 
@@ -24,25 +32,28 @@ from kubedrill.runbooks.runbook import GUIDE
 from kubedrill.system import redaction
 from kubedrill.terminal.terminal_text import printable
 
-_Found = TypeVar("_Found")
-_SECONDS = 120
-_TIMED_OUT = 124
+_Result = TypeVar("_Result")
+_TIMEOUT = 120
+_TIMEOUT_EXIT_STATUS = 124
 _LOADER = f"{HOME}/load.py"
-# What the user's plugins print must not mix with the result.
-_LOAD = f"""\
+# The loader's own output goes to stderr, so that what the user's plugins print cannot mix with the
+# JSON result.
+_LOAD_SCRIPT = f"""\
 cd {FILES}; subject=$1; shift
-timeout {_SECONDS} python3 -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
+timeout {_TIMEOUT} python3 -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
     cat /tmp/result"""
 _REQUIREMENTS = re.compile(r"((roles|collections)/)?requirements\.ya?ml")
-_INSTALL = f"""\
+_INSTALL_SCRIPT = f"""\
 mkdir -p {REQUIRED}
 for file in /build/*.yml; do
-    timeout {_SECONDS} ansible-galaxy install --timeout 10 --role-file "$file" </dev/null 2>&1 ||
+    timeout {_TIMEOUT} ansible-galaxy install --timeout 10 --role-file "$file" </dev/null 2>&1 ||
         echo "ERROR! not all of it is installed"
 done
 rm -rf {REQUIRED}/tmp {REQUIRED}/galaxy_*"""
-_NO_VAULT = "use a copy without that file, and give harmless values with --variable"
-_BESIDE = "list it in requirements.yml, or put it into roles/ or collections/ beside the playbook"
+_VAULT_ADVICE = "use a copy without that file, and give harmless values with --variable"
+_MISSING_ROLE_ADVICE = (
+    "list it in requirements.yml, or put it into roles/ or collections/ beside the playbook"
+)
 
 
 @dataclass(frozen=True)
@@ -80,7 +91,8 @@ class OfflineAnsible:
     """Loads one runbook in containers that have no network.
 
     Attributes:
-        archives: the runbook's files and its requirements, each as a directory and a tar.
+        archives: the runbook's files and its requirements, as pairs of a directory in the container
+            and a tar archive to unpack there.
     """
 
     def __init__(self, docker: Docker, image: str, files: RunbookFiles) -> None:
@@ -90,10 +102,11 @@ class OfflineAnsible:
         self.archives = [("/", files.pack(FILES))]
 
     def fetch_requirements(self) -> str:
-        """Install what requirements.yml lists and Ansible lacks. Return an error, or ''.
+        """Install the roles and collections of requirements.yml. Return the first error, or ''.
 
-        Only this container has a network, and it gets no other file of the user's.
+        This is the only container with network access, so it gets none of the user's other files.
         """
+        # For each path in the container: the content and the file mode.
         texts: dict[str, tuple[bytes, int]] = {}
         directories = (".", posixpath.dirname(self._files.main) or ".")
         for path, content in self._files.contents.items():
@@ -103,7 +116,7 @@ class OfflineAnsible:
             return ""
         result, archive = self._docker.run_once(
             self._image,
-            ["env", "LANG=C.UTF-8", "GIT_TERMINAL_PROMPT=0", "sh", "-c", _INSTALL],
+            ["env", "LANG=C.UTF-8", "GIT_TERMINAL_PROMPT=0", "sh", "-c", _INSTALL_SCRIPT],
             host=isolation.ONLINE,
             labels={BUILDER: "ansible"},
             archives=[("/", tar_of(texts))],
@@ -118,49 +131,59 @@ class OfflineAnsible:
         return self._load("inventory", UserInventory, arguments, texts)
 
     def read_playbook(self, arguments: Sequence[str], texts: Mapping[str, str]) -> LoadedPlaybook:
-        """Return the playbook. `texts` are further files, by their paths."""
+        """Return the plays. `texts` are further files for the container, as {path: content}."""
         return self._load("playbook", LoadedPlaybook, arguments, texts)
 
     def _load(
-        self, subject: str, kind: type[_Found], arguments: Sequence[str], texts: Mapping[str, str]
-    ) -> _Found:
+        self,
+        subject: str,
+        result_type: type[_Result],
+        arguments: Sequence[str],
+        texts: Mapping[str, str],
+    ) -> _Result:
+        """Run the loader for `subject` ('inventory' or 'playbook'), and parse its result."""
         texts = {**texts, _LOADER: read_asset("load.py")}
-        own_files = tar_of({path: (text.encode(), 0o644) for path, text in texts.items()})
+        generated_files = tar_of({path: (text.encode(), 0o644) for path, text in texts.items()})
         result, _ = self._docker.run_once(
             self._image,
-            ["env", *ENVIRONMENT, "sh", "-c", _LOAD, "sh", subject, *arguments],
+            ["env", *ENVIRONMENT, "sh", "-c", _LOAD_SCRIPT, "sh", subject, *arguments],
             host={"cap_drop": ["ALL"]},
             labels={BUILDER: "ansible"},
-            archives=[*self.archives, ("/", own_files)],
+            archives=[*self.archives, ("/", generated_files)],
         )
-        if result.status == _TIMED_OUT:
-            raise as_refusal(self._files.main, f"loading took more than {_SECONDS} s")
+        if result.status == _TIMEOUT_EXIT_STATUS:
+            raise as_refusal(self._files.main, f"loading took more than {_TIMEOUT} s")
         if result.status:
             raise as_refusal(self._files.main, result.stderr.strip().rpartition("\n")[2] or "?")
-        found = json.loads(result.stdout)
-        if "error" in found:
-            raise as_refusal(self._files.main, found["error"])
-        return TypeAdapter(kind).validate_python(found)
+        summary = json.loads(result.stdout)
+        if "error" in summary:
+            raise as_refusal(self._files.main, summary["error"])
+        return TypeAdapter(result_type).validate_python(summary)
 
 
 def as_refusal(main: str, message: str) -> InvalidSpec:
-    """Return an error of Ansible as a refusal of the playbook `main`, with a next step."""
+    """Turn an error message of Ansible into an InvalidSpec with advice.
+
+    `main` is the playbook's file name.
+    """
     message = message.replace(f"{FILES}/", "")
     if encrypted := re.search(r"Decryption failed \(.*?\)(?: on (\S+))?", message):
         file = encrypted[1] or "a file"
-        return InvalidSpec(f"{main} needs {file}, which is encrypted", todo=[_NO_VAULT])
+        return InvalidSpec(f"{main} needs {file}, which is encrypted", todo=[_VAULT_ADVICE])
 
+    # Keep only the first paragraph, as one line.
     reason = " ".join(message.strip().split("\n\n")[0].split())
-    reason = re.sub(r"( was not found) in \S+", r"\1", reason)  # directories of the container
+    # Drop the search path: the container's directories mean nothing to the user.
+    reason = re.sub(r"( was not found) in \S+", r"\1", reason)
     evidence = [reason.partition(" on the Ansible Controller")[0][:400]]
     if place := re.search(r"appears to be in '(.*?)': line (\d+)", message):
         evidence.append(f"in {place[1]}, line {place[2]}")
     is_missing = re.search(r"the role '.*' was not found|couldn't resolve module", reason)
     advice = GUIDE
     if is_missing:
-        advice = f"if a role or a collection is missing, {_BESIDE}"
+        advice = f"if a role or a collection is missing, {_MISSING_ROLE_ADVICE}"
     elif re.search(r"(?i)vault (format|envelope)", message):
-        advice = f"an encrypted file is damaged; {_NO_VAULT}"
+        advice = f"an encrypted file is damaged; {_VAULT_ADVICE}"
     return InvalidSpec(
         f"Ansible cannot load {main}",
         evidence=[printable(line) for line in evidence],

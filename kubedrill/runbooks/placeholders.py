@@ -1,4 +1,9 @@
-"""Fill in the values that only the drill knows, such as {snapshot}, in variables and arguments."""
+"""Replace placeholders, such as {snapshot} or {worker-1}, in a runbook's variables and arguments.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. On the command line, the user writes placeholders for values that are known
+only once that cluster exists. A node's short name, such as {worker-1}, stands for its IP address.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +14,9 @@ from dataclasses import replace
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import Runbook
 
-# The address of the node on which a task or a script runs.
+# The placeholder for the IP address of the node on which a task or a script runs.
 ADDRESS = "address"
+# The placeholder for the path of the etcd snapshot that the runbook is to restore.
 SNAPSHOT = "snapshot"
 # Jinja's {{name}} and the shell's ${name} stay as they are.
 _PLACEHOLDER = re.compile(r"(?<![{$])\{([a-z][a-z0-9-]*)\}")
@@ -29,7 +35,7 @@ def fill(runbook: Runbook, values: Mapping[str, str]) -> Runbook:
 
 
 def list_used(runbook: Runbook) -> set[str]:
-    """Return the names in braces that a runbook's variables and arguments have."""
+    """Return the names of all placeholders in a runbook's variables and arguments."""
     texts = [*runbook.variables.values(), *runbook.arguments]
     return {name for text in texts for name in _PLACEHOLDER.findall(text)}
 

@@ -1,9 +1,12 @@
-"""Guard the nodes of a cluster, and give them what a runbook expects of a server.
+"""Prepare the nodes of a test cluster for a user's runbook, and inspect them afterwards.
 
-The guard is a firewall that lets nothing leave the cluster. The witness is a service that logs when
-a node boots, and when its programs start and end.
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. It expects ordinary servers, so each node gets sshd, Python and sudo. Each
+node also gets two services. The "guard" is a firewall that lets no traffic leave the cluster, and
+restores its rules if they are flushed. The "witness" logs when the node boots, and when its
+programs start and end.
 
-Nothing of this is undone: a runbook may leave timers or pods that would reach production later.
+None of this is ever undone: a runbook may leave timers or pods that would reach production later.
 """
 
 from __future__ import annotations
@@ -27,18 +30,23 @@ from kubedrill.providers.base import File, Node
 from kubedrill.runbooks import scheduled_jobs
 from kubedrill.runbooks.assets import read_asset
 
+# kubedrill's working directory in each node, and in the runbook's container.
 HOME = "/var/lib/kubedrill-runbook"
 _WITNESS = "witness.py"
-_UNITS = "/etc/systemd/system"
-_CONFINED_LOGIND = "/etc/systemd/logind.conf.d/container.conf"
-# The revision of official packages, in all but a few releases.
+_UNIT_DIRECTORY = "/etc/systemd/system"
+# Nodes that an older kubedrill created lack this file, and cannot reboot as a server does.
+_LOGIND_CONFIG_FILE = "/etc/systemd/logind.conf.d/container.conf"
+# The Debian revision of the official Kubernetes packages (1.34.3-1.1), in all but a few releases.
 REVISION = "1.1"
 _FETCHED_PACKAGES = "gpg openssh-server python3 python3-apt python3-debian python3-kubernetes rsync"
-# Packages that runbooks install, and whose programs the nodes have without dpkg's knowledge.
+# Packages that runbooks often install. The nodes already have these programs, but dpkg does not
+# know that until they are registered.
 _PRESENT_PACKAGES = (
     "apt-transport-https cri-tools curl etcd-client gnupg gnupg2 kubernetes-cni runc"
 )
-# Installing compiles Python's modules once, and unpacking them takes a second. apt verifies all.
+# A script that installs packages, and packs the new files into a tar archive for the nodes. That
+# way Python's modules are compiled only once, and unpacking takes a second. apt verifies all
+# downloads.
 FETCH = """\
 set -eu
 export DEBIAN_FRONTEND=noninteractive
@@ -50,6 +58,7 @@ cd /
 find usr etc/python3* etc/alternatives -cnewer /build/before ! -type d ! -path '*/sysimage/*' |
     tar --create --file /build/programs.tar --files-from -
 """
+# The programs that the witness watches, by node role.
 _WATCHED_PROGRAMS = {
     "control-plane": ("containerd", "kubelet", "kube-proxy", *STATIC_PODS),
     "worker": ("containerd", "kubelet", "kube-proxy"),
@@ -80,8 +89,9 @@ StandardOutput=append:{HOME}/witness.log
 [Install]
 WantedBy=sysinit.target
 """
-# Sessions outlive a restart of sshd, but must end when a shutdown begins, as on a server. Ansible's
-# `reboot` would go on to ask a node that has lost its mounts, and take any other output for a boot.
+# Ssh sessions must survive a restart of sshd, but end when a shutdown begins, as on a real server.
+# Otherwise, Ansible's `reboot` module would keep polling a node that has lost its mounts, and
+# mistake any changed output for a finished boot.
 _SSH_UNIT = f"""\
 [Service]
 ExecStartPre=/bin/mkdir -p /run/sshd
@@ -93,22 +103,25 @@ WantedBy=multi-user.target
 Alias=sshd.service
 """
 _CONFIG_FILES = {
-    f"{_UNITS}/ssh.service": _SSH_UNIT,
+    f"{_UNIT_DIRECTORY}/ssh.service": _SSH_UNIT,
     f"{HOME}/sshd_config": f"HostKey {HOME}/key\nAuthorizedKeysFile {HOME}/key.pub\n"
     "PasswordAuthentication no\nKbdInteractiveAuthentication no\nSubsystem sftp internal-sftp\n",
-    # Reports have the journal, so a runbook's commands must stay out of it. With fqdn, sudo warns
-    # whenever it cannot resolve the node's name.
+    # Turn off sudo's logging: reports include the journal, and a runbook's commands may hold
+    # secrets. Turn off fqdn, too, or sudo warns whenever it cannot resolve the node's name.
     "/etc/sudoers.d/kubedrill-runbook": "Defaults !syslog, !fqdn\n"
     "ALL ALL=(ALL:ALL) NOPASSWD: ALL\n",
     "/etc/apt/apt.conf.d/zz-kubedrill-runbook": 'Dir::Etc::SourceList "/dev/null";\n'
     'Dir::Etc::SourceParts "/dev/null";\n',
 }
-_CAPABILITIES = "[Service]\nCapabilityBoundingSet=~CAP_SYS_TIME CAP_SYS_MODULE CAP_SYS_RAWIO\n"
-_END_SESSIONS = f"rm -f {_UNITS}/multi-user.target.wants/ssh.service; systemctl kill -s KILL ssh"
+_DROP_CAPABILITIES = "[Service]\nCapabilityBoundingSet=~CAP_SYS_TIME CAP_SYS_MODULE CAP_SYS_RAWIO\n"
+_END_SESSIONS = (
+    f"rm -f {_UNIT_DIRECTORY}/multi-user.target.wants/ssh.service; systemctl kill -s KILL ssh"
+)
 
 
 def require_possible(spec: ClusterSpec) -> None:
-    """Raise FaultRefused if a runbook could not be kept inside a cluster."""
+    """Raise FaultRefused if a runbook could not be confined to a cluster with these settings."""
+    # Hollow nodes are simulated nodes, which run no real containers.
     if spec.kind is not KINDS[CONTAINERS] or spec.ip_family != "ipv4" or spec.hollow:
         message = "a runbook needs nodes that are containers, with IPv4 alone, and no hollow ones"
         raise FaultRefused(message, todo=[OF_CONTAINERS])
@@ -120,18 +133,22 @@ def require_possible(spec: ClusterSpec) -> None:
 
 
 def fetch_programs(node: Node, say: Callable[[str], None]) -> Path:
-    """Return a tar of the programs that a node's distribution has for runbooks."""
+    """Return the path of a tar archive with sshd, Python and other tools for the nodes."""
     script = FETCH.format(packages=_FETCHED_PACKAGES)
     return programs.fetch_tar(node, say, "runbook", script, "sshd and Python")
 
 
 def list_servers(cluster: Cluster) -> list[Node]:
-    """Return the nodes of the inventory. The load balancer is kubedrill's, and not the user's."""
+    """Return the nodes that a runbook may manage: all except kubedrill's load balancer."""
     return [node for node in cluster.nodes if node.role in _WATCHED_PROGRAMS]
 
 
 def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[File]:
-    """Return the firewall's rules, and the names that resolve. `other_names` have addresses."""
+    """Return the files with the firewall rules and with the entries for /etc/hosts.
+
+    Args:
+        other_names: entries besides the nodes, as {name: IP address}.
+    """
     subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
     addresses = {node.name: node.address for node in cluster.nodes} | dict(other_names)
     hosts = "".join(f"{address} {name}\n" for name, address in addresses.items())
@@ -140,7 +157,11 @@ def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[F
 
 
 def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) -> None:
-    """Give every node the guard, now and at each boot. Raise FaultRefused if it would not hold."""
+    """Start the guard on every node, and enable it at boot.
+
+    Raise FaultRefused if traffic could get past it. `other_names` is as in `list_guard_files`.
+    """
+    # An eBPF network plugin can bypass the firewall. Its network devices give it away.
     devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
     if plugin := bypass.name_ebpf_plugin(devices):
         message = (
@@ -148,7 +169,7 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
         )
         raise FaultRefused(message, todo=["leave out the setting network, to use flannel"])
     for node in cluster.nodes:
-        if node.run(["test", "-e", _CONFINED_LOGIND], check=False, show=False).status:
+        if node.run(["test", "-e", _LOGIND_CONFIG_FILE], check=False, show=False).status:
             message = (
                 f"an older kubedrill created {node.name}, which cannot reboot as a server does"
             )
@@ -156,14 +177,15 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
     files = [
         *list_guard_files(cluster, other_names or {}),
         *(File(f"{HOME}/{name}", read_asset(name)) for name in _GUARD_SCRIPTS),
-        File(f"{_UNITS}/kubedrill-guard.service", _GUARD_UNIT),
-        File(f"{_UNITS}/service.d/zz-kubedrill-runbook.conf", _CAPABILITIES),
+        File(f"{_UNIT_DIRECTORY}/kubedrill-guard.service", _GUARD_UNIT),
+        File(f"{_UNIT_DIRECTORY}/service.d/zz-kubedrill-runbook.conf", _DROP_CAPABILITIES),
     ]
 
     def guard_node(node: Node) -> None:
         node.write(files)
         script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
         node.run(["sh", "-c", script], timeout=cluster.limit(60))
+        # Flush the firewall on purpose, and check that its rules come back.
         trial = ["sh", f"{HOME}/try_rules.sh", *guard.LASTING_TABLE.split()]
         if node.run(trial, check=False, timeout=cluster.limit(60)).status:
             raise FaultRefused(
@@ -178,7 +200,13 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
 def prepare_servers(
     cluster: Cluster, archive: Path, secrets: Mapping[str, str], users: Sequence[str]
 ) -> None:
-    """Let the runbook log in. `secrets` has the texts of `key`, `key.pub` and `kubeconfig`."""
+    """Install sshd, the witness and the login accounts on all nodes that a runbook may manage.
+
+    Args:
+        archive: the result of `fetch_programs`.
+        secrets: the contents of the files `key`, `key.pub` and `kubeconfig`.
+        users: the accounts to create.
+    """
     files = [File(path, text) for path, text in _CONFIG_FILES.items()]
     files += [File(f"{HOME}/{name}", read_asset(name)) for name in (*_PREPARING_SCRIPTS, _WITNESS)]
     for name, text in secrets.items():
@@ -193,7 +221,7 @@ def prepare_servers(
         if node.role == "control-plane" and cluster.spec.etcd == "external":
             watched.remove("etcd")
         unit = _WITNESS_UNIT.format(programs=" ".join(watched))
-        node.write([*files, File(f"{_UNITS}/kubedrill-witness.service", unit)])
+        node.write([*files, File(f"{_UNIT_DIRECTORY}/kubedrill-witness.service", unit)])
         node.send(archive, f"{HOME}/programs.tar")
         node.run(register, timeout=cluster.limit(120))
         node.run(["sh", f"{HOME}/prepare.sh", *users], timeout=cluster.limit(120))
@@ -206,20 +234,20 @@ def list_leftovers(node: Node) -> list[str]:
     """Return the programs that the runbook still runs on a node, and all that it has scheduled."""
     lines = node.run(["ps", "-e", "-o", "unit=,comm="], show=False, timeout=30).stdout
     running = re.findall(r"(?m)^ssh\.service +(?!sshd)(\S+)", lines)
-    # This comes second, since a program may schedule a reboot just before it ends.
+    # Read the schedule after the processes: a program may schedule a reboot just before it ends.
     command = ["sh", "-c", scheduled_jobs.SCRIPT, "sh", f"{HOME}/units-before"]
     schedule = node.run(command, show=False, timeout=30).stdout
     return [*running, *scheduled_jobs.parse(schedule)]
 
 
 def read_commands(node: Node) -> str:
-    """Return the commands that may have upgraded or restored on a node. They may hold secrets."""
+    """Return the node's log of upgrade, package and restore commands. It may hold secrets."""
     command = ["sh", "-c", read_asset("list_work.sh")]
     return node.run(command, check=False, show=False, timeout=120).stdout
 
 
 def end_sessions(cluster: Cluster) -> None:
-    """End all that the runbook has started through ssh, and let nobody log in again."""
+    """Kill all processes that the runbook has started through ssh, and disable sshd."""
     for node in list_servers(cluster):
         with contextlib.suppress(KubedrillError):  # a node between two boots has no processes
             node.run(["sh", "-c", _END_SESSIONS], check=False, timeout=30)

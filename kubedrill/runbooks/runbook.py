@@ -1,4 +1,10 @@
-"""A runbook with its flags, and the inventory that it gets."""
+"""Parse the runbook flags of `invoke scenario` into a `Runbook`.
+
+A runbook is the user's own Ansible playbook or shell script, such as one that reboots or upgrades
+nodes. kubedrill runs it against a test cluster, and measures the downtime. The flag `--group
+NAME=VALUE` assigns nodes to a group of the Ansible inventory. VALUE is a key of USUAL_GROUPS, or a
+list of node keys. A node key is a node's name without the cluster's prefix, such as `worker-1`.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +19,10 @@ from pydantic import TypeAdapter
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 
+# The suggestion in errors that have no better one.
 GUIDE = "see docs/test-your-runbook.md"
-# The values of `--group`, each with the usual names of its group.
+# For each kind of node that `--group` accepts: the common names of such inventory groups, separated
+# by spaces. Groups with these names need no `--group`.
 USUAL_GROUPS = {
     "control-planes": "control_plane control_planes controlplane controlplanes control master "
     "masters kube_control_plane kube_master kube-master k8s_master k8s_masters",
@@ -27,7 +35,7 @@ _NODE_KEYS = re.compile(r"((control-plane|worker|etcd)-\d+(,|$))+", re.ASCII)
 
 
 def list_usual_groups() -> dict[str, str]:
-    """Return the usual names of groups, each with its key of USUAL_GROUPS."""
+    """Return the inverse of USUAL_GROUPS, such as {'masters': 'control-planes', ...}."""
     return {name: kind for kind, names in USUAL_GROUPS.items() for name in names.split()}
 
 
@@ -37,11 +45,11 @@ class Runbook:
 
     Args:
         variables: extra variables of a playbook, or the environment of a script.
-        groups: by the name of a group or a host, a key of USUAL_GROUPS, or keys of nodes.
+        groups: the values of `--group`, by the name of a group or a host.
         on_control_planes: run a script on each control plane in turn.
-        reports_output: whether the report may have what the runbook prints.
+        reports_output: whether the report may include the runbook's output, which may hold secrets.
         upgrade_to: the version that the runbook upgrades the cluster to; '' if it does not.
-        answer: the text for each prompt; None if there is to be no prompt.
+        answer: the text to type at each prompt; None if prompts are not expected.
     """
 
     file: Path
@@ -59,19 +67,20 @@ class Runbook:
         return self.file.suffix in (".yml", ".yaml")
 
     def list_groups(self) -> dict[str, str]:
-        """Return the usual groups and the user's, each with its key of USUAL_GROUPS."""
+        """Return the nodes of each group, written as in `--group`. The flag overrides defaults."""
         return list_usual_groups() | dict(self.groups)
 
     def dumps(self) -> str:
-        """Return the runbook as text for `loads`."""
+        """Serialize the runbook as JSON."""
         return TypeAdapter(Runbook).dump_json(self).decode()
 
     @classmethod
     def loads(cls, text: str) -> Runbook:
-        """Return what `dumps` has written."""
+        """Parse the JSON that `dumps` has written."""
         return TypeAdapter(Runbook).validate_json(text)
 
 
+# The sample playbook that kubedrill ships.
 EXAMPLE = Runbook(paths.repository() / "examples" / "runbook" / "patch-nodes.yml")
 
 
@@ -135,6 +144,7 @@ def _parse_target(written: str) -> str:
 
 
 def _parse_pairs(flag: str, pairs: Sequence[str], pattern: str) -> dict[str, str]:
+    """Parse the NAME=VALUE words of a flag. Each NAME must match the regular expression."""
     values = {}
     for pair in pairs:
         name, equals, value = pair.partition("=")

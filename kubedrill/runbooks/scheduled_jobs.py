@@ -1,4 +1,10 @@
-"""Find what a runbook has scheduled on a node: a shutdown, a timer, or a job of systemd-run."""
+"""Find what a runbook has scheduled on a node: a shutdown, a timer, or a job of systemd-run.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. It may exit while a reboot is still pending, so kubedrill waits for such
+jobs before it judges the cluster. The caller runs SCRIPT on the node, and passes the output to
+`parse`.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +13,10 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 
 _PROPERTIES = "Id,SubState,Transient,TimersMonotonic,TimersCalendar"
-# A timer starts a job, a job asks logind, and logind asks systemd. The script reads them in this
-# order, so it cannot miss a reboot that moves on meanwhile. Its argument is a file of prepare.sh.
+# Prints paragraphs of KEY=VALUE lines. The argument is a file that lists the units which existed
+# before the runbook ran; these are printed as Before=UNIT. A scheduled reboot passes from a timer
+# to a job, then to logind, and then to systemd. The script reads them in the same order, so it
+# cannot miss a reboot that advances meanwhile.
 SCRIPT = f"""\
 set -e
 test -d /run/systemd/system || exit 0
@@ -21,7 +29,7 @@ busctl --auto-start=no get-property org.freedesktop.login1 /org/freedesktop/logi
 systemctl show --property=SystemState
 sed 's/^/Before=/; s/ .*//' "$1"
 """
-# States of a timer that will fire or whose job runs, and of a job that runs.
+# Values of SubState: a timer that has yet to fire, or a timer or job that is running.
 _UNFINISHED = ("waiting", "running", "start")
 
 
@@ -33,11 +41,12 @@ def parse(output: str) -> list[str]:
         values = _parse_values(paragraph)
         if "Id" in values and values["Id"] not in older_units and _is_unfinished_job(values):
             jobs.append(values["Id"])
-        # `shutdown -k` only warns, with a mode such as dry-reboot.
+        # USEC and MODE describe a scheduled shutdown. Ignore modes such as dry-reboot: `shutdown
+        # -k` only warns.
         if "USEC" in values and not values["MODE"].startswith("dry-"):
             due = datetime.fromtimestamp(int(values["USEC"]) // 10**6, UTC)
             jobs.append(f"a {values['MODE']} scheduled for {due:%Y-%m-%d %H:%M} UTC")
-        # The node still looks healthy, and its schedule may be gone.
+        # During a shutdown, the node still looks healthy, and the schedule file may be gone.
         if values.get("Preparing") == "true" or values.get("SystemState") == "stopping":
             jobs.append("a shutdown in progress")
     return jobs
@@ -52,9 +61,10 @@ def _parse_values(paragraph: str) -> dict[str, str]:
 
 
 def _is_unfinished_job(unit: Mapping[str, str]) -> bool:
-    """Return whether a unit is a part of this maintenance, and not installed for later ones."""
+    """Return whether a unit is a pending one-off job. Recurring timers do not count."""
     if unit["SubState"] not in _UNFINISHED:
         return False
+    # systemd-run creates transient units.
     if unit["Transient"] == "yes":
         return True
     triggers = unit.get("TimersMonotonic", "") + unit.get("TimersCalendar", "")

@@ -1,6 +1,11 @@
-"""Recognize work that needs checks of its own: an upgrade, or a restore of etcd. Pure.
+"""Recognize Kubernetes upgrades, package installations and etcd restores in shell commands.
 
-The same patterns read a runbook's files before the run, and the nodes' logs of commands after it.
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. These three operations, called "work", need special checks, so a runbook
+that does one of them cannot pass a test without those checks.
+
+The same patterns are applied to the runbook's files before the run, and to the nodes' command logs
+after it. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -20,7 +25,7 @@ class Work(Enum):
 
     @property
     def advice(self) -> str:
-        """How to have this work checked."""
+        """Advice for the user: the command that would check this work."""
         if self is Work.RESTORE:
             return "rehearse a restore with: invoke scenario etcd-disaster --runbook FILE"
         return "name the version to upgrade to: invoke scenario maintenance --upgrade-to VERSION"
@@ -32,7 +37,12 @@ OF_UPGRADE = (Work.UPGRADE, Work.INSTALL)
 
 @dataclass(frozen=True)
 class PlannedWork:
-    """Work that a runbook's files show. `place` is a task or a line."""
+    """Work that was found in a runbook's files before the run.
+
+    Args:
+        place: the task, or the file and line, in words.
+        is_certain: whether the work is sure to run, and does not depend on a condition.
+    """
 
     work: Work
     place: str
@@ -50,7 +60,7 @@ _PATTERNS = {
     ),
     Work.RESTORE: re.compile(rf"(?i)etcd{_WITHIN_COMMAND}\bsnapshot\W+restore\b"),
 }
-# A line that is not indented, and calls the program itself.
+# A line that calls the program itself and is not indented, so probably not inside an `if`.
 _DIRECT_CALL = re.compile(r"(sudo +|\w+=\S* +)*(\S*/)?(kubeadm|etcdctl|etcdutl) ")
 _COMMAND_MODULES = ("command", "shell", "raw", "expect")
 _PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
@@ -80,7 +90,10 @@ def find_in_task(module: str, arguments: Mapping[str, str], loop: str = "") -> l
 
 
 def _list_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Yield each command line with the number of its first line, but no comment and no message."""
+    """Yield the line number and text of each command, skipping comments and plain `echo`s.
+
+    Lines that end with a backslash are joined with the next line.
+    """
     number = 1
     for line in re.split(r"(?<!\\)\n", text):
         if not re.match(r"\s*(#|(echo|printf)\b[^;|&]*$)", line):

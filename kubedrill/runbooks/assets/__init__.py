@@ -1,4 +1,7 @@
-"""Scripts that run in nodes, or in the container of a runbook. kubedrill imports none of them."""
+"""Scripts that kubedrill copies into nodes, or into the container that runs a user's runbook.
+
+They are read as text and run there. kubedrill imports none of them.
+"""
 
 from importlib import resources
 

@@ -1,4 +1,10 @@
-"""A plugin of Ansible that logs plays, tasks and their failures. Runs in the jump host."""
+"""An Ansible callback plugin that logs plays, tasks and their failures.
+
+kubedrill installs it in the container that runs the user's playbook, and later reads the log to
+tell during which task an outage began. Each line has four tab-separated fields: a timestamp, the
+kind of event, a subject (play, task or host) and a detail. A second log lists the arguments of
+package tasks. The plugin also answers prompts, if the user has passed `--answer`.
+"""
 
 import json
 import os
@@ -12,17 +18,20 @@ from ansible.utils.display import Display
 _LOG = Path("/var/lib/kubedrill-runbook/tasks")
 _PACKAGE_TASKS = _LOG.with_name("package-tasks")
 _PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
+# The environment variable that holds the value of `--answer`.
 _ANSWER = "KUBEDRILL_ANSWER"
 
 
-def _write(kind: str, first: object = "", second: object = "") -> None:
-    fields = [" ".join(str(text).split())[:300] for text in (first, second)]
+def _write(kind: str, subject: object = "", detail: object = "") -> None:
+    """Append an event to the log. Each field is flattened to one line, and shortened."""
+    fields = [" ".join(str(text).split())[:300] for text in (subject, detail)]
     with _LOG.open("a") as log:
         log.write("\t".join([f"{time.time():.3f}", kind, *fields]) + "\n")
 
 
 def _read_name(item: Any) -> str:
-    """Return the name of a play or task as its file has it. Its variables may be secret."""
+    """Return the name of a play or task with its variables unexpanded: they may be secret."""
+    # get_ds() returns the raw data structure from the YAML file.
     source = item.get_ds()
     return str(
         source.get("name") if isinstance(source, dict) and "name" in source else item.get_name()
@@ -30,7 +39,10 @@ def _read_name(item: Any) -> str:
 
 
 def _answer_prompts(answer: str) -> None:
-    """Let each `pause` that waits for a person get this answer. Workers inherit the change."""
+    """Patch Ansible so that each `pause` task without a duration gets this answer.
+
+    Ansible's forked worker processes inherit the patch.
+    """
     prompt_until = Display.prompt_until
 
     def answer_or_wait(display: Any, message: str, **options: Any) -> Any:
@@ -63,7 +75,7 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
     v2_playbook_on_handler_task_start = v2_playbook_on_task_start
 
     def v2_runner_on_ok(self, result: Any) -> None:
-        """Log what a package module was asked for. It may succeed or fail without calling apt."""
+        """Log the arguments of a package task, which may end without ever calling apt."""
         module = result._task.action.rpartition(".")[2]
         if module in _PACKAGE_MODULES:
             arguments = {name: str(value) for name, value in result._task_fields["args"].items()}
@@ -73,6 +85,7 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
     v2_runner_item_on_ok = v2_runner_item_on_failed = v2_runner_on_ok
 
     def v2_runner_on_failed(self, result: Any, ignore_errors: bool = False) -> None:
+        # Log the arguments of failed package tasks, too.
         self.v2_runner_on_ok(result)
         error = result._result.get("stderr") or result._result.get("msg", "")
         _write("ignored" if ignore_errors else "failed", result._host.get_name(), error)

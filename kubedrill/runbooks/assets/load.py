@@ -1,6 +1,10 @@
-"""Let Ansible load an inventory or a playbook, and save what it found. Runs without a network.
+"""Load an inventory or a playbook with Ansible's internal API, and save a summary as JSON.
 
-load.py inventory|playbook RESULT ARGUMENTS_OF_ANSIBLE_PLAYBOOK...
+kubedrill runs this script in a container without a network, to validate the user's playbook before
+running it. No task is executed. A task is called "certain" if only a failure can keep it from
+running: it has no condition, is in no rescue block, and its play has hosts.
+
+Usage: load.py inventory|playbook RESULT_FILE ARGUMENTS_OF_ANSIBLE_PLAYBOOK...
 """
 
 import json
@@ -24,6 +28,7 @@ from ansible.utils.collection_loader import AnsibleCollectionConfig
 from ansible.vars.plugins import get_vars_from_inventory_sources, get_vars_from_path
 
 _ADDED_BY_ANSIBLE = ("inventory_file", "inventory_dir")
+# Actions of the `meta` module after which later tasks may not run.
 _ENDS_EARLY = ("end_play", "end_host", "end_batch", "end_role")
 
 
@@ -32,6 +37,7 @@ class AnsibleReader:
 
     def __init__(self, arguments: list[str]) -> None:
         cli = PlaybookCLI(["ansible-playbook", *arguments])
+        # Only the base class's run(): it parses the arguments, but plays nothing.
         CLI.run(cli)
         self._path = str(Path(context.CLIARGS["args"][0]).absolute())
         self._directory = str(Path(self._path).parent)
@@ -39,7 +45,8 @@ class AnsibleReader:
         AnsibleCollectionConfig.playbook_paths = [self._directory]
         self._loader, self._inventory, self._variables = cli._play_prereqs()
         self._loader.set_basedir(self._directory)
-        self._followed: set[str] = set()
+        # The includes that were loaded already, as FILE:LINE. This stops endless recursion.
+        self._visited_includes: set[str] = set()
 
     def read_inventory(self) -> dict[str, Any]:
         """Return the sources of the inventory, its groups and its hosts."""
@@ -51,20 +58,25 @@ class AnsibleReader:
         return {"sources": list(self._inventory._sources), "groups": groups, "hosts": hosts}
 
     def _read_host(self, host: Any) -> dict[str, Any]:
-        own = {name: value for name, value in host.vars.items() if name not in _ADDED_BY_ANSIBLE}
-        found = {"groups": [group.name for group in host.get_groups()], "variables": own}
+        """Return a host's groups, and its variables from the inventory and from host_vars."""
+        variables = {
+            name: value for name, value in host.vars.items() if name not in _ADDED_BY_ANSIBLE
+        }
+        summary = {"groups": [group.name for group in host.get_groups()], "variables": variables}
         try:
             sources = self._inventory._sources
-            own |= get_vars_from_inventory_sources(self._loader, sources, [host], "task")
-            own |= get_vars_from_path(self._loader, self._directory, [host], "task")
-        except AnsibleError as error:  # this matters only if a node stands for the host
-            return {**found, "error": error.message}
-        return found
+            variables |= get_vars_from_inventory_sources(self._loader, sources, [host], "task")
+            variables |= get_vars_from_path(self._loader, self._directory, [host], "task")
+        except AnsibleError as error:
+            # Only record the error. It matters only if kubedrill maps a node to this host.
+            return {**summary, "error": error.message}
+        return summary
 
     def read_playbook(self) -> dict[str, Any]:
         """Return the plays and tasks, and the users and variables of the inventory's hosts."""
         if not callback_loader.has_plugin(constants.DEFAULT_STDOUT_CALLBACK):
             raise AnsibleError(f"the callback {constants.DEFAULT_STDOUT_CALLBACK} was not found")
+        # Called for its exception: it raises if --limit matches no host.
         CLI.get_host_list(self._inventory, context.CLIARGS["subset"])
         playbook = Playbook.load(self._path, variable_manager=self._variables, loader=self._loader)
         plays = [self._read_play(play) for play in playbook.get_plays()]
@@ -79,16 +91,17 @@ class AnsibleReader:
         return names | set(get_vars_from_path(self._loader, self._directory, groups, "task"))
 
     def _read_play(self, play: Any) -> dict[str, Any]:
+        """Return a play's hosts, its login users, its unanswered prompts, and its tasks."""
         self._loader.set_basedir(play._included_path or self._directory)
         variables = self._variables.get_vars(play=play)
-        patterns = self._fill(play.hosts, variables)
+        patterns = self._expand_variables(play.hosts, variables)
         pattern = patterns if isinstance(patterns, str) else ",".join(map(str, patterns))
         hosts = self._inventory.get_hosts(pattern) if "{{" not in pattern else []
 
-        users = [self._fill(play.remote_user, variables)]
+        users = [self._expand_variables(play.remote_user, variables)]
         for host in hosts:
-            of_host = self._variables.get_vars(play=play, host=host)
-            users.append(self._fill(of_host.get("ansible_user"), of_host))
+            host_variables = self._variables.get_vars(play=play, host=host)
+            users.append(self._expand_variables(host_variables.get("ansible_user"), host_variables))
         prompts = []
         for prompt in play.vars_prompt:
             if "default" not in prompt and prompt["name"] not in self._variables.extra_vars:
@@ -103,7 +116,7 @@ class AnsibleReader:
             "tasks": list(self._read_tasks(play, blocks, is_certain=bool(hosts))),
         }
 
-    def _fill(self, value: Any, variables: dict[str, Any]) -> Any:
+    def _expand_variables(self, value: Any, variables: dict[str, Any]) -> Any:
         """Return a value with its variables filled in, as far as they are known before a run."""
         try:
             return Templar(loader=self._loader, variables=variables).template(value)
@@ -111,7 +124,12 @@ class AnsibleReader:
             return value
 
     def _read_tasks(self, play: Any, items: Any, *, is_certain: bool) -> Iterator[dict[str, Any]]:
-        """Yield each task. One is certain if nothing but a failure can keep it from running."""
+        """Yield a summary of each task, including the tasks of includes.
+
+        Args:
+            items: blocks or tasks.
+            is_certain: whether the play, or the include, that contains them is certain to run.
+        """
         for task in _flatten(items):
             module = task.action.rpartition(".")[2]
             is_this_certain = is_certain and not task.when and not _is_in_rescue(task)
@@ -125,15 +143,20 @@ class AnsibleReader:
             if module == "meta" and task.args.get("_raw_params") in _ENDS_EARLY:
                 is_certain = False
             if module in ("include_tasks", "include_role"):
-                included = self._follow(play, task, is_needed=is_this_certain)
+                included = self._resolve_include(play, task, is_needed=is_this_certain)
                 yield from self._read_tasks(play, included, is_certain=is_this_certain)
 
-    def _follow(self, play: Any, task: Any, *, is_needed: bool) -> list[Any]:
-        """Return the blocks that an include would load, unless its target has a variable."""
+    def _resolve_include(self, play: Any, task: Any, *, is_needed: bool) -> list[Any]:
+        """Return the blocks that an include would load; none if its target has a variable.
+
+        Args:
+            is_needed: whether the include is certain to run. Only then is a failure to load it an
+                error.
+        """
         target = str(task.args)
-        if "{{" in target or task.get_path() in self._followed:
+        if "{{" in target or task.get_path() in self._visited_includes:
             return []
-        self._followed.add(task.get_path())
+        self._visited_includes.add(task.get_path())
         try:
             blocks = self._load_include(play, task)
         except AnsibleError:
@@ -146,8 +169,9 @@ class AnsibleReader:
     def _load_include(self, play: Any, task: Any) -> Any:
         if isinstance(task, IncludeRole):
             return task.get_block_list(play, self._variables, self._loader)[0]
-        beside = str(Path(task.get_path().rpartition(":")[0]).parent)
-        directories = [beside, *task.get_search_path()]
+        # get_path() returns FILE:LINE.
+        task_directory = str(Path(task.get_path().rpartition(":")[0]).parent)
+        directories = [task_directory, *task.get_search_path()]
         name = task.args["_raw_params"]
         path = self._loader.path_dwim_relative_stack(directories, "tasks", name)
         return load_list_of_blocks(
@@ -160,6 +184,7 @@ class AnsibleReader:
 
 
 def _flatten(items: Any) -> Iterator[Any]:
+    """Yield the tasks of nested blocks, including their `rescue` and `always` sections."""
     for item in items:
         if isinstance(item, Block):
             yield from _flatten([*item.block, *item.rescue, *item.always])
@@ -176,7 +201,7 @@ def _is_in_rescue(task: Any) -> bool:
 
 
 def main(subject: str, result: str, *arguments: str) -> None:
-    """Save the inventory, the playbook, or Ansible's error."""
+    """Write the inventory or playbook (`subject`), or Ansible's error, to the file `result`."""
     try:
         reader = AnsibleReader(list(arguments))
         found = reader.read_inventory() if subject == "inventory" else reader.read_playbook()

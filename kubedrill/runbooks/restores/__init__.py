@@ -1,4 +1,4 @@
-"""Examine etcd after a runbook has restored it.
+"""Examine etcd after a user's playbook or script has restored it from a snapshot.
 
-`members.py` asks each member on its own node, and `problems.py` says what went wrong.
+`members.py` queries each member on its own node, and `problems.py` says what went wrong.
 """

@@ -1,4 +1,9 @@
-"""Read the keys and the peers of one member of etcd. This needs neither a quorum nor the API."""
+"""Query one etcd member on its own node, for its keys and its list of members.
+
+The drill `etcd-disaster --runbook` lets the user's script restore etcd, and then uses these
+functions to see what each member has. They need neither the Kubernetes API nor, for `read`, a
+quorum.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from kubedrill.kube.network import etcd_peer
 from kubedrill.providers.base import Node
 
 _PKI = "/etc/kubernetes/pki/etcd"
-# The node's own etcdctl works whichever way the runbook has started etcd.
+# Use etcdctl on the node, and not in etcd's pod: the script may have started etcd in any way.
 _ETCDCTL = (
     "etcdctl",
     f"--cacert={_PKI}/ca.crt",
@@ -25,7 +30,7 @@ _SHORT_TIMEOUTS = ("--dial-timeout=1s", "--command-timeout=3s")
 
 @dataclass(frozen=True)
 class Peer:
-    """A member as the list of members has it."""
+    """An entry of etcd's member list."""
 
     url: str
     is_learner: bool = False
@@ -33,12 +38,13 @@ class Peer:
 
 @dataclass(frozen=True)
 class MemberView:
-    """The member on one node.
+    """What the etcd member on one node reports.
 
     Args:
-        url: the address at which its peers should know it.
+        url: the peer URL that the member should have.
         keys: its keys below the requested prefix, without that prefix; None if it does not respond.
-        directory: the data directory of its manifest, on the node.
+        cluster: etcd's cluster ID.
+        directory: the data directory on the node, according to etcd's static pod manifest.
     """
 
     node: str
@@ -51,17 +57,19 @@ class MemberView:
 
 
 def read(node: Node, prefix: str) -> MemberView:
-    """Return the member of a node, with its keys below a prefix."""
+    """Return the state of a node's etcd member, with its keys below a prefix."""
     view = MemberView(node.name, etcd_peer(node.address))
     with contextlib.suppress(KubedrillError):  # the runbook may have moved or broken the manifest
         if manifest := static_manifest.find(node, "etcd"):
             view = replace(view, directory=etcd.DataDirectory.of(manifest).on_node)
     try:
         status = _read_status(node)
+        # A serializable read (--consistency=s) is answered locally, even without a quorum.
         listing = ["get", "--consistency=s", "--prefix", "--keys-only", prefix]
         keys = _run(node, *_ETCDCTL, *_SHORT_TIMEOUTS, *listing).split()
         members = json.loads(_run(node, *etcd.ASK_PEER, f"{view.url}/members"))
     except (KubedrillError, ValueError):
+        # The member does not respond, so `keys` stays None.
         return view
     peers = [Peer(member["peerURLs"][0], member.get("isLearner", False)) for member in members]
     return replace(
@@ -74,7 +82,7 @@ def read(node: Node, prefix: str) -> MemberView:
 
 
 def save_snapshot(node: Node, path: str) -> None:
-    """Save a snapshot on the node of a member, for all users to read."""
+    """Save an etcd snapshot at a path on the node, and make it readable for all users."""
     script = 'mkdir -p "${0%/*}" && "$@" snapshot save "$0" && chmod 644 "$0"'
     node.run(["sh", "-c", script, path, *_ETCDCTL], timeout=120)
 
@@ -85,7 +93,10 @@ def read_revision(node: Node) -> int:
 
 
 def is_compacted(node: Node, revision: int) -> bool:
-    """Return whether a member's history begins after a revision, as a raised revision makes it."""
+    """Return whether a revision has been compacted away.
+
+    That is the case for all old revisions after a restore with --bump-revision --mark-compacted.
+    """
     command = [*_ETCDCTL, *_SHORT_TIMEOUTS, "get", f"--rev={revision}", "/"]
     return "has been compacted" in node.run(command, check=False, show=False, timeout=30).output
 

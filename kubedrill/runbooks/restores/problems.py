@@ -1,4 +1,13 @@
-"""Say what is wrong with a restored etcd, and with the API servers in front of it. Pure."""
+"""Diagnose what went wrong when a user's script restored etcd from a snapshot.
+
+Before the restore, the drill `etcd-disaster` writes two markers, which are ConfigMaps. IN_SNAPSHOT
+exists only in the snapshot, and LATER only in the live cluster. After a correct restore, every etcd
+member and every API server shows IN_SNAPSHOT, and none shows LATER.
+
+A `MemberView` is what one etcd member reports. Its `keys` are the markers that it has, or None if
+it does not respond. A `Flaw` is a problem in words, with advice on how to fix it. This module does
+no I/O.
+"""
 
 from __future__ import annotations
 
@@ -9,21 +18,25 @@ from dataclasses import dataclass
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.restores.members import MemberView
 
-# Only the snapshot has the first marker. The second was written after it.
+# The names of the two markers.
 IN_SNAPSHOT = "in-the-snapshot"
 LATER = "after-the-snapshot"
+# Advice for flaws.
 RAISE_REVISION = "add --bump-revision 1000000000 --mark-compacted to etcdutl snapshot restore"
-_ON_EVERY_MEMBER = (
+_RESTORE_ALL_ADVICE = (
     "stop etcd on all members, restore the same snapshot on each, and give each its --name, its "
     "--initial-advertise-peer-urls, and the --initial-cluster of all"
 )
-_NUMBERS = {2: "two", 3: "three", 4: "four", 5: "five"}
+_NUMBER_WORDS = {2: "two", 3: "three", 4: "four", 5: "five"}
 _REMOVED_COMMAND = re.compile(r"(?m)^etcdctl\b.*?\b(snapshot (?:restore|status))\b")
 
 
 @dataclass(frozen=True)
 class RestoreTrace:
-    """A directory that a restore has written on a node, and the task that ran then."""
+    """A directory on a node into which a snapshot was restored.
+
+    `moment` says when, in words: 'during the task "Restore"'.
+    """
 
     node: str
     directory: str
@@ -44,7 +57,7 @@ def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace
         verb = "was" if len(restored) == 1 else "were"
         detail = f"etcd on {unchanged_nodes} still has the data of after the snapshot"
         problem = f"{share} {verb} restored: {detail}"
-        flaws.append(Flaw(problem, _ON_EVERY_MEMBER))
+        flaws.append(Flaw(problem, _RESTORE_ALL_ADVICE))
     elif unchanged:
         flaws.append(_explain_old_data(unchanged, traces))
     if empty:
@@ -67,7 +80,9 @@ def _list_restored_but_silent(
 
 
 def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> Flaw:
+    """Explain why no member has the snapshot's data, from the directories that were restored."""
     directories = {member.node: member.directory for member in members}
+    # Either the right directory was restored, but etcd was not stopped meanwhile ...
     for trace in traces:
         if directories.get(trace.node) == trace.directory:
             return Flaw(
@@ -75,6 +90,7 @@ def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTra
                 f"{trace.moment}, but etcd went on with its old files",
                 "move etcd's manifest away while the kubelet runs, and wait until etcd has ended",
             )
+    # ... or the snapshot went into a directory that etcd does not use.
     for trace in traces:
         if in_use := directories.get(trace.node):
             return Flaw(
@@ -89,11 +105,15 @@ def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTra
 
 
 def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
-    """Return the flaws in the lists of members, which should all name each node as a voter."""
+    """Return the flaws in etcd's membership. Each node should be a voter of the same cluster."""
     responding = [member for member in members if member.keys is not None]
     count = _count_clusters(responding)
     if count > 1:
-        return [Flaw(f"etcd is {_NUMBERS.get(count, count)} separate clusters", _ON_EVERY_MEMBER)]
+        return [
+            Flaw(
+                f"etcd is {_NUMBER_WORDS.get(count, count)} separate clusters", _RESTORE_ALL_ADVICE
+            )
+        ]
 
     nodes = {member.url: member.node for member in members}
     peers = dict.fromkeys(peer for member in responding for peer in member.peers)
@@ -109,7 +129,7 @@ def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
     peer_urls = {peer.url for peer in peers}
     missing = [node for url, node in nodes.items() if url not in peer_urls]
     if responding and missing and not flaws:
-        flaws.append(Flaw(f"etcd has no member on {', '.join(missing)}", _ON_EVERY_MEMBER))
+        flaws.append(Flaw(f"etcd has no member on {', '.join(missing)}", _RESTORE_ALL_ADVICE))
     return flaws
 
 
@@ -119,11 +139,12 @@ def _count_clusters(members: Sequence[MemberView]) -> int:
     The cluster ID does not tell: members that were each restored alone, in the same way, have the
     same ID and do not know each other.
     """
-    clusters: list[MemberView] = []
+    # One member of each cluster that was found so far.
+    representatives: list[MemberView] = []
     for member in members:
-        if not any(_are_in_one_cluster(member, other) for other in clusters):
-            clusters.append(member)
-    return len(clusters)
+        if not any(_are_in_one_cluster(member, other) for other in representatives):
+            representatives.append(member)
+    return len(representatives)
 
 
 def _are_in_one_cluster(first: MemberView, second: MemberView) -> bool:
@@ -138,7 +159,12 @@ def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
 
 
 def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) -> list[Flaw]:
-    """Return the flaws of API servers, given the markers in each response; None for no response."""
+    """Return flaws for API servers that do not respond, or that still show the old data.
+
+    Args:
+        shown: for each node, the markers in each response of its API server; None if the server
+            does not respond.
+    """
     silent = []
     stale = []
     for node, responses in shown.items():
@@ -162,7 +188,10 @@ def is_restored(markers: Collection[str] | None) -> bool:
 
 
 def list_removed_commands(commands: str, version: str) -> list[str]:
-    """Return the commands that an etcd of this version has accepted, and that etcd 3.6 lacks."""
+    """Return the etcdctl subcommands in a command log that etcd 3.6 has removed.
+
+    `version` is that of the cluster's etcd. From 3.6 on, the result is empty.
+    """
     if not re.match(r"3\.[0-5]\.", version):
         return []
     return list(dict.fromkeys(_REMOVED_COMMAND.findall(commands)))

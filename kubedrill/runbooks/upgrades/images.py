@@ -1,4 +1,12 @@
-"""Give nodes the images of an upgrade, under the names that a plain kubeadm expects."""
+"""Make the container images of a Kubernetes upgrade available on nodes without internet access.
+
+With `--upgrade-to`, the user's playbook or script runs a plain `kubeadm upgrade` behind a firewall.
+So the images are loaded into the nodes beforehand, under the names that kubeadm expects. Pulls are
+answered by a fake registry on the jump host, the container that runs the playbook.
+
+An `UpgradeOffer` describes the old and the new version. Its "stores" are Docker volumes with each
+version's binaries, and its "bundle" lists the new version's images.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +37,11 @@ _PULL_TIMEOUT = 600
 
 
 def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
-    """Put the new version's images into all nodes. The firewall must not be there yet."""
+    """Load the new version's images into all nodes. Call this before the firewall is set up."""
     nodes = of_role(cluster.nodes, *KUBERNETES)
     present = _list_digests(nodes[0])
     with cache.workplace(paths.cache()) as directory:
+        # `bundle.images` are built from local files. `bundle.pulled` come from a registry.
         for name, image in offer.bundle.images.items():
             if name.startswith(f"{_REGISTRY}/") and name not in present:
                 archive = directory / "image.tar"
@@ -44,9 +53,9 @@ def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
 
 
 def with_directories(layer: bytes) -> bytes:
-    """Return a copy of a layer with an entry for each directory.
+    """Return a copy of an image layer (a tar archive) with an entry for each parent directory.
 
-    Only such a layer is unpacked just once.
+    Without these entries, the container runtime would unpack the layer more than once.
     """
     buffer = io.BytesIO()
     listed: set[str] = {"."}
@@ -65,7 +74,7 @@ def with_directories(layer: bytes) -> bytes:
 
 
 def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> list[str]:
-    """Let `kubeadm upgrade` find each image, and let its pulls succeed.
+    """Tag the images that `kubeadm upgrade` expects, and let its pulls succeed.
 
     Returns:
         The components that keep their real version, since the nodes lack the official images.
@@ -80,6 +89,7 @@ def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> 
         _run_on_each(nodes, [*CTR_IMAGES, "tag", "--local", "--force", name, alias])
     _serve_manifests(control_plane, nodes, jump_host)
 
+    # `etcd_tag` and `dns_tag` are set if the cluster runs these components from substitute images.
     unchanged_components = ["etcd"] if offer.old_store.etcd_tag else []
     if offer.old_store.dns_tag:
         coredns_image = next(name for name in old_names if "/coredns:" in name)
@@ -89,12 +99,13 @@ def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> 
 
 
 def choose_aliases(wanted: Sequence[str], present: Sequence[str]) -> dict[str, str]:
-    """Return for each missing image one of the same repository, which can stand for it."""
+    """Map each wanted but missing image to a present image of the same repository."""
     by_repository = {name.rpartition(":")[0]: name for name in present}
     aliases = {}
     for name in wanted:
         repository = name.rpartition(":")[0]
-        # A component of Kubernetes in another version would fake the upgrade.
+        # Never alias kube-apiserver and the like: an old image under the new tag would fake the
+        # upgrade.
         if name not in present and repository in by_repository and "/kube-" not in repository:
             aliases[name] = by_repository[repository]
     return aliases
@@ -107,7 +118,7 @@ def _list_kubeadm_images(jump_host: Node, version: str) -> list[str]:
 
 
 def _list_digests(node: Node) -> Mapping[str, str]:
-    """Return the digest of each image of the official registry that a node has, by its name."""
+    """Return {image name: digest} for the node's images from registry.k8s.io."""
     rows = node.run([*CTR_IMAGES, "list"], show=False, timeout=60).stdout.splitlines()
     digests = {}
     for name, _, digest, *_ in map(str.split, rows):
@@ -117,7 +128,10 @@ def _list_digests(node: Node) -> Mapping[str, str]:
 
 
 def _serve_manifests(source: Node, nodes: Sequence[Node], jump_host: Node) -> None:
-    """Answer pulls with the manifests alone. The nodes have the layers, and so ask for none."""
+    """Copy the image manifests to the jump host, and make that the nodes' registry.
+
+    Manifests are enough: the nodes already have the layers, and do not request them.
+    """
     files = []
     for name, digest in _list_digests(source).items():
         command = ["ctr", "--namespace=k8s.io", "content", "get", digest]
@@ -133,8 +147,9 @@ def _serve_manifests(source: Node, nodes: Sequence[Node], jump_host: Node) -> No
 
 def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
     """Run CoreDNS under the image name that kubeadm expects: kubeadm refuses unknown versions."""
-    read = [*_KUBECTL, "get", "configmap", "kubeadm-config", "--output=json"]
-    data = json.loads(node.run(read, show=False).stdout)["data"]
+    # Remove the custom image tag from kubeadm's configuration, and then from the Deployment.
+    get_command = [*_KUBECTL, "get", "configmap", "kubeadm-config", "--output=json"]
+    data = json.loads(node.run(get_command, show=False).stdout)["data"]
     configuration = yaml.safe_load(data["ClusterConfiguration"])
     configuration.get("dns", {}).pop("imageTag", None)
     patch = json.dumps({"data": {"ClusterConfiguration": yaml.safe_dump(configuration)}})
@@ -142,8 +157,8 @@ def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
 
     seconds = round(cluster.limit(120))
     node.run([*_KUBECTL, "set", "image", "deployment/coredns", f"coredns={image}"])
-    wait = [*_KUBECTL, "rollout", "status", "deployment/coredns", f"--timeout={seconds}s"]
-    node.run(wait, timeout=2 * seconds)
+    wait_command = [*_KUBECTL, "rollout", "status", "deployment/coredns", f"--timeout={seconds}s"]
+    node.run(wait_command, timeout=2 * seconds)
 
 
 def _run_on_each(nodes: Sequence[Node], command: Sequence[str]) -> None:

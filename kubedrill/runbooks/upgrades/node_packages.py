@@ -1,4 +1,8 @@
-"""Read what apt and dpkg know of Kubernetes on a node, and when its files were written."""
+"""Read which Kubernetes packages a node has, and when its Kubernetes files were last written.
+
+kubedrill does this after a user's playbook or script has upgraded a test cluster. The data explains
+mistakes, such as a kubelet that was installed but not restarted.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,10 @@ from dataclasses import dataclass, field
 from kubedrill.providers.base import Node
 
 PACKAGES = ("kubeadm", "kubelet", "kubectl")
-# What `kubeadm upgrade` writes for the kubelet. A static pod has its component's name.
+# The key in `NodePackages.written` for the kubelet's config.yaml, which `kubeadm upgrade` rewrites.
+# The key for a static pod's manifest is the component's name.
 KUBELET_SETTINGS = "config"
-_READ = f"""\
+_READ_SCRIPT = f"""\
 dpkg-query --show --showformat='package ${{Package}} ${{db:Status-Want}} ${{Version}}\\n' \\
     {" ".join(PACKAGES)}
 apt-get update --print-uris | sed 's/^/source /'
@@ -21,12 +26,14 @@ stat --format='written %.3Z %n' /usr/bin/kubelet /var/lib/kubelet/config.yaml \\
 
 @dataclass(frozen=True)
 class NodePackages:
-    """Kubernetes on the disk of a node.
+    """The state of Kubernetes' packages and files on one node.
 
     Args:
         installed: the version of each package, without its revision.
+        unheld: the packages without `apt-mark hold`.
         sources: the URLs of apt's repositories.
-        written: in seconds of the run, by the name of a file without its suffix.
+        written: when each file was last changed, in seconds since the start of the run. The key is
+            the file name without its suffix.
     """
 
     installed: Mapping[str, str] = field(default_factory=dict)
@@ -36,12 +43,14 @@ class NodePackages:
 
 
 def read(node: Node, zero: float) -> NodePackages:
-    """Return the packages of a running node. `zero` is the start of the run on its clock."""
-    return parse(node.run(["sh", "-c", _READ], check=False, show=False, timeout=60).stdout, zero)
+    """Query a running node. `zero` is the start of the run, as a timestamp of the node's clock."""
+    return parse(
+        node.run(["sh", "-c", _READ_SCRIPT], check=False, show=False, timeout=60).stdout, zero
+    )
 
 
 def parse(output: str, zero: float) -> NodePackages:
-    """Return what the script of `read` has printed."""
+    """Parse the output of _READ_SCRIPT. `zero` is as in `read`."""
     packages = re.findall(r"(?m)^package (\S+) (\S+) ([\d.]+)", output)
     files = re.findall(r"(?m)^written ([\d.]+) \S*/([\w-]+)", output)
     return NodePackages(

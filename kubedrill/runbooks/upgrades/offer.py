@@ -1,4 +1,9 @@
-"""Choose the two versions of an upgrade, and say beforehand what cannot work with them."""
+"""Choose and validate the old and the new Kubernetes version for `--upgrade-to`.
+
+With this flag, the user's runbook (a playbook or script) upgrades a test cluster that has no
+internet access. The "offer" is what kubedrill makes available to the runbook: the binaries of both
+versions, and the container images of the new version.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,13 @@ _NEEDS_CGROUP_2 = (1, 35)
 
 @dataclass(frozen=True)
 class UpgradeOffer:
-    """The stores with the binaries of both versions, and the images of the new one."""
+    """The binaries and images for an upgrade.
+
+    Args:
+        old_store: the Docker volume with the binaries of the cluster's version.
+        new_store: the Docker volume with the binaries of the target version.
+        bundle: the container images of the target version.
+    """
 
     old_store: Store
     new_store: Store
@@ -39,7 +50,7 @@ class UpgradeOffer:
 
 
 def choose_start(target: str) -> str:
-    """Return the version of a new cluster for which the user has named none."""
+    """Return the version at which a new cluster starts: one minor version below the target."""
     start = versions.minor_before(target)
     if versions.number(start) < versions.number(versions.OLDEST_MINOR):
         raise InvalidSpec(
@@ -54,6 +65,7 @@ def require_next(start: str, target: str) -> None:
 
     Either version may lack its patch version.
     """
+    # Resolve an alias such as 'default', and strip the prefixes '~' (any patch version) and 'v'.
     start = versions.FIXED.get(start, start).removeprefix(versions.ABOUT).removeprefix("v")
     start_minor = versions.minor_of(start)
     next_minor = versions.next_minor(start_minor)
@@ -72,12 +84,16 @@ def find(
 ) -> UpgradeOffer:
     """Build or fetch what is missing of both versions. Raise if the cluster cannot be upgraded."""
     docker = platform.docker
+    # The Linux capabilities that Docker lacks on this host.
     missing = platform.missing
     require_next(cluster.spec.version(), target)
     old = build.ensure(docker, cluster.spec.kubernetes, missing, say, prefer=cluster.source)
     new, bundle = build.upgrade_bundle(docker, target, missing, say, prefer=cluster.source)
     offer = UpgradeOffer(old.store, new.store, bundle)
+    # Check again, since the patch versions are known only after the build.
     require_next(offer.old, offer.new)
+    # Raise if the cluster's etcd or its images do not fit the new version. The text ends the
+    # advice.
     upgrade_parts.require_etcd_serves(cluster, offer.new)
     upgrade_parts.require_official(cluster, new, "run the drill again")
     return offer
@@ -88,6 +104,7 @@ def list_warnings(version: str, texts: Iterable[str], *, cgroup: int) -> list[st
 
     Args:
         texts: the runbook's variables and arguments.
+        cgroup: the host's cgroup version, 1 or 2.
     """
     warnings = []
     if cgroup == 1 and versions.number(version) >= _NEEDS_CGROUP_2:
@@ -95,6 +112,7 @@ def list_warnings(version: str, texts: Iterable[str], *, cgroup: int) -> list[st
             f"kubeadm {version} refuses this host's cgroup v1; the run gets no verdict unless the "
             "runbook passes --ignore-preflight-errors=SystemVerification"
         )
+    # Warn if the user's flags name another patch version than the only one that apt will offer.
     minor = re.escape(versions.minor_of(version))
     patch_version = re.compile(rf"(?<![\d.]){minor}\.\d+")
     named_versions: set[str] = set()

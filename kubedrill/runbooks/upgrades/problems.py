@@ -1,7 +1,13 @@
-"""Say what went wrong in an upgrade, and whether it would go wrong in production, too. Pure.
+"""Diagnose a Kubernetes upgrade by a user's runbook, and tell real mistakes from test artifacts.
 
-A runbook is blamed only for a cause that was observed. A sentence never quotes its output, which
-may hold secrets.
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. A "mistake" would also occur in production. An "excuse" is a cause that
+exists only in the test cluster, such as its lack of internet access. A `Flaw` is a problem in
+words, with advice on how to fix it.
+
+A runbook is blamed only for a cause that was observed. Messages never quote its output, which may
+hold secrets. The parameters `old` and `new` are Kubernetes versions, such as '1.34.3'. This module
+does no I/O.
 """
 
 from __future__ import annotations
@@ -21,6 +27,7 @@ from kubedrill.runbooks.upgrades.node_packages import NodePackages
 
 _KUBELET = "kubelet"
 _API_SERVER = "kube-apiserver"
+# The programs that must run the new version, by node role.
 _PROGRAMS = {
     "control-plane": (
         _KUBELET,
@@ -31,7 +38,8 @@ _PROGRAMS = {
     ),
     "worker": (_KUBELET, "kube-proxy"),
 }
-# The words of apt-get, and those of Ansible's module.
+# The error for an unknown package version: from apt-get (group 1), or Ansible's apt module (group
+# 2).
 _NO_SUCH_VERSION = re.compile(
     r"Version '([\d.*-]+)' for 'kube\w+' was not found"
     r"|installation candidate for kube\w+=([\d.*-]+)"
@@ -55,7 +63,7 @@ _MISTAKES_BY_PATTERN = {
 
 @dataclass(frozen=True)
 class UpgradedNode:
-    """What is known of a node after the runbook."""
+    """A node after the runbook: its reboots and processes (`history`), and its packages."""
 
     name: str
     role: str
@@ -84,13 +92,14 @@ def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> 
         if not apt_mistakes:
             excuse = f"it asks apt for {requested}, and apt has {new}-{REVISION} here"
         mistakes = apt_mistakes or mistakes
-    # A step that failed only here may have caused what looks like a mistake.
+    # An excuse overrides all mistakes: what looks like a mistake may be its consequence.
     return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
 
 
 def _explain_missing_version(
     requested: str, nodes: Sequence[UpgradedNode], old: str, new: str
 ) -> Iterator[Flaw]:
+    """Yield the mistakes that explain why apt does not find the requested package version."""
     old_source = repository.url_of(old)
     new_source = repository.url_of(new)
     unswitched = [node.name for node in nodes if list(node.packages.sources) == [old_source]]
@@ -109,12 +118,13 @@ def _explain_missing_version(
 def list_old_programs(
     nodes: Sequence[UpgradedNode], new: str, log: TaskLog
 ) -> tuple[list[Flaw], list[Flaw]]:
-    """Return the programs that do not run the new version.
+    """Return flaws for the programs that do not run the new version.
 
     Returns:
         The kubelets that were installed but not restarted, which is the runbook's mistake; and all
         other old programs, for which a step may have failed.
     """
+    # Both map a problem to the names of its nodes. The first key is (state, time of installation).
     not_restarted: dict[tuple[str, str], list[str]] = {}
     outdated: dict[str, list[str]] = {}
     for node in nodes:
@@ -138,6 +148,7 @@ def list_old_programs(
 
 
 def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
+    """Return the newest process of a program that has not ended; None if there is none."""
     runs = [run for run in history.runs if run.program == program and run.end == math.inf]
     return runs[-1] if runs else None
 
@@ -169,6 +180,7 @@ def list_skews(nodes: Sequence[UpgradedNode], log: TaskLog) -> list[Flaw]:
 def _find_skews(
     node: UpgradedNode, control_planes: Mapping[str, UpgradedNode]
 ) -> Iterator[tuple[float, str]]:
+    """Yield the start and a description of each time a node's kubelet was newer than its server."""
     for kubelet in _list_runs(node, _KUBELET):
         if kubelet.server in control_planes:
             reachable = [control_planes[kubelet.server]]
@@ -189,4 +201,5 @@ def _list_runs(node: UpgradedNode, program: str) -> list[ProgramRun]:
 
 
 def _minor(run: ProgramRun) -> tuple[int, ...]:
+    """Return the (major, minor) version of a process."""
     return versions.number(run.version)[:2]

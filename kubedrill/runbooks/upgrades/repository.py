@@ -1,4 +1,10 @@
-"""Serve the packages of both versions inside the cluster, at the official repository's address."""
+"""Serve a fake pkgs.k8s.io, with the apt packages of the old and the new Kubernetes version.
+
+With `--upgrade-to`, the user's playbook or script upgrades a test cluster that has no internet
+access. The repository runs on the jump host, which is the container that runs the playbook. It
+answers under the official host name, with a certificate and a signing key that the nodes are told
+to trust.
+"""
 
 from __future__ import annotations
 
@@ -14,27 +20,28 @@ from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 
 HOST = "pkgs.k8s.io"
 _CERTIFICATE = "/usr/local/share/ca-certificates/kubedrill-runbook.crt"
-# Seconds. The packages of one version have 200 MB.
+# Seconds. The packages of one version are 200 MB in size.
 _TIMEOUT = 600
 
 
 def url_of(version: str) -> str:
-    """Return the repository of a version's minor version, as apt's source names it."""
+    """Return the official repository URL for a version. Each minor version has its own."""
     return f"https://{HOST}/core:/stable:/v{versions.minor_of(version)}/deb/"
 
 
 def serve(jump_host: Node, nodes: Sequence[Node], offer: UpgradeOffer) -> None:
-    """Start the repositories in the runbook's container, and give the nodes the older one."""
+    """Build and start both repositories, and point apt on all machines at the old version's."""
     jump_host.write([File(f"{HOME}/serve.py", read_asset("serve.py"))])
     script = read_asset("make_repository.sh")
+    # The script builds the packages from the binaries that are mounted below STORES.
     jump_host.run(["sh", "-c", script, "sh", HOST, STORES, offer.old, offer.new], timeout=_TIMEOUT)
     certificate = File(_CERTIFICATE, jump_host.run(["cat", "/srv/work/server.crt"]).stdout)
     keyring = File(f"{HOME}/keyring", jump_host.run(["base64", "/srv/work/keyring.gpg"]).stdout)
     command = ["sh", "-c", read_asset("use_repository.sh"), "sh", url_of(offer.old)]
 
-    def connect(node: Node) -> None:
+    def configure_apt(node: Node) -> None:
         node.write([certificate, keyring])
         node.run(command, timeout=_TIMEOUT)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(connect, [*nodes, jump_host]))
+        list(pool.map(configure_apt, [*nodes, jump_host]))
