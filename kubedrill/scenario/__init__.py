@@ -1,9 +1,12 @@
 """Declare, run and judge drills.
 
-The drills themselves are in scenarios/ at the top of the repository.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It is a function
+with the decorator `scenario`, which this module defines together with its result, `Scenario`. A
+drill's "needs" are the cluster settings that it requires. `runner.py` runs a drill, and the
+built-in drills are in scenarios/ at the top of the repository.
 
-Each drill has a negative control in the tests: a variant without the drill's remedy (such as the
-undo of its fault), which must fail.
+Each built-in drill has a negative control in the tests: a variant without the drill's remedy (such
+as the undo of its fault), which must fail.
 """
 
 from __future__ import annotations
@@ -21,7 +24,8 @@ from kubedrill.scenario.settings import merge
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
-# Settings that may exceed what a drill needs. All other settings must match.
+# Settings that are minimums: a cluster may have more than a drill needs. All other settings must
+# match exactly. `hollow` counts simulated nodes.
 COUNTS = ("controlPlanes", "workers", "hollow", "zones")
 # Prefix of the reason when a drill has no usable cluster.
 NO_CLUSTER = "no usable cluster"
@@ -40,11 +44,11 @@ class Scenario:
         title: the start of the function's docstring, in one line.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
-        controllers: whether the drill tests controllers. A rehearsal then leaves them on workers,
-            and Kubernetes' timing as it is.
+        controllers: whether the drill tests controllers. `invoke rehearse` then leaves the
+            controllers on workers, and does not change Kubernetes' timing.
         kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
-        runbook: whether the drill runs the file of `--runbook`, and so changes its cluster for
-            good.
+        runbook: whether the drill runs the user's playbook or script (`--runbook`), and so changes
+            its cluster permanently.
     """
 
     name: str
@@ -73,6 +77,7 @@ class Scenario:
 
     def misfits(self, spec: ClusterSpec) -> list[str]:
         """Return why an existing cluster does not fit: too few nodes, or another setting."""
+        # Compare complete configurations, with defaults filled in, but only in the relevant keys.
         wanted = self.spec(spec.name).model_dump(by_alias=True)
         relevant_keys = (self.needs.keys() | set(COUNTS)) & wanted.keys()
         actual = spec.model_dump(by_alias=True)
@@ -88,20 +93,24 @@ class Scenario:
         return reasons
 
     def conflicts(self, settings: Mapping[str, Any]) -> list[str]:
-        """Return why the drill cannot run with these settings: too few nodes, or another value."""
+        """Return the conflicts between the user's settings and the drill's needs."""
         reasons = []
         for key in sorted(settings.keys() & self.needs.keys()):
             given = settings[key]
             needed = self.needs[key]
             if key == "kubernetes":
+                # PREVIOUS means that the drill upgrades the cluster. Any version will do if a newer
+                # version exists.
                 if needed == versions.PREVIOUS and given not in versions.FIXED:
                     reasons += _list_upgrade_conflicts(given)
                     continue
+                # Resolve an alias such as 'default' to a version number.
                 needed = versions.in_components(needed) or needed
             if key in COUNTS:
                 if needed > given:
                     reasons.append(f"needs {key} {needed} or more")
             elif isinstance(needed, Mapping):
+                # A nested setting conflicts if merging it with the needs loses a given value.
                 if not _contains(self.within(settings).needs[key], given):
                     reasons.append(f"needs {key} {needed}")
             elif needed != given:
@@ -109,14 +118,14 @@ class Scenario:
         return reasons
 
     def within(self, settings: Mapping[str, Any]) -> Scenario:
-        """Return the same drill with these settings added to its needs.
+        """Return a copy of the drill whose needs also include the user's settings.
 
-        The larger node count wins. Any other setting of the drill itself takes precedence, but for
-        flags that it only prefers.
+        For node counts, the larger number wins. For other settings, the drill's value wins, except
+        for nested settings (component flags) that the drill lists in `prefers`.
         """
         drill_settings = {}
         for key, value in self.needs.items():
-            # 'The previous version' gives way to a version that the user names.
+            # Drop the need for 'the previous version' if the user has named a version.
             if value != versions.PREVIOUS or key not in settings:
                 drill_settings[key] = value
         overrides = {}
@@ -145,7 +154,9 @@ def scenario(
     runbook: bool = False,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
-    """Declare a drill.
+    """Return a decorator that turns a function into a drill.
+
+    The function's name becomes the drill's name, and its docstring the title and description.
 
     Args:
         control_planes: minimum number of control planes.
@@ -153,23 +164,24 @@ def scenario(
         slow: whether the drill takes so long that it runs only if the user asks for it.
         builds: directories of images/components whose programs the drill uses. They are built
             before the drill begins, so the build takes none of its time.
-        shared: whether the drill can run on a cluster that others use, too. It must leave their
-            pods alone then.
+        shared: whether the drill can run on a shared cluster, which other people use, too. It must
+            then leave their pods alone.
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on
             the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
-        kernel: what its faults need of the nodes' kernel. Without that, the drill does not start.
+        kernel: the kernel features that the drill's faults need. Without them, it does not start.
         reuse: whether the drill may take a running cluster that the user has not named. False if it
             can lose writes, or changes the control plane's settings, as drills of controllers do.
-        endpoint: whether the drill can run behind the set-up of `--endpoint`, as drills of
-            controllers can.
-        runbook: whether its function takes the `runbook` of that flag. Such a drill runs only if it
-            is named.
+        endpoint: whether the drill can run behind the API load balancer that `--endpoint` names.
+            Drills of controllers always can.
+        runbook: whether the function has a parameter `runbook`, for the user's playbook or script.
+            Such a drill runs only if the user names it.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
-    # Slow to import, and pytest always loads this module.
+    # Imported late: it is slow to import, and pytest always loads this module.
     from kubedrill.faults.needs import declared
 
+    # Validates the names of the features.
     kernel_needs = declared(kernel)
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
@@ -197,7 +209,7 @@ def scenario(
 
 
 def _list_upgrade_conflicts(version: str) -> list[str]:
-    """Return why a cluster of this version has no newer one to upgrade to; empty if it has."""
+    """Return a conflict if there is no newer minor version to upgrade to; otherwise []."""
     minor = versions.minor_of(version)
     newest_minor = versions.newest_minor()
     if versions.number(minor) >= versions.number(newest_minor):

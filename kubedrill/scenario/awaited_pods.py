@@ -1,4 +1,9 @@
-"""Explain why the pods for which a drill waits are missing."""
+"""Explain why the pods that a drill is waiting for have not started.
+
+A drill is a test scenario that runs against a cluster. While it waits for its pods, it calls
+`explain` repeatedly. The result tells the user the cause, such as a missing image or an
+unschedulable pod. A result of the class `Hopeless` ends the wait early.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +16,10 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.providers.base import KUBERNETES
 
-# Seconds after which a pod without a node begins to count as hopeless on another cluster. Together
-# with the time for which `until` lets a reason stand, that is two rounds of the cluster autoscaler,
-# which announces a new node.
-_AUTOSCALER = 9
+# On a shared cluster, an unschedulable pod is not hopeless for this long, since the cluster
+# autoscaler may add a node. The wait itself tolerates a hopeless cause for a while longer.
+# Together, that is two rounds of the autoscaler, enough for it to announce a new node.
+_AUTOSCALER_GRACE_SECONDS = 9
 
 
 def explain(
@@ -26,11 +31,20 @@ def explain(
     waited: float,
     is_shared: bool,
 ) -> KubedrillError | None:
-    """Return why pods of some workloads are missing after `waited` seconds; None if unknown."""
+    """Return an error that says why pods of some workloads are missing; None if unknown.
+
+    Args:
+        waited: seconds for which the drill has waited so far.
+        is_shared: whether the cluster is one that kubedrill did not create, and that others use.
+    """
     if not workloads:
         return None
     nodes = [node.name for node in cluster.nodes if node.role in KUBERNETES]
-    starting = math.inf if is_shared and waited < _AUTOSCALER else 0
+    # `starting` is the time in which an unscheduled pod may still get a node. `since=0` makes
+    # events of any age count.
+    starting = math.inf if is_shared and waited < _AUTOSCALER_GRACE_SECONDS else 0
     name = cluster.spec.name
-    pods = MissingPods(api, name, nodes, [namespace], since=0, starting=starting, foreign=is_shared)
-    return pods.why(workloads)
+    missing_pods = MissingPods(
+        api, name, nodes, [namespace], since=0, starting=starting, foreign=is_shared
+    )
+    return missing_pods.why(workloads)

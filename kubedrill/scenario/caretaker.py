@@ -1,6 +1,12 @@
-"""Look after a cluster before and after a drill.
+"""Clean up a cluster before and after a drill, check its health, and save its logs.
 
-A caretaker removes the drill's objects, checks the cluster's health, and keeps logs and figures.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It uses two
+namespaces: `workload.NAMESPACE` for its sample application, and `manifest.NAMESPACE` for the probe
+pods, which send test requests from inside the cluster. kubedrill deletes these namespaces only if
+it created them itself.
+
+The runner calls `Caretaker.prepare` before the drill, and `unhealthy`, `keep_logs`, `record` and
+`clear` after it. `lab` is the drill's handle on the cluster.
 """
 
 from __future__ import annotations
@@ -36,18 +42,22 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
 
+# `spec.imported` describes where the settings came from, such as a file or a production cluster.
+# The report shows these fields of it.
 _REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
 def tell_of_probes(cluster: Cluster, console: Console) -> None:
-    """Tell the user about probe pods that still send requests.
+    """Tell the user how to remove probe pods that are still running, if there are any.
 
-    The pods are not removed: a running measurement holds no lock, so they may still be in use.
+    kubedrill does not remove them itself. `invoke measure` holds no lock, so they may still be in
+    use.
     """
     path = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
     selector = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
-    with contextlib.suppress(KubedrillError):  # a cluster that is off sends none
+    # A cluster that does not respond has no running probe pods to report.
+    with contextlib.suppress(KubedrillError):
         api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
         if not api.items(path, labelSelector=selector):
             return
@@ -60,7 +70,7 @@ def tell_of_probes(cluster: Cluster, console: Console) -> None:
         console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
 
 
-def _forget_unanswered(node: Node, console: Console) -> None:
+def _delete_stale_conntrack_entries(node: Node, console: Console) -> None:
     """Delete a node's conntrack entries of connections to Services that no pod has answered.
 
     The kernel keeps such an entry for two minutes, and kube-proxy does not delete it. A new
@@ -81,7 +91,7 @@ def _forget_unanswered(node: Node, console: Console) -> None:
 
 
 def _read_namespaces(lab: Lab) -> list[Object]:
-    """Return the namespaces of drills and of probes, as far as they exist."""
+    """Return the drill's namespace and the probes' namespace, if they exist."""
     result = lab.kubectl_retrying(
         "get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json"
     )
@@ -99,7 +109,8 @@ def _is_ours(namespace: Object) -> bool:
 def _create_probe_namespace(lab: Lab) -> None:
     metadata = {"name": manifest.NAMESPACE, "labels": manifest.OWNER | PRIVILEGED}
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
-    # After `apply`, the next `apply` of this namespace, which has no labels, would remove these.
+    # Use `create`, not `apply`. The namespace is later applied again without labels, and that would
+    # remove labels that came from an earlier `apply`.
     lab.kubectl("create", "-f", "-", stdin=to_yaml([namespace]), check=False)
 
 
@@ -122,24 +133,25 @@ def _list_probe_deletions() -> list[tuple[str, ...]]:
 
 
 class Caretaker:
-    """Looks after a cluster that kubedrill created."""
+    """Prepares and cleans up a cluster that kubedrill created."""
 
     def __init__(self, cluster: Cluster, console: Console) -> None:
         self.cluster = cluster
         self.console = console
-        # The namespaces that `clear` may delete: none until `prepare` has looked.
+        # The namespaces that `clear` may delete. Empty until `prepare` has checked their labels.
         self._own_namespaces: list[str] = []
-        self._is_blocked = False
+        self._is_cleanup_stuck = False
         # The user's network plugin with its version, once `prepare` has found one.
         self.plugin = ""
 
     def settings(self) -> Mapping[str, Any]:
-        """Return what the report says about the cluster."""
+        """Return the cluster's settings for the report."""
         spec = self.cluster.spec
         settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
         if not spec.extra_volumes:
             del settings["extraVolumes"]
         if isinstance(spec.network, NetworkPlugin):
+            # Leave out the file paths and URLs from which the plugin is installed.
             settings["network"] = spec.network.without_places().model_dump(mode="json")
         imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
         imported = {key: value for key, value in imported.items() if value}
@@ -161,11 +173,11 @@ class Caretaker:
         return []
 
     def keep_logs(self, folder: Path) -> None:
-        """Keep the logs of a run that has not passed."""
+        """Save the logs of all nodes in a directory. Called for runs that have not passed."""
         logs.collect(self.cluster.nodes, folder)
 
     def record(self, run: Run, taken: Taken) -> None:
-        """Add the figures of a run to the history."""
+        """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""
         record = history.of_run(run, self.cluster.made, taken)
         history.append(replace(record, judged=judged_figures.list_figures(run)))
 
@@ -178,6 +190,7 @@ class Caretaker:
             NamespaceStuck: a namespace of an earlier run stays Terminating.
         """
         spec = self.cluster.spec
+        # Report how the cluster differs from the settings that the user has imported.
         if changes := spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(changes))
         if edits := twin_edits.describe(spec.imported, spec.node_keys()):
@@ -204,13 +217,13 @@ class Caretaker:
         self._clear_leftovers(lab, terminating)
         nodes = of_role(self.cluster.nodes, "control-plane", "worker")
         with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda node: _forget_unanswered(node, self.console), nodes))
+            list(pool.map(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes))
         if manifest.NAMESPACE in self._own_namespaces:
             _create_probe_namespace(lab)
 
     def clear(self, lab: Lab) -> None:
         """Remove everything that a drill created, so that the next drill finds nothing of it."""
-        if self._is_blocked:
+        if self._is_cleanup_stuck:
             return
         try:
             self._remove_objects(lab)
@@ -218,16 +231,17 @@ class Caretaker:
             self.console.say(str(error))
 
     def _clear_leftovers(self, lab: Lab, namespaces: Sequence[str]) -> None:
-        """Await the deletions of namespaces that have begun, and remove what earlier runs left.
+        """Wait for terminating namespaces to disappear, and remove what earlier runs left.
 
-        If that does not end, `clear` does nothing: it would only wait once more.
+        If this raises, `_is_cleanup_stuck` stays set. `clear` then does nothing, since it would
+        only run into the same timeout.
         """
-        self._is_blocked = True
+        self._is_cleanup_stuck = True
         if namespaces:
             with contextlib.suppress(CommandFailed):  # the user may lack the permission to look
                 self._make_remover(lab).await_deletions(*namespaces)
         self._remove_objects(lab)
-        self._is_blocked = False
+        self._is_cleanup_stuck = False
 
     def _make_remover(self, lab: Lab) -> NamespaceRemover:
         return NamespaceRemover(lab.kubectl, self.console.say, lab.patience)
@@ -246,7 +260,8 @@ class Caretaker:
         deletions: list[tuple[str, ...]] = [
             (kinds, "--all", "--namespace", name) for name in self._own_namespaces
         ]
-        # An administrator may have created that namespace, for `measure` or for a pull Secret.
+        # If kubedrill did not create the probes' namespace, delete only the probes in it. An
+        # administrator may have created it, for `invoke measure` or for a pull Secret.
         if manifest.NAMESPACE not in self._own_namespaces:
             deletions += _list_probe_deletions()
         for arguments in deletions:
@@ -265,7 +280,7 @@ class Caretaker:
 
 
 class NoCleanUp(Caretaker):
-    """Caretaker of a cluster that is deleted next, and has no objects of an earlier drill."""
+    """A caretaker for a new cluster that is deleted after one drill, and so needs no cleanup."""
 
     def _remove_objects(self, lab: Lab) -> None:
         """Leave the drill's objects where they are."""

@@ -1,4 +1,10 @@
-"""Find the drills in a directory, without pytest."""
+"""Find and import the Python files that declare drills, without pytest.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It is a `Scenario`
+object, whose `body` is the drill's function. The built-in drills are in kubedrill's own directory
+`scenarios`. Users can add drills, or replace built-in ones, in a directory `scenarios` below their
+working directory.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,7 @@ T = TypeVar("T")
 
 
 def own() -> Path:
-    """Return the directory of the drills that kubedrill ships."""
+    """Return the directory of the built-in drills."""
     return paths.repository() / "scenarios"
 
 
@@ -43,16 +49,16 @@ def is_users(drill: Scenario) -> bool:
 
 
 def allow_imports(directory: Path) -> None:
-    """Let the user's drills import the modules beside them.
+    """Add a directory of drills to sys.path, so that they can import neighbouring modules.
 
-    The directory comes last, since a file of drills may have the name of a library, such as dns.py.
+    It is appended at the end, since a drill's file may have the name of a library, such as dns.py.
     """
     if directory != own() and str(directory) not in sys.path:
         sys.path.append(str(directory))
 
 
 def needs(drill: Scenario) -> str:
-    """Describe the cluster that a drill needs: '3+2, hollow 1000, slow'."""
+    """Describe the cluster that a drill needs: '3+2, slow' for 3 control planes and 2 workers."""
     parts = [f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"]
     for key, value in drill.needs.items():
         if key not in ("controlPlanes", "workers"):
@@ -88,6 +94,7 @@ def drills(folder: Path) -> list[Scenario]:
                 todo=["correct the file, then run: invoke scenario --list"],
             ) from error
         for value in vars(module).values():
+            # Skip drills that the file has only imported.
             if isinstance(value, Scenario) and value.body.__module__ == module.__name__:
                 declared_drills.append(value)
     return sorted(declared_drills, key=lambda drill: drill.name)
@@ -116,7 +123,7 @@ def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list
     """Leave out each built-in drill that the user has replaced with one of the same name.
 
     Args:
-        found: drills, or anything that has one.
+        found: drills, or objects that each contain a drill, such as pytest items.
         drill: returns the drill of an element.
     """
 

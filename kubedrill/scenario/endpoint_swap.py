@@ -1,4 +1,12 @@
-"""Run a drill behind the API endpoint of `--endpoint`."""
+"""Run a drill behind the user's own API load balancer, as named by `--endpoint`.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A "set-up" is a
+directory with the configuration of a load balancer, such as HAProxy with keepalived. Its "layout"
+assigns these programs to the cluster's nodes. Before the drill, the set-up is "swapped" in for
+kubedrill's own load balancer, behind a firewall (the "guard"). The swap is undone afterwards.
+
+`lab` is the drill's handle on the cluster. `Inconclusive` ends a run without a pass or a failure.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +34,15 @@ from kubedrill.system import live_line
 # Seconds in which a set-up must serve the API, beyond what its own timers take.
 _START_SECONDS = 20
 _PROXY_METRICS = "http://127.0.0.1:10249/metrics"
-_SYNCED = re.compile(r"kubeproxy_sync_proxy_rules_duration_seconds_count\S* [1-9]")
+_SYNC_COUNT_ABOVE_ZERO = re.compile(r"kubeproxy_sync_proxy_rules_duration_seconds_count\S* [1-9]")
 _GUARD_HINT = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
 
 
 def require_takers(drills: Sequence[Scenario], known: Sequence[Scenario]) -> None:
-    """Raise InvalidSpec if one of the drills cannot run behind another endpoint."""
+    """Raise InvalidSpec if a chosen drill does not support `--endpoint`.
+
+    `known` are all drills. The error suggests those that do support it.
+    """
     unfit_drills = ", ".join(drill.name for drill in drills if not drill.endpoint)
     if unfit_drills:
         fit_drills = ", ".join(drill.name for drill in known if drill.endpoint)
@@ -42,18 +53,20 @@ def require_takers(drills: Sequence[Scenario], known: Sequence[Scenario]) -> Non
 
 
 def with_fault(drill: Scenario, name: str) -> Scenario:
-    """Return `endpoint-failover` with only the fault of `--fault`."""
+    """Return the drill `endpoint-failover`, restricted to the one fault that `--fault` names."""
     body: Callable[..., object] = drill.body
     body_with_fault = partial(body, harms=[causes.FAULTS[name]])
     return replace(drill, body=wraps(body)(body_with_fault))
 
 
 def behind(drill: Scenario, name: str) -> Scenario:
-    """Return the drill with a set-up as its endpoint, and with the nodes that the set-up needs."""
+    """Return a copy of a drill that runs behind the named set-up, and has enough nodes for it."""
     setup = directory.read(name)
     needs = layout.arrange(setup).needs
+    # Settings that the set-up needs are no longer optional for the drill.
     prefers = tuple(key for key in drill.prefers if key not in needs)
     enlarged_drill = replace(drill.within(needs), prefers=prefers)
+    # The default set-up is the cluster's own load balancer, so nothing has to be swapped.
     if name == directory.DEFAULT:
         return enlarged_drill
 
@@ -76,30 +89,36 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
         lab.say(f"  {line}")
     first_host = setup_layout.hosts[0]
     archive = None
+    # HAProxy alone needs no download. Any other program has to be fetched first.
     if first_host.programs != [HAPROXY]:
         archive = programs.fetch(cluster.node(first_host.node), lab.say)
     swap = install.SwapEndpoint(cluster, setup_layout, archive)
     endpoint.swapped = setup_layout
     lab.fact("API endpoint", setup.name)
+    # The stacks unwind in reverse order: first the swap is undone, and then `after_undo` runs.
     with contextlib.ExitStack() as after_undo, contextlib.ExitStack() as undo_stack:
         with live_line.running("the set-up to serve the API"):
             undo_stack.enter_context(inject(swap, cluster, Journal.of(cluster.spec.name)))
             for remark in sorted(swap.remarks):
                 lab.note(remark)
-            _await_service(lab)
+            _await_working_endpoint(lab)
             _restart_clients(lab)
         after_undo.callback(_restart_unready_kubelets, lab)
+        # Time the drill's waits from here, and not from before the swap.
         lab.from_now()
         try:
             yield
         finally:
-            lab.monitor.stop()  # the undo is no outage of the drill
+            # Stop sampling first: the undo causes an outage that must not count for the drill.
+            lab.monitor.stop()
             with contextlib.suppress(KubedrillError):  # a node may still be off
+                # Read which node had the floating address when, before the undo removes the
+                # programs.
                 endpoint.read_holders(lab.spans)
             lab.say("giving the cluster its own load balancer again")
 
 
-def _await_service(lab: Lab) -> None:
+def _await_working_endpoint(lab: Lab) -> None:
     """Raise Inconclusive unless the set-up serves the API, and its checks find it healthy."""
     endpoint = lab.endpoint
     lab.hold(recovery.seconds_to_settle(endpoint.layout))
@@ -113,7 +132,7 @@ def _await_service(lab: Lab) -> None:
             lab.api.readyz, lambda response: (response == "ok", response), within=_START_SECONDS
         )
     except TimedOut as error:
-        evidence = [*error.evidence, *_explain_silence(lab)]
+        evidence = [*error.evidence, *_explain_unreachable_api(lab)]
         raise _build_setup_error(
             f"the API does not work through {endpoint.layout.name}", evidence
         ) from error
@@ -128,12 +147,13 @@ def _await_service(lab: Lab) -> None:
 def _restart_clients(lab: Lab) -> None:
     """Restart kubelets and kube-proxy, and wait until each kube-proxy has read its Services.
 
-    The swap was an outage for them. Their watches would pause for up to a minute, within the drill.
+    The swap was an outage for these clients. Without a restart, their watches would back off for up
+    to a minute, which would distort the drill.
     """
     lab.say("restarting kubelets and kube-proxy, so that they connect through it at once")
     nodes = [*lab.control_planes(), *lab.workers()]
     with ThreadPoolExecutor() as pool:
-        have_proxy = list(pool.map(_restart_on, nodes))
+        have_proxy = list(pool.map(_restart_node_clients, nodes))
     proxy_nodes = list(compress(nodes, have_proxy))
 
     def list_unsynced() -> list[str]:
@@ -148,7 +168,7 @@ def _restart_clients(lab: Lab) -> None:
     )
 
 
-def _restart_on(node: Node) -> bool:
+def _restart_node_clients(node: Node) -> bool:
     """Restart a node's clients of the API. Return whether kube-proxy is among them."""
     has_proxy = node.run(["pkill", "--exact", "kube-proxy"], check=False, timeout=30).status == 0
     node.run(["systemctl", "restart", "kubelet"], timeout=60)
@@ -160,7 +180,8 @@ def _restart_unready_kubelets(lab: Lab) -> None:
 
     After a long outage, a kubelet's watch may pause for a minute before it sees that state.
     """
-    with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
+    # Errors can be ignored: a check of the cluster's health follows.
+    with contextlib.suppress(KubedrillError):
         for node in lab.read(lab.api.nodes, within=10):
             if not node.ready:
                 lab.node(node.name).run(["systemctl", "restart", "kubelet"], timeout=60)
@@ -169,10 +190,11 @@ def _restart_unready_kubelets(lab: Lab) -> None:
 def _has_synced(node: Node) -> bool:
     request = ["curl", "--silent", "--max-time", "2", "--noproxy", "*", _PROXY_METRICS]
     response = node.run(request, check=False, show=False, timeout=30).stdout
-    return bool(_SYNCED.search(response))
+    return bool(_SYNC_COUNT_ABOVE_ZERO.search(response))
 
 
 def _explain_checks(lab: Lab) -> list[str]:
+    """Return the failing health checks, and their output on the first load balancer node."""
     endpoint = lab.endpoint
     failing_checks = endpoint.list_failing_checks()
     if not failing_checks:
@@ -180,7 +202,8 @@ def _explain_checks(lab: Lab) -> list[str]:
     return failing_checks + endpoint.run_checks(endpoint.layout.hosts[0])
 
 
-def _explain_silence(lab: Lab) -> list[str]:
+def _explain_unreachable_api(lab: Lab) -> list[str]:
+    """Return evidence for why the API does not respond through the set-up."""
     endpoint = lab.endpoint
     first_host = endpoint.layout.hosts[0]
     proxy = endpoint.layout.proxy

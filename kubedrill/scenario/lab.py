@@ -1,4 +1,18 @@
-"""`Lab`, the object that a drill gets: its cluster, faults, expectations and requirements."""
+"""`Lab`, the object through which a drill does everything with its cluster.
+
+A drill is a function that breaks a cluster on purpose, and measures the downtime. It typically
+deploys an application (`apply`), starts measuring (`baseline`), injects a fault (`fault`), waits
+for the recovery (`expect`), stops measuring (`verify`), and states its conditions (`require_*`).
+
+A probe is a named stream of test requests, such as `api-read`, and a sample is the result of one
+request. The `monitor` runs the probes, and the `narrator` keeps the event log. The `journal`
+records each fault on disk, so that `invoke heal` can undo it after a crash.
+
+A requirement is met, not met, or undecided. It is undecided if there is an "excuse": a reason, such
+as an overloaded host, why the cluster may not be to blame. The exception `Unmet` fails a run, and
+`Inconclusive` ends it without a pass or a failure. Times are in seconds since the start of the run.
+On slow nodes (`cluster.slow` > 1), `cluster.limit(seconds)` lengthens a timeout.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +49,7 @@ from kubedrill.providers.base import names as names
 from kubedrill.results.run import DrillFigure, FaultSpan, Phase, ProbeFigures, Requirement, Restored
 from kubedrill.scenario import awaited_pods, timeouts, workload
 from kubedrill.scenario.checks import baseline, trust
-from kubedrill.scenario.checks import dns as resolving
+from kubedrill.scenario.checks import dns as dns_check
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.moments import HEARTBEAT, Moments
 from kubedrill.scenario.output.narrator import Narrator, WaitProgress, describe_target
@@ -62,14 +76,20 @@ class Lab:
 
     Attributes:
         now: returns seconds since the start of the run.
-        shared: whether others use the cluster, too. A drill must leave their pods alone then.
+        shared: whether this is a shared cluster, which other people use, too. A drill must then
+            leave their pods alone.
         patience: how many times less often slow nodes are polled. For time limits, use
             `cluster.limit`.
-        summary: what the drill has found out, as a sentence. The line of a pass begins with it.
-        background: those of the notes that only explain. The terminal prints them with `--verbose`.
+        summary: what the drill has found out, as a sentence. It begins the verdict of a passed run.
+        background: the entries of `notes` that merely explain. They are printed only with
+            `--verbose`.
         doubts: reasons why the run says nothing about the cluster, whatever was measured.
         excuses: missed time limits for which the host may be at fault. Their requirements are
             undecided.
+        slow: whether the user has asked for slow drills.
+        readings: further figures for the result's table.
+        spans: when each fault was in place.
+        tasks: the tasks of the user's playbook or script, for the report's timeline.
     """
 
     namespace = workload.NAMESPACE
@@ -116,6 +136,8 @@ class Lab:
         self._timed_from = 0.0
         # The moment at which the newest wait began.
         self._wait_began = 0.0
+        # The workloads whose pods the current wait has read. If the wait stalls, they are
+        # diagnosed.
         self._awaited_workloads: set[str] = set()
         if cluster.slow > 1:
             self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
@@ -167,16 +189,18 @@ class Lab:
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
         slowdown = self.cluster.slow
+        # `patient` relaxes readiness probes if the nodes are slow.
         tuned_objects = [workload.patient(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)
         try:
             self.kubectl_retrying(*slow_nodes.apply(slowdown), "-f", "-", stdin=manifest)
         except CommandFailed as error:
+            # If another Service has the fixed node port, let the API choose one, and try again.
             if refusals.PORT_TAKEN in error.output:
                 without_ports = workload.on_any_port(objects)
                 if without_ports != objects:
                     self.apply(*without_ports)
-                    new_port = self.node_port(resolving.SERVICE)
+                    new_port = self.node_port(dns_check.SERVICE)
                     self.monitor.node_port = new_port or self.monitor.node_port
                     return
             todo = refusals.todo(self.api, error.output, self.namespace)
@@ -185,9 +209,9 @@ class Lab:
             ) from error
 
     def node_port(self, service: str) -> int | None:
-        """Return the node port of a Service of the drill.
+        """Return the node port of one of the drill's Services.
 
-        It differs from the manifest's if a user has that one.
+        It differs from the port in the manifest if another Service had already taken that port.
         """
         path = f"/api/v1/namespaces/{self.namespace}/services"
         services = self.read(lambda: self.api.items(path))
@@ -211,7 +235,7 @@ class Lab:
         self._narrator.step(text)
 
     def command(self, line: str) -> None:
-        """Add to the event log the command that a person would type for the next step."""
+        """Print the command that a person would type for the next step. This runs nothing."""
         self._narrator.step(f"$ {line}")
 
     def fact(self, name: str, value: object) -> None:
@@ -234,9 +258,9 @@ class Lab:
         return chosen
 
     def folded(self, summary: str) -> contextlib.AbstractContextManager[None]:
-        """Print one line in place of those of the block.
+        """Print only `summary` ('' for nothing) instead of the log lines of the block.
 
-        The report and `--verbose` have them all.
+        The report and `--verbose` still have all lines.
         """
         return self._narrator.folded(summary)
 
@@ -245,12 +269,15 @@ class Lab:
     def watch(
         self, what: str, *, good: str = "", headers: Sequence[str] = (), host: str = ""
     ) -> str:
-        """Sample a service of the user's, too, and return the name of its probe.
+        """Also sample one of the user's services, and return the name of its probe.
 
         Call this before `baseline`.
 
-        The arguments are those of the flags: a URL or NAMESPACE/NAME:PORT/PATH, '200-299,401',
-        'NAME: VALUE'.
+        Args:
+            what: a URL, or NAMESPACE/NAME:PORT/PATH for a Service in the cluster.
+            good: the HTTP statuses that count as success, such as '200-299,401'.
+            headers: each as 'NAME: VALUE'.
+            host: as the flag `--host`.
         """
         is_url = "://" in what.partition("?")[0]
         parse = own_service.of_url if is_url else own_service.of_service
@@ -264,12 +291,12 @@ class Lab:
         return self.services.add(service)
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
-        """Return the node whose loss would hurt the watched Services most.
+        """Choose the node whose loss would hurt the user's watched Services most.
 
-        The result is None if none of these nodes has their pods.
+        Return None if none of the nodes has a pod of these Services. With `--target`, the result is
+        a node of that zone or label, and never None.
 
-        If a drill calls this and then hits none of their pods, limits for these Services are
-        undecided. With `--target`, the node is one of that zone or label, and never None.
+        If a drill calls this and then affects no pod of these Services, their limits are undecided.
         """
         return self.services.aim(nodes)
 
@@ -295,8 +322,8 @@ class Lab:
                 None for no pod.
             every: seconds between two requests of a probe, at least. Take more for a drill that
                 keeps the host busy: requests that wait for a core look like an outage.
-            dense: request the drill's Service that often even on a busy host. If requests will fail
-                by chance, only many of them can tell bad luck from an outage.
+            dense: sample the drill's Service at that rate even on a busy host. Use it if single
+                requests fail by chance: only many samples can tell bad luck from an outage.
         """
         self.monitor.dense = dense
         self._narrator.enter("baseline")
@@ -325,10 +352,11 @@ class Lab:
         if inside and any(service.inside for service in self.monitor.own):
             self.services.require_responses()
         baseline.require_good(self, self.monitor, lambda: self.excuse([(began_at, self.now())]))
+        # In repeated runs, this waits for a random time, to vary the moment of the first fault.
         self.moments.pause(HEARTBEAT)
 
     def _await_probes(self) -> None:
-        """Wait until pods sample, unless they start at once, as they do on flannel."""
+        """Wait until the probe pods run. With flannel they start immediately, so nothing waits."""
         if not self.cluster.spec.has_flannel:
             baseline.await_probe_pods(self)
 
@@ -336,12 +364,18 @@ class Lab:
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults for the duration of the block, and always undo them at its end."""
+        """Inject faults for the duration of the block, and always undo them at its end.
+
+        `role` describes the faults in the report.
+        """
         self._narrator.enter("fault")
         injections: list[tuple[Fault, Entry, float]] = []
         stopped_nodes = fault_effects.list_stopped(faults, self.cluster)
+        # Within `changing()`, the state of these nodes is polled more often.
         changing = partial(self.monitor.recorder.changing, stopped_nodes)
         try:
+            # `undos` unwinds first and undoes the faults. Contexts entered on `during_undo` last
+            # until then.
             with contextlib.ExitStack() as during_undo, contextlib.ExitStack() as undos:
                 self.services.warn_before(fault_effects.list_emptied(faults, self.cluster))
                 with changing():
@@ -372,18 +406,19 @@ class Lab:
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
-        """Let the block change the cluster as a whole, and always call `back` at its end.
+        """Let the block change the whole cluster, and always call `back` at its end to undo that.
 
-        If this process is killed, `invoke heal` runs the same undo from `whole`.
+        `whole` describes the same undo for the journal, so that `invoke heal` can run it if this
+        process is killed.
         """
         self.rollbacks.require_consent(whole)
         with going_back(whole, self._journal, back), self.rollbacks.watching(whole):
             yield
 
     def _record_faults(self, injections: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
-        """Record when each fault of a block was in place.
+        """Add to `spans` when each fault of a block was in place.
 
-        One that is still in the journal has not been undone.
+        A fault that is still in the journal has not been undone, and so has no end.
         """
         self._timed_from = self.now()
         for fault, entry, start in injections:
@@ -466,7 +501,7 @@ class Lab:
 
         def explain_delay() -> KubedrillError | None:
             cause = self._explain_missing_pods(is_before_faults)
-            # Kubernetes' reason is news then. The wait itself may go on for minutes.
+            # Before any fault, tell the user the cause immediately: the wait may go on for minutes.
             if cause and is_before_faults:
                 progress.tell_cause(cause.what)
             return cause
@@ -492,6 +527,7 @@ class Lab:
             reason = "; ".join([error.what, *error.evidence, *error.todo])
             excuse = self.excuse([(began_at, self.now())])
             if is_before_faults or excuse:
+                # An overloaded host explains only slowness, and not an error that kept recurring.
                 valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
                 raise Inconclusive(reason, valid_excuse) from error
             raise Unmet(reason) from error
@@ -501,7 +537,7 @@ class Lab:
     def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
         """Return why pods of the awaited workloads are missing.
 
-        Only before any fault can that end the wait.
+        Before any fault, the result may be a `Hopeless`, which ends the wait. Later it never is.
         """
         cause = awaited_pods.explain(
             self.api,
@@ -556,10 +592,7 @@ class Lab:
         return until(read, check, within=limit, every=pause, what=what, transient=_TRANSIENT)
 
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
-        """Read something now.
-
-        Repeat the read while the API is slow to respond, or raise TimedOut.
-        """
+        """Call `read`, and retry it while the API does not respond. Raise TimedOut in the end."""
         return self.expect_quietly(read, lambda _: (True, "read"), within=within, what="a response")
 
     # Requirements
@@ -572,9 +605,12 @@ class Lab:
         self.monitor.await_clear_endings()
         self._narrator.enter("verify")
         self.monitor.stop()
+        # Fetch the samples from the probe pods, and read back the test writes.
         self.monitor.complete()
         self.has_verified = True
-        self.services.watched.look(self.api)  # the drill may go on to restore a checkpoint
+        # Record now which of the user's pods were affected: the drill may restore a checkpoint
+        # next.
+        self.services.watched.look(self.api)
 
     def require(self, text: str, ok: object, measured: object = "") -> None:
         """Require something of the run, such as 'no write is lost'.
@@ -587,7 +623,7 @@ class Lab:
     def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled on this kind of cluster.
 
-        If not, nothing can be required of it.
+        That is always so here. The subclass for shared clusters lacks some probes.
         """
         return True
 
@@ -687,25 +723,24 @@ class Lab:
 
     @old_parameters(lanes="probes")
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
-        """Require that no two of these probes were refused a connection at once.
+        """Require that no two of these probes had their connections refused at the same time.
 
-        `what` names their targets.
-
-        Only the order of events matters here, so a slow host is no excuse.
+        `what` names the probes' targets. Only the order of events matters, so a slow host is no
+        excuse.
         """
         self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in probes]))
 
     def require_writes(self, restored: Restored | None = None) -> None:
-        """Require that every acknowledged write is stored, in order.
+        """Require that every write which the API acknowledged to the probe is stored, in order.
 
-        With `restored`, the writes after that snapshot are exempt.
+        `restored` describes a restore of etcd. The writes that it has discarded are exempt.
         """
         self.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
 
     def require_linearizable(self, restored: Restored | None = None) -> None:
-        """Require that one order explains all reads and writes.
+        """Require that the probes' reads and writes are linearizable.
 
-        Call it last: it may build the checker first.
+        Call this last: it may have to compile the checker first.
         """
         judgement = self.monitor.linearizable(self.say, restored)
         self.add_requirement(rules.linearizable(judgement, restored))
@@ -764,10 +799,14 @@ class Lab:
         moments: Sequence[tuple[float, float]] = (),
         at_most: float = 0,
     ) -> None:
-        """Record a requirement.
+        """Record a requirement, as undecided if there is an excuse for missing it.
 
-        A missed one is undecided if the host may have caused the delays at `moments`.
+        Args:
+            moments: the (start, end) of each delay that made it fail. If the host was overloaded
+                during all of them, that is an excuse.
+            at_most: the seconds that each delay was allowed to take.
         """
+        # 'lane' is the stored key for the name of a probe.
         probe = requirement.rule.get("lane", "")
         if untested := self.services.untested.get(probe):
             requirement = rules.excused(requirement, untested)

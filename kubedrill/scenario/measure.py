@@ -1,4 +1,12 @@
-"""Measure a cluster while somebody changes it by other means: an upgrade, a drain, a reboot."""
+"""Implement `invoke measure`: sample a cluster while the user changes it by other means.
+
+The change may be an upgrade, a drain or a reboot. The measurement is built as a drill (`Scenario`)
+that injects no fault, so it gets the same probes and the same report. A probe is a named stream of
+test requests, such as `api-read`, and a sample is the result of one request.
+
+`lab` is the drill's handle on the cluster. `hello` is the small sample application that drills
+deploy.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +23,7 @@ NAME = notes.MEASURE
 _UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 # Seconds without a response after which the event log says so.
 _SILENT_SECONDS = 1.0
+_BASELINE_SECONDS = 5
 
 
 def duration(text: str) -> float:
@@ -33,10 +42,11 @@ def measurement(seconds: float) -> Scenario:
     """
 
     def body(lab: Lab) -> None:
-        lab.apply(workload.deployment("hello", 2), workload.service("hello"))
-        workload.await_hello(lab, 2, within=300, every=1)
+        lab.apply(workload.deployment("hello", replicas=2), workload.service("hello"))
+        workload.await_hello(lab, replicas=2, within=300, every=1)
         try:
-            lab.baseline(5)
+            # Start sampling. Unlike a real drill, go on even if the cluster is unhealthy already.
+            lab.baseline(_BASELINE_SECONDS)
         except (Inconclusive, Unmet) as error:
             if not lab.monitor.names():  # sampling could not begin
                 raise
@@ -49,10 +59,12 @@ def measurement(seconds: float) -> Scenario:
             _wait_and_report(lab, seconds)
         except KeyboardInterrupt:
             lab.say("Ctrl-C has ended the measurement")
+        # `verify` stops the sampling.
         lab.verify()
         _report_outages(lab)
         if excuse := lab.excuse():
             lab.say(f"outages may be caused by the host: {excuse}")
+        # The only requirement: no write that the API has acknowledged is lost.
         lab.require_writes()
 
     return Scenario(
@@ -65,7 +77,10 @@ def measurement(seconds: float) -> Scenario:
 
 
 def _report_outages(lab: Lab) -> None:
-    """Name each probe with failed requests. Pods report theirs too late for `_wait_and_report`."""
+    """Log each probe that had failed requests, with the start of its longest outage.
+
+    This includes the probes in pods, whose samples arrive too late for `_wait_and_report`.
+    """
     for name in lab.monitor.samples():
         figures = lab.figures(name)
         if figures.windows:

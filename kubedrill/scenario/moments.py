@@ -1,7 +1,8 @@
-"""Choose the moments of faults by chance, for runs that are repeated.
+"""Add a random pause before each fault, if a drill (a failure test) is run repeatedly.
 
-A failover takes longer if its fault comes just after a check than just before one. Repeated runs
-could otherwise hit the same point of the interval each time.
+A failover takes longer if the fault comes just after a health check than just before one. Without
+the pause, each repetition could hit the same point of the check interval, and show a misleadingly
+stable time.
 """
 
 from __future__ import annotations
@@ -13,13 +14,19 @@ from kubedrill.endpoints.running import ApiEndpoint
 
 # Seconds between two renewals of a kubelet's Lease, and of an API server's address in its Service.
 HEARTBEAT = 10.0
-# Seconds between two checks of our load balancer, and between two renewals of a controller's Lease.
-_CHECK = 2.0
+# Seconds between two health checks of kubedrill's load balancer, and between two renewals of a
+# controller's Lease.
+_CHECK_INTERVAL = 2.0
 _LONGEST_PAUSE = 60.0
 
 
 class Moments:
-    """The pauses before the faults of one run. Without a seed, there are none."""
+    """The pauses before the faults of one run. Without a seed, there are none.
+
+    Args:
+        hold: sleeps for the given seconds, while the measurement goes on.
+        endpoint: the API's load balancer.
+    """
 
     def __init__(self, hold: Callable[[float], None], endpoint: ApiEndpoint) -> None:
         self._hold = hold
@@ -27,18 +34,20 @@ class Moments:
         self._random: random.Random | None = None
 
     def seed(self, number: int) -> None:
-        """Make the pauses follow from this number."""
+        """Enable the pauses, and make them reproducible with this seed."""
         self._random = random.Random(number)
 
-    def pause(self, period: float = _CHECK) -> None:
-        """Wait for a random part of a timer's period, or of the endpoint's longest interval."""
+    def pause(self, period: float = _CHECK_INTERVAL) -> None:
+        """Wait for a random fraction of `period` seconds, or of a longer load balancer interval."""
         if self._random is None:
             return
         periods = [period]
+        # `swapped` is the configuration of the user's own load balancer, if the drill uses one.
         if layout := self._endpoint.swapped:
             if layout.proxy and layout.proxy.check:
                 periods.append(layout.proxy.check.interval)
             for host in layout.hosts:
+                # `instance` is keepalived's VRRP instance, and `advert` its advertisement interval.
                 if host.instance:
                     periods.append(host.instance.advert)
                     periods += [script.interval for script in host.instance.scripts]

@@ -1,4 +1,8 @@
-"""`Observer`, the part of `Lab` that its helpers use to read the cluster and to wait for it."""
+"""A protocol for the members of `Lab` that helpers need to read a cluster and wait for it.
+
+`Lab` is the object through which a drill (a failure test) uses its cluster. `Lab` imports its
+helper modules, so they use this protocol instead of importing `Lab` in turn.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +17,25 @@ T = TypeVar("T")
 
 
 class Observer(Protocol):
-    """Reads the cluster of a drill, and waits for it. `Lab` documents the members."""
+    """Reads the cluster of a drill, and waits for it.
+
+    Attributes:
+        namespace: the namespace of the drill's own objects.
+        shared: whether other people use the cluster, too.
+    """
 
     api: Kube
     namespace: str
     shared: bool
 
-    def kubectl(self, *arguments: str, check: bool = ...) -> Result: ...
+    def kubectl(self, *arguments: str, check: bool = ...) -> Result:
+        """Run kubectl. With `check`, raise if it fails."""
 
-    def pods(self, name: str) -> tuple[PodSnapshot, ...]: ...
+    def pods(self, name: str) -> tuple[PodSnapshot, ...]:
+        """Return the pods of one of the drill's workloads."""
 
-    def read(self, read: Callable[[], T]) -> T: ...
+    def read(self, read: Callable[[], T]) -> T:
+        """Call `read`, and retry it while the API does not respond."""
 
     def expect(
         self,
@@ -34,7 +46,12 @@ class Observer(Protocol):
         within: float,
         predicted: float | None = ...,
         every: float = ...,
-    ) -> T: ...
+    ) -> T:
+        """Call `read` every `every` seconds until `check` accepts the result, and return it.
+
+        Raise after `within` seconds. The event log gets the description `what`, with the measured
+        and the `predicted` seconds.
+        """
 
     def expect_quietly(
         self,
@@ -42,4 +59,5 @@ class Observer(Protocol):
         check: Callable[[T], CheckResult],
         *,
         within: float,
-    ) -> T: ...
+    ) -> T:
+        """Wait as `expect` does, but log nothing."""

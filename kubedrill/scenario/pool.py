@@ -1,4 +1,13 @@
-"""Find a cluster that fits a drill, or create one."""
+"""Provide a cluster for each drill: reuse an existing cluster that fits, or create a new one.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `invoke scenario`
+runs drills through pytest, with one `Pool` for the session. The pool names its clusters
+drill-PID-NUMBER, and removes them at the end.
+
+A cluster is "spent" once a drill has run the user's playbook or script (`drill.runbook`) on it,
+since that cannot be undone. A checkpoint is a saved state of a whole cluster. In a dry run, the
+first step that would change something raises `dry_run.Stopped` instead.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +32,7 @@ from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
 _PREFIX = "drill"
-_NAME = rf"{_PREFIX}-(\d+)-\d+"
+_CLUSTER_NAME_PATTERN = rf"{_PREFIX}-(\d+)-\d+"
 
 
 class Pool:
@@ -37,9 +46,8 @@ class Pool:
         checkpoint: restore the named cluster to this checkpoint before each drill; '' for no
             restore.
         merge: make a kept cluster the current context of the user's kubeconfig.
-        instead: how to get a new cluster if the named one cannot be used, if not with `scenario
-            --fresh`.
-        once_serving: gets the control plane of a new cluster while its workers join.
+        instead: the advice to give if the named cluster cannot be used; '' suggests `--fresh`.
+        once_serving: called with the control plane of a new cluster, while its workers still join.
         plane_files: returns further files for the control planes of a new cluster.
     """
 
@@ -89,16 +97,17 @@ class Pool:
         if self._checkpoint:
             self._restore_checkpoint(self._platform, drill)
         self._remove_spent(self._platform)
+        # Only in a dry run: reuse a cluster that an earlier drill would have created.
         for spec in self._planned:
             if spec.name not in self._spent and not drill.misfits(spec):
-                self._note_use(spec.name, drill)
+                self._mark_if_spent(spec.name, drill)
                 dry_run.stop_before_change(f"run {drill.name} on the cluster {spec.name}, too")
         chosen = self._find_existing(self._platform, drill) or self._create(self._platform, drill)
-        self._note_use(chosen.spec.name, drill)
+        self._mark_if_spent(chosen.spec.name, drill)
         return chosen
 
     def kept_open(self) -> AbstractContextManager[None]:
-        """Make commands in the nodes of `cluster` cheaper for the time of a block."""
+        """Return a context that keeps connections to the nodes open, to make commands faster."""
         assert self._platform, "call `cluster` first"
         return self._platform.provider.kept_open()
 
@@ -113,11 +122,12 @@ class Pool:
         self._planned.clear()
         try:
             self._remove(self._platform, list(self._created))
-        except KeyboardInterrupt:  # the first signal may come now, and must leave no cluster either
+        except KeyboardInterrupt:
+            # Finish the removal even if Ctrl-C interrupts it, so that no cluster is left behind.
             self._remove(self._platform, list(self._created))
             raise
 
-    def _note_use(self, name: str, drill: Scenario) -> None:
+    def _mark_if_spent(self, name: str, drill: Scenario) -> None:
         if drill.runbook:
             self._spent.add(name)
 
@@ -141,7 +151,7 @@ class Pool:
     def _find_existing(self, platform: Platform, drill: Scenario) -> Cluster | None:
         """Return an existing cluster that a drill can use; None if there is none.
 
-        Raise if the named one is unfit.
+        If the user has named a cluster that cannot be used, raise instead.
         """
         for name in self._list_candidates(platform, drill):
             candidate = self._attach(platform, name)
@@ -162,10 +172,13 @@ class Pool:
                 )
             if reasons or candidate is None:
                 continue
+            # Skip a cluster whose kernel lacks features, if a new cluster may do better. Otherwise
+            # `support.require` raises for missing features.
             missing_features = support.lacks_of_cluster(candidate, drill.kernel)
             if missing_features and not self._name and name not in self._created:
-                continue  # a new cluster may have other nodes
+                continue
             support.require(platform, drill, candidate.spec, missing_features)
+            # Make later hints to the user name this cluster.
             program_name.about(name)
             self.console.say(f"drill {drill.name} runs on the cluster {name}")
             return candidate
@@ -185,6 +198,8 @@ class Pool:
         host_lacks = support.lacks_of_host(platform, spec, drill.kernel, self.console)
         support.require(platform, drill, spec, host_lacks)
 
+        # Register the name before the creation, so that `close` also removes a half-created
+        # cluster.
         if not dry_run.is_on():
             self._created.append(name)
         program_name.about(name)
@@ -200,7 +215,7 @@ class Pool:
                 )
         except dry_run.Stopped as creation:
             self._planned.append(spec)
-            self._note_use(name, drill)
+            self._mark_if_spent(name, drill)
             last_step = "keep" if self._keep else "remove"
             plan = f"then it would run {drill.name}, and {last_step} the cluster"
             raise dry_run.Stopped(creation.change, [*creation.details, plan]) from None
@@ -211,7 +226,7 @@ class Pool:
     def _check_network(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> None:
         """Raise if a new cluster would have no pod network.
 
-        Say so if it lacks the plugin of the user's cluster.
+        Warn if it would get the default, flannel, while a cluster of the user has another plugin.
         """
         if spec.network == "none":
             raise MissingPrerequisite(
@@ -230,9 +245,9 @@ class Pool:
                 return
 
     def _choose_name(self, platform: Platform) -> str:
-        """Return a name that no cluster has.
+        """Return an unused cluster name.
 
-        Sessions in two containers can have the same process id.
+        The process ID alone is not unique: kubedrill may run in two containers with the same PID.
         """
         used_names = {
             *self._created,
@@ -263,11 +278,13 @@ class Pool:
         """
         # Refuse an unknown name before locking it.
         checkpoints.require_checkpoint(platform.provider, self._name, self._checkpoint)
+        # `only_one` locks the cluster against other kubedrill processes.
         with only_one(self._name):
             dry_run.stop_before_change(
                 f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', "
                 f"and run {drill.name} on it"
             )
+            # Raises if another running process has a fault in this cluster.
             Journal.of(self._name).claim()
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
         self._spent.discard(self._name)
@@ -297,6 +314,8 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
         return [f"the cluster has an {candidate.interrupted}"]
     try:
         with only_one(name):
+            # A lab is an exercise of `invoke course`, which leaves a fault in place for the
+            # student.
             if fault_journals.has_lab(name):
                 return [f"a lab is open there; to end it: invoke course --undo --name {name}"]
             if not Journal.of(name).is_empty():
@@ -308,6 +327,7 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
         return [error.what]
     if not health.healthy:
         return [f"the cluster is not healthy: {health.summary}"]
+    # `waits` says what the user has yet to install before pods can run.
     if health.waits:
         return [health.waits]
     cordoned_nodes = [node.name for node in health.nodes if node.cordoned]
@@ -318,11 +338,11 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
 
 
 def is_for_drills(name: str) -> bool:
-    """Return whether a cluster has a name that a pool gives."""
-    return re.fullmatch(_NAME, name) is not None
+    """Return whether a cluster's name shows that a pool has created it."""
+    return re.fullmatch(_CLUSTER_NAME_PATTERN, name) is not None
 
 
 def _belongs_to_another_run(name: str) -> bool:
     """Return whether a running process created this cluster for its drills, and will remove it."""
-    match = re.fullmatch(_NAME, name)
+    match = re.fullmatch(_CLUSTER_NAME_PATTERN, name)
     return match is not None and locks.is_running(int(match[1]))

@@ -1,4 +1,14 @@
-"""Judge the limits that a drill sets on its probes, under the conditions of its run."""
+"""Check a drill's limits on downtime, failures and latency against the measured samples.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A probe is a named
+stream of test requests, such as `api-read`, and a sample is the result of one request. This module
+gathers the samples and the circumstances of a run, has the package `judge` evaluate a limit, and
+records the result as a requirement (a condition for a pass).
+
+An overloaded host normally excuses a missed limit. An `Explanation` prevents that: it is a period
+in which the cluster itself is known to have caused the failures. Times are in seconds since the
+start of the run.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +28,7 @@ from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Window
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
 
-# The probes that call the drill's own Service.
+# The probes that call `hello`, the drill's sample application.
 OF_HELLO = ("service", "pod-service")
 
 
@@ -60,15 +70,19 @@ class ProbeLimits:
         self._list_periods = list_periods
         # The limits of `--within` that hold for the whole run, as (probe, kind, limit).
         self.of_user: list[tuple[str, str, float]] = []
-        # The times in which a setting of the cluster made requests to the API fail.
+        # The periods in which a setting of the cluster made requests to the API fail.
         self.of_settings: list[Explanation] = []
-        # By probe, further times in which the drill has seen that no load made requests fail.
+        # By probe: further periods whose failures the drill has traced to the cluster.
         self.of_probes: dict[str, list[Explanation]] = {}
-        # `Sampling.linger` of the drill's own Service, if the drill only evicts its pods.
+        # Seconds for which the pods of `hello` keep serving after an eviction; 0 unless the drill
+        # only evicts them.
         self.linger = 0.0
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
-        """Return the user's limit of this kind, if any. The drill must then require it itself."""
+        """Remove the user's limit of this kind from `of_user`, and return it, or else `default`.
+
+        The caller then has to require the limit itself.
+        """
         matches = [limit for limit in self.of_user if limit[:2] == (probe, kind)]
         self.of_user = [limit for limit in self.of_user if limit not in matches]
         return min((at_most for _, _, at_most in matches), default=default)
@@ -82,13 +96,15 @@ class ProbeLimits:
         in_a_row: int = 0,
         counts_failures: bool = False,
     ) -> float:
-        """Require a limit if this cluster has the probe, and return the figure.
+        """Record a requirement for a limit, and return the measured value; 0 without that probe.
 
         Args:
+            when: describes the limit's time window in the report.
             in_a_row: so many requests must fail in a row to prove an outage.
-            counts_failures: word a limit of 0 s as a number of failed requests.
+            counts_failures: report a limit of 0 s as a number of failed requests.
         """
         lab = self._lab
+        # Raises if the window ends before it starts.
         require_in_order(limit.window)
         if not lab.has_probe(probe):
             return 0.0
@@ -98,6 +114,7 @@ class ProbeLimits:
         sampling = requirements.describe_sampling(
             lab.monitor.find_probe(probe),
             figures,
+            # The seconds without any request that even a limit of 0 tolerates.
             unseen=UNSEEN * lab.cluster.slow,
             in_a_row=in_a_row,
             linger=self.linger if probe in OF_HELLO else 0,
@@ -115,6 +132,7 @@ class ProbeLimits:
     def preview_recovery(self, probe: str, at_most: float, *, of_undo: bool) -> limits.LimitResult:
         """Judge the recovery from the newest fault or from its undo, while sampling goes on."""
         lab = self._lab
+        # Each fault adds two periods: one while it is in place, and one after its undo.
         period = self._list_periods()[-1 if of_undo else -2]
         window = (period.start, min(period.end, lab.now()))
         limit = RequestLimit(RECOVERY_TIME, at_most, window, None if of_undo else period.in_place)
@@ -137,7 +155,10 @@ class ProbeLimits:
     def require_recovery(
         self, probe: str, at_most: float, between: Window | None = None, when: str = ""
     ) -> float:
-        """Require that a probe recovers within `at_most` seconds: see `Lab.require_recovery`."""
+        """Require that a probe recovers within `at_most` seconds of each fault.
+
+        `between` selects the faults by time. Return the longest recovery, in seconds.
+        """
         lab = self._lab
         require_in_order(between)
         if not lab.has_probe(probe):
@@ -150,7 +171,9 @@ class ProbeLimits:
         longest = 0.0
         is_missed = False
         for limit, description in planned_limits:
-            if is_missed and limit.window is None:  # it would tell of the same outage again
+            # Once a limit is missed, skip the one for the whole run: it would report the same
+            # outage again.
+            if is_missed and limit.window is None:
                 break
             longest = max(longest, self.require(probe, limit, when or description))
             is_missed = is_missed or lab.requirements[-1].state == "not met"

@@ -1,7 +1,13 @@
-"""Collect drills as pytest items.
+"""A pytest plugin that collects and runs drills as test items.
 
-`pytest scenarios/` runs every drill of a directory named scenarios. `invoke scenario` does the
-same, and gives its `DrillRequest` in place of the `--drill-*` options.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `pytest scenarios/`
+runs every drill in a directory named scenarios. `invoke scenario` starts pytest, too, but passes
+its options as a `DrillRequest` instead of as `--drill-*` options. A `Pool` finds or creates a
+cluster for each drill.
+
+A drill passes, fails, or is inconclusive: it could not tell, for example because the host was
+overloaded. pytest always loads this plugin, so slow modules are imported inside the functions that
+need them.
 """
 
 from __future__ import annotations
@@ -43,7 +49,8 @@ class DrillFailed(Exception):
 class DrillInconclusive(Exception):
     """The drill says nothing about the cluster."""
 
-    # cause: as in `Run.cause`; 'other' is something that somebody has to fix.
+    # `cause` is stored in the JUnit file: 'busy' for an overloaded host, and 'other' for a problem
+    # that somebody has to fix.
     def __init__(self, reason: str, cause: str = "") -> None:
         super().__init__(reason)
         self.cause = cause
@@ -72,9 +79,10 @@ def get_request(config: pytest.Config) -> DrillRequest:
 
 
 class OwnDrills(pytest.Module):
-    """A file of the drills that kubedrill ships.
+    """Collects a file of built-in drills, importing it under a unique module name.
 
-    pytest imports two files of the same name as one module, and users copy drills to change them.
+    Users copy built-in drills to change them, and pytest would import two files of the same name as
+    one module.
     """
 
     def collect(self) -> Iterable[pytest.Item | pytest.Collector]:
@@ -94,7 +102,7 @@ class DrillItem(pytest.Item):
         # What the drill would do, after a dry run.
         self.plan: dry_run.Stopped | None = None
         self.request = get_request(self.config)
-        # A series of runs sets these for each of its items (cli/drill_series.py).
+        # `--repeat` and `--compare` override these for each of their runs (cli/drill_series.py).
         self.settings: Sequence[str] = self.request.settings
         self.endpoint = self.request.endpoint
         self.shows_result = True
@@ -112,6 +120,8 @@ class DrillItem(pytest.Item):
 
         self._skip_unless_named()
         try:
+            # In a dry run, the first step that would change something raises `Stopped`, with the
+            # plan.
             with dry_run.explained_by(lambda: runner.describe_builds([self.drill])):
                 run, directory = self._run()
         except dry_run.Stopped as plan:
@@ -123,6 +133,7 @@ class DrillItem(pytest.Item):
         self._raise_unless_passed(run, directory)
 
     def _run(self) -> tuple[Run, Path]:
+        """Run the drill on the user's own cluster (`--context`), or on a cluster of the pool."""
         from kubedrill.faults import user_data
 
         if self.request.elsewhere:
@@ -139,6 +150,7 @@ class DrillItem(pytest.Item):
             return
         if self.drill.slow and not request.slow:
             pytest.skip(f"slow; to run it: invoke scenario {name}")
+        # A drill that runs the user's playbook or script changes its cluster permanently.
         if self.drill.runbook:
             pytest.skip(f"has no undo; to run it: invoke scenario {name}")
         provider = self.drill.needs.get("provider", CONTAINERS)
@@ -156,8 +168,8 @@ class DrillItem(pytest.Item):
         drill = self.drill
         settings = cluster_settings.parse(self.settings)
         if request.config:
-            # The cluster is to be the user's twin, so it gets no setting that only shortens the
-            # drill.
+            # The cluster must mirror the user's configuration, so drop the settings that the drill
+            # only prefers, such as shorter timers.
             drill = drill.lenient()
             file_settings = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
             settings = cluster_settings.merge(file_settings, settings)
@@ -176,6 +188,7 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             raise DrillInconclusive(f"{NOT_BUILT}: {error}", "other") from error
 
+        # An existing cluster does not have to have the settings that the drill only prefers.
         if request.cluster or request.watches_services:
             drill = drill.lenient()
         try:
@@ -192,9 +205,11 @@ class DrillItem(pytest.Item):
         from kubedrill.scenario import runner
         from kubedrill.scenario.safeguards import consent
 
+        # Skip the cleanup if the cluster is deleted right after this drill anyway.
         is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
         try:
             return runner.run(
+                # Unless the user has named the cluster, `guarded` refuses destructive faults on it.
                 self.drill if self.request.cluster else consent.guarded(self.drill),
                 cluster,
                 self.pool.console,
@@ -206,7 +221,7 @@ class DrillItem(pytest.Item):
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
         except KubedrillError as error:
-            # Not from the drill itself: `runner.run` turns those into a verdict.
+            # This error is not from the drill itself: `runner.run` turns those into a verdict.
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _choose_endpoint(self) -> None:
@@ -220,7 +235,7 @@ class DrillItem(pytest.Item):
             self.drill = endpoint_swap.behind(self.drill, name)
 
     def _require_name_for_services(self) -> None:
-        """Raise if the drill would get a new cluster unasked, which lacks the user's Services."""
+        """Raise if `--service` is used with a drill that would get a new, empty cluster."""
         request = self.request
         if request.watches_services and not (self.drill.reuse or request.cluster or request.fresh):
             raise DrillInconclusive(
@@ -347,8 +362,7 @@ def pytest_pycollect_makeitem(
     """Make an item of each drill that a module declares."""
     if not isinstance(obj, Scenario):
         return None
-    # An imported drill is collected in its own module. A drill in a test module is that test's
-    # business.
+    # Collect an imported drill only in its own module, and no drill that a test module defines.
     if obj.body.__module__ != collector.obj.__name__ or not _is_drill_file(collector.path):
         return []
     request = get_request(collector.config)
@@ -368,10 +382,11 @@ def pytest_pycollect_makeitem(
 
 @old_signature("kubedrill._compat.old_forms:sort_drills")
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out built-in drills that the user has replaced, and put the drills in order.
+    """Leave out built-in drills that the user has replaced, and sort the drills.
 
-    Drills that need hollow nodes come late, because their cluster stays until pytest ends, beside
-    the clusters of later drills. Runbooks come last, because no drill may get a cluster after one.
+    Drills that need hollow (simulated) nodes come late, because their large cluster keeps running
+    until pytest ends. Drills that run the user's playbook or script come last, because no other
+    drill can use their cluster afterwards.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
     kept_drills = discovery.without_replaced(drills, lambda item: item.drill)
@@ -394,10 +409,12 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     from kubedrill.system import endings, live_line
 
     stack = contextlib.ExitStack()
+    # Handle termination signals so that faults are still undone and clusters removed.
     stack.enter_context(endings.heeded())
     session.config.add_cleanup(stack.close)
     request = get_request(session.config)
-    # Other drills, and the user of a kept cluster, may want an audit log of their own.
+    # Create clusters with an audit log only if all drills test controllers. Other drills, and the
+    # user of a kept cluster, may want to configure their own audit log.
     drills = [item for item in session.items if isinstance(item, DrillItem)]
     is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
     gets_audit_log = is_audited and not (request.keep or request.config)
@@ -434,6 +451,8 @@ def pytest_runtest_makereport(
             ("reason", hinted(str(error))),
         ]
     report = yield
+    # pytest shows a failure in the setup phase as an error, which sets it apart from a failed
+    # drill.
     if isinstance(error, DrillInconclusive) and report.when == "call":
         report.when = "setup"
     return report

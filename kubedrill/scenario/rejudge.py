@@ -1,4 +1,12 @@
-"""Read a saved run, have it judged again from its samples, and rewrite its report."""
+"""Judge a saved run again from its raw samples, and rewrite its report.
+
+A run is one execution of a drill (a failure test), saved in a directory. Judging it again applies
+this version's rules to old measurements. A probe is a named stream of test requests, such as
+`api-read`, and a sample is the result of one request. Stored data calls a probe a `lane`.
+
+"Figures" are a probe's downtime and latency. Requirements are the conditions for a pass, and an
+"excuse", such as an overloaded host, leaves a missed requirement undecided.
+"""
 
 from __future__ import annotations
 
@@ -24,24 +32,27 @@ from kubedrill.results import linearizability, porcupine, run
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Restored, Run, Sample
 
-# What a run has recorded of its host. Runs of b2230a5d and older lack this file.
+# The name of the file with the host's CPU load during a run. Runs of commit b2230a5d and older lack
+# it.
 LOAD = "load.json"
-# The samples of released versions include failures that nobody measured: no request was sent from a
-# node that was down.
+# Earlier releases saved failed samples with this detail while the sending pod's node was down. No
+# request was sent then, so these samples are dropped.
 _INVENTED_FAILURE = "the pod's own node is down"
 
 
 def rejudge(folder: Path) -> tuple[Run, Run]:
-    """Judge a saved run again, and rewrite its report. Return it as it was, and as it is now.
+    """Judge a saved run again, and rewrite its report. Return the old and the new run.
 
-    How the drill's function ended, and what it saw in the cluster itself, is taken as saved.
+    How the drill's function ended, and what it observed in the cluster, is taken over unchanged.
     """
     saved, samples = read(folder)
+    # Strip the notes from the verdict's reason. `notes.noted` adds them again below.
     without_notes = replace(saved, reason=notes.bare(saved))
     requirements, is_final = restore_excuses(without_notes)
     with_excuses = replace(without_notes, requirements=tuple(requirements))
     new_run = recalculate(with_excuses, samples, folder)
-    # The verdict of a rehearsal may be that of another run, whose requirements are not here.
+    # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
+    # that of a rehearsal (it has `cells`), which may come from another run's requirements.
     if not is_final and not saved.cells:
         judgement = judge(Ending(saved.ended), new_run.requirements, [])
         new_run = replace(
@@ -68,7 +79,9 @@ def _read_load(directory: Path) -> HostLoad:
     try:
         content = (directory / LOAD).read_bytes()
         return HostLoad(TypeAdapter(LoadLog).validate_json(content))
-    except (OSError, ValueError):  # `keep_excuse` stands in for it
+    except (OSError, ValueError):
+        # Without this file, the load is unknown, and the excuses saved with the run are kept
+        # instead.
         return HostLoad()
 
 
@@ -94,34 +107,41 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
 
 
 def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: Path) -> Run:
-    """Return a run with the figures and requirements that its samples give. Its verdict stays."""
+    """Return a copy of a run with recalculated figures and requirements, but the same verdict."""
     all_samples = chain.from_iterable(samples.values())
     last_response = max((sample.end for sample in all_samples), default=saved.duration)
-    faults = []
+    fault_windows = []
     for span in saved.faults:
-        faults.append((span.injected, last_response if span.healed is None else span.healed))
+        fault_windows.append((span.injected, last_response if span.healed is None else span.healed))
 
     probes = {probe.name: probe for probe in saved.lanes}
     saved_figures = {figures.lane: figures for figures in saved.figures}
     figures = {}
     for name in samples:
-        old = saved_figures.get(name)
+        old_figures = saved_figures.get(name)
         # Reports of older versions do not say when sampling ended.
-        end = last_response if old is None or old.until is None else old.until
-        overhead = old.overhead if old else 0
-        figures[name] = outages.figures(probes[name], samples[name], faults, end, overhead=overhead)
+        end = (
+            last_response if old_figures is None or old_figures.until is None else old_figures.until
+        )
+        overhead = old_figures.overhead if old_figures else 0
+        figures[name] = outages.figures(
+            probes[name], samples[name], fault_windows, end, overhead=overhead
+        )
 
     def check_writes(restored: Restored | None) -> WritesCheck:
         sent_writes = ledger(samples["api-write"])
         stored_writes = load_found(directory / "writes-found.json")
         return lost_writes(sent_writes, stored_writes, restored)
 
+    # Porcupine checks that the reads and writes are linearizable.
     def judge_order(restored: Restored | None) -> Judgement:
         return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
 
-    first_fault = min((start for start, _ in faults), default=math.inf)
+    first_fault = min((start for start, _ in fault_windows), default=math.inf)
     load = _read_load(directory)
     evidence = SavedEvidence(probes, samples, figures, load, first_fault, check_writes, judge_order)
+    # The requirement that every probe got a response is stored only if it is missed, so it is
+    # dropped here, and derived anew below.
     requirements = []
     for requirement in saved.requirements:
         if requirement.kind != rules.ANSWERED:

@@ -1,4 +1,9 @@
-"""All that a user can ask of a run of drills, as one typed value."""
+"""The options of `invoke scenario`, as one typed value.
+
+That command runs drills, which break a cluster on purpose and measure the downtime. It hands a
+`DrillRequest` to kubedrill's pytest plugin. If pytest is called directly, `from_options` builds the
+request from its `--drill-*` options.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +24,22 @@ class DrillRequest:
     """Which drills to run, on which cluster, and how. Most fields are flags of `invoke scenario`.
 
     Args:
-        names: none for all drills.
-        directories: where the drills are. People who call pytest name them there.
+        names: the drills to run; empty for all.
+        directories: where the drills are. Empty if pytest is called directly with its own paths.
         cluster: the name of an existing cluster; '' to find or create one.
+        checkpoint: a saved state to which the cluster is restored before each drill.
+        elsewhere: a cluster that kubedrill did not create (`--context`).
         settings: words such as 'proxyMode=nftables'.
+        config: a file or directory with the settings for new clusters.
+        endpoint: the user's own API load balancer, by name or directory.
+        fault: the only fault that the drill `endpoint-failover` injects.
+        runbook: the user's playbook or script to test.
+        watching: the user's own services to measure, with their limits.
+        repeat: the unparsed value of `--repeat`.
+        compare: the unparsed value of `--compare`.
+        fresh: create a new cluster even if an existing one fits.
+        keep: do not remove new clusters at the end.
+        slow: run slow drills, too.
         command_line: the same request as a user would type it.
     """
 
@@ -60,10 +77,10 @@ class DrillRequest:
 
     @property
     def data_policy(self) -> DataPolicy:
-        """What the drills may delete, and the advice that fits the other flags."""
+        """Whether drills may delete emptyDir data, and the advice to give if they may not."""
         flag_advice = "if you do not need the emptyDir files, add --delete-emptydir-data"
         fresh_flag = "use --fresh instead of --name" if self.cluster else "add --fresh"
-        # A new cluster would lack the user's application.
+        # Suggest a new cluster only if it would help: it would lack the user's application.
         needs_this_cluster = self.watching.services or self.checkpoint or self.elsewhere
         fresh_advice = f"run the drill on a new cluster: {fresh_flag}"
         if self.fresh or needs_this_cluster:
@@ -79,6 +96,7 @@ def from_options(get_option: Callable[[str, Any], Any]) -> DrillRequest:
 
     elsewhere = None
     if option("context") or option("kubeconfig"):
+        # Each field of `Elsewhere` has an option of the same name.
         flags = [part.name.replace("_", "-") for part in fields(Elsewhere)]
         elsewhere = Elsewhere(*map(option, flags))
     return DrillRequest(

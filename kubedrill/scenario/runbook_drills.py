@@ -1,4 +1,9 @@
-"""Give a drill the user's runbook, and the cluster that this runbook is for."""
+"""Adapt a drill to the user's runbook: pass the runbook in, and adjust the cluster's settings.
+
+A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
+against a test cluster. A drill (`Scenario`) is the test that runs it: `body` is its function, and
+`needs` are the cluster settings that it requires.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +21,15 @@ _TITLE_WITH_RUNBOOK = "Run the playbook or script of --runbook, and judge its wo
 
 
 def takes_runbook(drill: Scenario) -> bool:
-    """Return whether a drill can run a runbook. Some do so only if they get one."""
+    """Return whether a drill can run a runbook, either always or through an optional parameter."""
     return drill.runbook or "runbook" in inspect.signature(drill.body).parameters
 
 
 def with_runbook(drill: Scenario, runbook: Runbook) -> Scenario:
-    """Return the drill that runs this runbook, and so has no undo."""
+    """Return a copy of a drill that runs this runbook.
+
+    A runbook cannot be undone, so the copy never reuses a cluster that the user has not named.
+    """
     body: Callable[..., object] = drill.body
     body_with_runbook = wraps(body)(partial(body, runbook=runbook))
     # If the runbook is optional, the drill's title names faults that do not happen with one.
@@ -37,7 +45,16 @@ def choose_cluster(
     is_new: bool,
     has_endpoint: bool,
 ) -> Scenario:
-    """Return the drill with the user's number of control planes, and the version to start at."""
+    """Return a copy of a drill whose cluster settings suit its runbook.
+
+    The user's number of control planes replaces the drill's minimum. For `--upgrade-to`, a new
+    cluster starts one minor version below the target, unless the user has set a version.
+
+    Args:
+        settings: the cluster settings that the user has given.
+        is_new: whether the user has named no existing cluster.
+        has_endpoint: whether `--endpoint` is used. Its load balancer decides the number of nodes.
+    """
     if not drill.runbook:
         return drill
     needs = dict(drill.needs)

@@ -1,4 +1,15 @@
-"""Run a drill: sample, judge, write the report, clean up."""
+"""Run one drill from start to end: call it, judge it, write the report, and clean up.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `run` is the entry
+point. The drill's function gets a `Lab`, through which it injects faults and records requirements
+(the conditions for a pass). A `Monitor` runs the probes, which are streams of test requests whose
+results are samples. A `Narrator` keeps the event log, and a `Caretaker` cleans up. `Watching` lists
+the user's own services to measure.
+
+The verdict is passed, failed or inconclusive. It follows from the requirements, the `Ending` (how
+the drill's function ended), and the doubts: reasons not to trust the run. An "excuse", such as an
+overloaded host, turns a missed time limit from failed into inconclusive.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +33,7 @@ from kubedrill.faults.undo import whole_cluster
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
-from kubedrill.images.saved import loaded
+from kubedrill.images.saved import loaded as saved_builds
 from kubedrill.judge.findings.flaws import FLAWS
 from kubedrill.judge.requirements import WHOLE
 from kubedrill.judge.verdict import (
@@ -37,7 +48,7 @@ from kubedrill.judge.verdict import (
 from kubedrill.judge.words import notes
 from kubedrill.kube.components.static_manifest import SettingsClash
 from kubedrill.results import live, observed
-from kubedrill.results import run as history
+from kubedrill.results import run as run_files
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, discovery, rejudge, timeouts
@@ -54,8 +65,9 @@ from kubedrill.system.check_results import Slip
 from kubedrill.system.locks import Owner, only_one
 from kubedrill.terminal.console import Console, several
 
-# Seconds before an error in which an overload may have caused it. Most commands may take longer.
-_RECENT = 30
+# An overload of the host within this many seconds before an error may have caused that error. Most
+# commands may take longer.
+_OVERLOAD_LOOKBACK = 30
 # The drills' own probes whose requests go to a Service.
 _THROUGH_KUBE_PROXY = ("service", "address", "pod-service", "pod-dns", "pod-api")
 
@@ -74,13 +86,13 @@ def build(drill: Scenario, console: Console) -> None:
     if dry_run.is_on():
         return
     for name in drill.builds:
-        loaded.program(name, console.say)
+        saved_builds.program(name, console.say)
 
 
 def describe_builds(drills: Sequence[Scenario]) -> list[str]:
     """Return the line of a dry run's plan that says what `build` would compile, if anything."""
     names = {name for drill in drills for name in drill.builds}
-    missing = sorted(name for name in names if not loaded.is_available(name))
+    missing = sorted(name for name in names if not saved_builds.is_available(name))
     return [f"first it would compile {', '.join(missing)}"] if missing else []
 
 
@@ -101,10 +113,7 @@ class InterruptedAfterReport(KeyboardInterrupt):
 
 
 class Parts(NamedTuple):
-    """The classes that a run is made of.
-
-    Those for a cluster that kubedrill did not create are in remote_lab.py.
-    """
+    """The classes that a run uses. remote_lab.py has those for clusters not made by kubedrill."""
 
     lab: Callable[..., Lab]
     monitor: type[Monitor]
@@ -151,7 +160,8 @@ def run(
         parts: None for a cluster that kubedrill created.
         watching: services of the user's to sample, too.
         summary: print the figures and the verdict at the end.
-        cluster_flags: those that name the cluster in a printed command, if not its --name.
+        cluster_flags: the flags that select this cluster in suggested commands, unless that is
+            `--name`.
 
     Returns:
         The run and its directory, which holds report.json, the samples, junit.xml, log.txt and
@@ -190,7 +200,11 @@ def measure(
     parts: Parts | None = None,
     watching: Watching | None = None,
 ) -> Iterator[Measured]:
-    """Run a drill as `run` does, but let the block judge and keep it. Then clean up the cluster."""
+    """Run a drill, and yield the unsaved result. Clean up the cluster after the block.
+
+    The caller may adjust the verdict, and then saves the run with `Measured.keep`.
+    """
+    # `only_one` locks the cluster against other kubedrill processes.
     with only_one(cluster.spec.name, _describe_for_lock(drill)), contextlib.ExitStack() as stack:
         clock = RunClock()
         started = clock.started
@@ -199,6 +213,7 @@ def measure(
         directory = paths.new_folder(runs(), after=f"-{drill.name}")
         stack.enter_context(console.keeping_log(directory / result_screen.LOG))
 
+        # These closures refer to `publish_progress` and `lab`, which are assigned further down.
         narrator = Narrator(clock.now, console.say, lambda: publish_progress())
         console.say(f"drill {drill.name}: {drill.title}")
 
@@ -209,8 +224,10 @@ def measure(
         classes = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
         monitor = classes.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
-        stack.callback(lambda: monitor.waits.stop())  # `start` replaces the log
+        # Look `waits` up only at the end: `monitor.start` replaces that object.
+        stack.callback(lambda: monitor.waits.stop())
         lab: Lab = classes.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
+        # Publish the run's progress for the dashboard.
         live_run = Live(
             cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase
         )
@@ -248,7 +265,7 @@ def _sample_and_judge(
     """Play a drill, undo what it left, and judge the run."""
     stopwatch = cpu.Stopwatch(read=cpu.read)
     drill_ending = _play(drill, caretaker, lab, directory, watching)
-    ending, doubts = _settle(drill_ending, caretaker, lab, watching)
+    ending, doubts = _wind_down(drill_ending, caretaker, lab, watching)
 
     lab.require_trustworthy(clock.jumps())
     _note_limits_of_kube_proxy(lab, caretaker.plugin)
@@ -257,7 +274,7 @@ def _sample_and_judge(
     if cpu_usage.words:
         lab.fact("the host's CPU was", cpu_usage.words)
     judged_run = _build_run(drill, caretaker, lab, narrator, clock, ending, doubts)
-    keep = partial(_keep, caretaker, lab, directory, cpu_usage)
+    keep = partial(_save_run, caretaker, lab, directory, cpu_usage)
     ending = replace(ending, is_interrupted=drill_ending.is_interrupted)
     reasons = tuple(doubt.reason for doubt in doubts)
     return Measured(judged_run, directory, lab.monitor.samples(), ending, reasons, keep)
@@ -268,8 +285,8 @@ def _play(
 ) -> Ending:
     """Remove what earlier runs left, call the drill, and return how it ended."""
     try:
-        # This run would take the objects of a killed one for its own, and could not change their
-        # pods.
+        # Otherwise this run would mistake the objects of a killed run for its own, and could not
+        # change their pods.
         with live_line.running("the removal of what earlier runs left"):
             caretaker.prepare(lab)
         with (
@@ -284,7 +301,7 @@ def _play(
         raise
 
 
-def _settle(
+def _wind_down(
     ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching
 ) -> tuple[Ending, list[RunDoubt]]:
     """End the sampling, undo the faults that are left, and wait for a healthy cluster.
@@ -302,19 +319,21 @@ def _settle(
     damage = [*undo_errors, *health_problems]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
-    # If the API was down when the drill ended, it is back now.
+    # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
     monitor.complete()
 
+    # Missing samples are no further doubt if the drill ended inconclusively before sampling began.
     expects_samples = bool(monitor.names()) or not ending.untrustworthy
-    doubts = _doubt_probes(lab, expects_samples=expects_samples)
+    doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
     doubts += map(RunDoubt, [*lab.doubts, *undo_errors])
-    # What was measured before stands, even if the cluster does not recover.
+    # An empty set of probes keeps the run from passing, but invalidates no measurement.
     doubts += [RunDoubt(reason, probes=frozenset()) for reason in health_problems]
-    if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
+    # Nothing was sampled, and the drill's error is the reason.
+    if doubts and ending.error and not monitor.names():
         doubts.append(RunDoubt(ending.error))
     if ending.late and not damage:
-        # An undo has a time limit, too. If it missed the limit on busy cores and worked at the
-        # second try, it may only have been late.
+        # An undo timed out, but its retry worked. If the host was overloaded, that excuses the
+        # delay.
         delays = [(lab.span()[0], stopped_at)] if lab.spans else []
         if excuse := lab.excuse(delays):
             late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
@@ -324,7 +343,7 @@ def _settle(
         excuse = lab.excuse([(stopped_at, lab.now())])
         if excuse:
             late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
-            ending = _end_by_accident(lab, late_recovery)
+            ending = _end_inconclusively(lab, late_recovery)
     unused_flags = _judge_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
@@ -346,7 +365,8 @@ def _build_run(
     monitor = lab.monitor
     judgement = judge(ending, lab.requirements, doubts)
     requirements = lab.requirements
-    if judgement.verdict == "failed":  # the verdict's sentence then names only what is certain
+    # Mark the failures that rest on a doubt as undecided, so the verdict names only certain ones.
+    if judgement.verdict == "failed":
         requirements = set_aside(ending, requirements, doubts)
         reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
         for reason in reasons:
@@ -392,6 +412,7 @@ def _build_run(
 
 def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
     """Note that the limits on Services were chosen for kube-proxy, if a plugin may route them."""
+    # 'lane' is the stored key for the name of a probe.
     limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
     if plugin and not limited_probes.isdisjoint(_THROUGH_KUBE_PROXY):
         role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
@@ -401,9 +422,9 @@ def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
 
 
 def _is_judged_broken(lab: Lab) -> bool:
-    """Return whether the drill has found its cluster broken.
+    """Return whether the drill itself has found the cluster broken.
 
-    That is a result then, and no reason for a doubt.
+    An unhealthy cluster is then the drill's result, and no reason to doubt the run.
     """
     return any(
         requirement.kind in (WHOLE, FLAWS) and not requirement.ok
@@ -411,7 +432,7 @@ def _is_judged_broken(lab: Lab) -> bool:
     )
 
 
-def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
+def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     """Return why the samples of a run cannot be trusted."""
     if _is_judged_broken(lab):
         return []
@@ -424,7 +445,7 @@ def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     return doubts
 
 
-def _keep(
+def _save_run(
     caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken, final_run: Run
 ) -> None:
     """Save a run with its report and its line of history.
@@ -435,7 +456,7 @@ def _keep(
     if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
         kept_secrets.remove_from_logs(directory / "logs", monitor.own)
-    history.save(final_run, directory)
+    run_files.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
     report.write(final_run, monitor.samples(), directory)
@@ -458,9 +479,9 @@ def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
 def _judge_flags(
     lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool
 ) -> list[str]:
-    """Require what the user's flags say.
+    """Check the user's limits from `--within`.
 
-    Return a doubt for each flag that the drill could not obey.
+    Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
     """
     lab.services.conclude()
     doubts = []
@@ -485,7 +506,7 @@ def _read_live_state(narrator: Narrator, monitor: Monitor, clock: RunClock) -> P
 def _check_faults_began(
     drill: Scenario, lab: Lab, calls: Sequence[entering.FaultCall], ending: Ending
 ) -> Ending:
-    """Return the ending of a drill, which is inconclusive if one of its faults never began."""
+    """Return the drill's ending; an inconclusive one if `lab.fault` was called without `with`."""
     unentered_calls = [call for call in calls if not call.entered]
     if unentered_calls and not ending.untrustworthy:
         first = unentered_calls[0]
@@ -505,44 +526,51 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     try:
         for service in watching.services:
             lab.add_service(service)
-        _refuse_result(drill.body(lab))
+        _reject_false_result(drill.body(lab))
     except InterruptedWithResults:
         return Ending(is_interrupted=True)
     except Unmet as error:
         return Ending(str(error))
     except Inconclusive as error:
-        return _end_by_accident(lab, error) if error.cause == "busy" else Ending.of(error)
+        return _end_inconclusively(lab, error) if error.cause == "busy" else Ending.of(error)
     except Slip as error:
+        # A `Slip` is a mistake in the drill's code: a value with which a requirement could not
+        # fail.
         return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
-        return _end_by_accident(lab, Inconclusive(f"refused: {error}"))
+        return _end_inconclusively(lab, Inconclusive(f"refused: {error}"))
     except HealFailed as error:
+        # The undo failed while Ctrl-C was being handled. The interruption must still end the
+        # program.
         if isinstance(error.during, KeyboardInterrupt):
             lab.say(f"the heal failed: {error}")
             raise error.during from error
-        ending = _end_by_accident(lab, Inconclusive(f"the heal failed: {error}"))
+        ending = _end_inconclusively(lab, Inconclusive(f"the heal failed: {error}"))
         return replace(ending, late=error.late)
     except DrainFailed as error:
         excuse = None if error.is_hopeless else lab.excuse([_last_seconds(lab)])
         if excuse:
-            return _end_by_accident(lab, Inconclusive(error.what, excuse))
+            return _end_inconclusively(lab, Inconclusive(error.what, excuse))
         return Ending(str(error))
     except KubedrillError as error:
         excuse = lab.excuse([_last_seconds(lab)]) if timeouts.ran_out_of_time(error) else None
-        return _end_by_accident(lab, Inconclusive(f"the drill broke off: {error}", excuse))
+        return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 
 
-def _end_by_accident(lab: Lab, error: Inconclusive) -> Ending:
-    """Return the ending of a drill that could not go on. What it had found out by then stands."""
+def _end_inconclusively(lab: Lab, error: Inconclusive) -> Ending:
+    """Return the ending of a drill that could not go on, for a reason outside its test.
+
+    If sampling had already ended, all results stay valid. Otherwise those from samples do not.
+    """
     return replace(Ending.of(error), spoils="nothing" if lab.has_verified else "samples")
 
 
 def _last_seconds(lab: Lab) -> tuple[float, float]:
-    return max(0.0, lab.now() - _RECENT), lab.now()
+    return max(0.0, lab.now() - _OVERLOAD_LOOKBACK), lab.now()
 
 
-def _refuse_result(result: object) -> None:
+def _reject_false_result(result: object) -> None:
     """Raise if a drill returns False or (False, why), as if it were a check."""
     truth_value = result[0] if isinstance(result, tuple) and result else result
     if truth_value is False:
@@ -552,9 +580,9 @@ def _refuse_result(result: object) -> None:
 
 
 def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
-    """Undo the faults whose undo has failed, or was left out on purpose.
+    """Undo the faults that are still in place. Return the error, if that fails.
 
-    Return the reason if that is impossible.
+    Their first undo has failed, or was left out on purpose.
     """
     name = lab.cluster.spec.name
     journal = Journal.of(name)
@@ -579,6 +607,7 @@ def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
     events = []
     for event in cluster_events:
         run_time = clock.of_wall(event.at)
+        # Keep events from up to a second before the start: their timestamps are whole seconds.
         if run_time >= -1:
             events.append(
                 ClusterEvent(round(run_time, 1), event.subject, event.reason, event.message)

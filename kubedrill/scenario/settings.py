@@ -1,4 +1,10 @@
-"""Parse cluster settings from the command line, such as proxyMode=nftables."""
+"""Read the cluster settings for drills, from `--setting KEY=VALUE` and from `--config`.
+
+A drill (a failure test) declares the settings that it needs, and the user may add others. Settings
+are nested dictionaries with the keys of a cluster configuration file. `--config` names such a file,
+or a saved "twin": a directory with settings that were copied from a production cluster. A twin's
+"edits" are manual changes that were found on that cluster's nodes.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +19,8 @@ from kubedrill.config.spec_loader import load
 from kubedrill.config.twins import twin_directory, twin_settings
 from kubedrill.errors import InvalidSpec
 
-# Each repetition of these settings adds an item. Of any other, the last one counts.
-_LISTS = (("network", "values"), ("network", "manifests"))
+# Repeating one of these settings adds an item to a list. For all others, the last value counts.
+_LIST_SETTINGS = (("network", "values"), ("network", "manifests"))
 
 
 def parse(pairs: Sequence[str]) -> dict[str, Any]:
@@ -46,9 +52,13 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
             evidence=problems,
             todo=["docs/configuration.md lists the keys"],
         )
-    # The plugin that replaces kube-proxy may stand in a file.
-    plugin = {"network": "none"} if str(settings.get("proxyMode")).lower() == "none" else {}
-    normalized = load(None, plugin | settings).model_dump(by_alias=True)
+    # Validate and normalize the values by loading a whole configuration. proxyMode=none needs a
+    # network plugin that replaces kube-proxy, which may be in the file of --config, so use a
+    # stand-in.
+    stand_in_network = (
+        {"network": "none"} if str(settings.get("proxyMode")).lower() == "none" else {}
+    )
+    normalized = load(None, stand_in_network | settings).model_dump(by_alias=True)
     for key in settings:
         if not isinstance(normalized[key], Mapping):
             settings[key] = normalized[key]
@@ -60,7 +70,7 @@ def _add_setting(
 ) -> dict[str, Any]:
     """Return settings with one more value, at `key` and the keys below it."""
     nested: Any = value
-    if (key, *subkeys) in _LISTS:
+    if (key, *subkeys) in _LIST_SETTINGS:
         section = settings.get(key)
         earlier_items = section.get(subkeys[0], []) if isinstance(section, Mapping) else []
         nested = [*earlier_items, value]
@@ -75,12 +85,14 @@ def read_file(
     say: Callable[[str], None] = lambda _: None,
     chosen: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
-    """Return the settings of a configuration file or a saved twin, without a name.
+    """Return the settings in a configuration file or a saved twin, without the cluster's name.
 
-    A drill decides the numbers of nodes for a file. To a twin, it only adds the nodes that it
-    needs.
+    A file's node counts are ignored, since the drill decides them. A twin keeps its node counts,
+    raised to what the drill needs.
 
     Args:
+        needs: the settings that the drill requires.
+        say: prints remarks about the file.
         chosen: the settings of `--setting`, which win over those of the file.
     """
     chosen = chosen or {}
@@ -92,10 +104,12 @@ def read_file(
             f"{file} is empty", todo=["to test the default settings, leave out --config"]
         )
     overrides = {"name": "drill", **counts}
-    # The remarks on the file depend on these settings.
+    # Apply these settings while loading, since the loader's remarks depend on them.
     for key in chosen.keys() & {"kubernetes", "network", "proxyMode"}:
         overrides[key] = chosen[key]
     spec = load(file, overrides, say)
+    # Drop the twin's edits of flags that the drill or the user sets, and print only the new
+    # remarks.
     if spec.imported.edits:
         extra_args = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
         imported = twin_edits.without_edits_of(spec.imported, extra_args)
@@ -109,6 +123,7 @@ def read_file(
 def _count_nodes_of_twin(
     directory: Path, needed: Mapping[str, int], chosen: Mapping[str, Any]
 ) -> dict[str, int]:
+    """Return the node counts: the user's, or else the twin's, raised to the drill's minimum."""
     twin = twin_directory.read(directory)
     counts = twin_settings.count_nodes(twin)
     # A drill's pods cannot run on workers with taints.
@@ -118,13 +133,16 @@ def _count_nodes_of_twin(
 
 
 def path_of(pair: str) -> list[str]:
-    """Return the keys before the '=' of a setting. The fourth is a label, which may have dots."""
+    """Split the KEY of KEY=VALUE at its dots, into at most four parts.
+
+    The fourth part is the key of a node label, which may contain dots itself.
+    """
     key, *below = pair.partition("=")[0].strip().split(".", 3)
     return [key_of(key), *below]
 
 
 def merge(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the settings of both, at every depth. If both have a value, the second counts."""
+    """Merge two sets of settings recursively. If both have a value, the second wins."""
     merged = {**first, **second}
     for key in first.keys() & second.keys():
         if isinstance(first[key], Mapping) and isinstance(second[key], Mapping):

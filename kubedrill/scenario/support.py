@@ -1,4 +1,9 @@
-"""Find out whether the kernel of a host or a cluster can play a drill, and what helps if not."""
+"""Check that the nodes' kernel has the features that a drill needs, and advise if it does not.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. Some of its faults
+need kernel features, such as network delay. `wanted` lists these features, and a `Lack` describes a
+missing one. The check runs on the host before a cluster is created, and again on the nodes.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +33,14 @@ _IN_VMS = (
 def lacks_of_host(
     platform: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter
 ) -> list[Lack]:
-    """Return the needs that a new cluster is known to lack. Only containers get Docker's kernel."""
+    """Return the wanted features that a new cluster would lack, judging by Docker's kernel.
+
+    Only nodes that are containers use that kernel. For other nodes, the result is empty.
+    """
     if not wanted or not spec.kind.shares_kernel:
         return []
+    # Reading the features needs a working Docker, and an image that `require_image` builds if
+    # necessary.
     platform.provider.check()
     surroundings.require_usable_docker(platform.docker, spec)
     surroundings.require_image(platform.docker, spec, console)
@@ -39,13 +49,13 @@ def lacks_of_host(
 
 
 def lacks_of_cluster(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
-    """Return the needs that the nodes of a running cluster lack."""
+    """Return the wanted features that the nodes of a running cluster lack."""
     nodes = [node for node in cluster.nodes if node.role in KUBERNETES]
     return needs.lacks_of_nodes(nodes, wanted, one_kernel=cluster.shares_kernel)
 
 
 def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
-    """Raise Unsupported if a need of the drill is not met."""
+    """Raise Unsupported, with advice, if there are any `lacks`."""
     if lacks:
         raise Unsupported(
             f"{drill.name} cannot run on this host", lacks, todo=advise(platform, spec)
@@ -54,12 +64,15 @@ def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Seque
 
 def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
     """Return advice on how this machine can get nodes with another kernel."""
-    if spec.kind.virtual:  # their kernel lacks nothing, so their box is old
+    # Current VM images have all features, so this cluster must have been created from an old one.
+    if spec.kind.virtual:
         return [f"create a new cluster: invoke up --provider {VMS} --name OTHER"]
+    # The nodes are pods in another Kubernetes cluster, the host cluster.
     if spec.kind.elsewhere:
         return ["use a host cluster whose nodes run Debian or Ubuntu"]
-    # Whoever has Docker in a VM, as with Docker Desktop, may be in a VM or a container, too.
-    has_vms = facts.is_linux() and not daemon_host.is_remote(platform.docker)
-    if has_vms and not setup_vms.unavailable():
+    # Suggest VMs only with a local Docker on Linux. If Docker is in a VM, as with Docker Desktop,
+    # kubedrill itself may be in a VM or a container, too.
+    may_run_vms = facts.is_linux() and not daemon_host.is_remote(platform.docker)
+    if may_run_vms and not setup_vms.unavailable():
         return [_OTHER_DOCKER, _IN_VMS]
     return [_OTHER_DOCKER]

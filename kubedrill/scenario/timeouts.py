@@ -1,4 +1,8 @@
-"""Tell the errors that an overloaded host can cause from those that it cannot."""
+"""Tell timeouts, which an overloaded host can cause, from all other errors.
+
+If a drill (a failure test) ends with an error while the host is overloaded, the run counts as
+inconclusive instead of failed, but only if that error is a timeout.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +18,12 @@ _TIMED_OUT = re.compile(
 
 
 def ran_out_of_time(error: BaseException | None) -> bool:
-    """Return whether an error is only a missed time limit. A busy host explains no other."""
+    """Return whether an error is merely a timeout."""
+    # A polling wait has expired. Its cause is the error of its last attempt, if there was one.
     if isinstance(error, TimedOut):
         return not _is_lasting(error.__cause__)
     if isinstance(error, CommandFailed):
+        # A status of None means that kubedrill ended the command at its time limit.
         return error.status is None or bool(_TIMED_OUT.search(error.output))
     if isinstance(error, client.ApiUnavailable):
         return bool(_TIMED_OUT.search(str(error)))
@@ -29,5 +35,6 @@ def ran_out_of_time(error: BaseException | None) -> bool:
 def _is_lasting(error: BaseException | None) -> bool:
     """Return whether the last error of a wait is one that more time would not have ended."""
     if isinstance(error, CommandFailed):
+        # `unanswered` recognizes an API that is unavailable for the moment.
         return not (ran_out_of_time(error) or client.unanswered(error.output))
     return isinstance(error, client.ApiForbidden)

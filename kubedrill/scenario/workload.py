@@ -1,4 +1,12 @@
-"""The Deployment, Service and PodDisruptionBudget that drills use."""
+"""Build and deploy the manifests of `hello`, the sample application of drills.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `hello` is a small
+HTTP server that responds with its pod's name, and the requests to it measure the downtime. All
+objects are in the namespace `drill`, which is deleted after the run.
+
+`lab` is the drill's handle on the cluster. `lab.expect(what, read, check)` polls `read` until
+`check` accepts the result.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +28,16 @@ from kubedrill.scenario.observer import Observer
 NAMESPACE = "drill"
 NODE_PORT = 30080
 PORT = 8080
-# The second Service of `hello`, on clusters with a load balancer for Services.
+# The name of a second Service for `hello`, of the type LoadBalancer, on clusters with MetalLB.
 ADDRESS = "hello-address"
-# Without a CPU request, a pod is the last to get CPU on its node. Drills measure the cluster, not a
-# crowded core.
+# Without a CPU request, a pod is the last to get CPU on its node, and a drill would measure that
+# starvation instead of the cluster.
 REQUESTS = {"cpu": "50m"}
 
 
 class _AddressSampler(Protocol):
+    """The part of the drill's monitor that is told which load balancer address to measure."""
+
     address: str
 
 
@@ -41,9 +51,7 @@ class WorkloadRunner(Observer, Protocol):
 
 
 def run_hello(lab: WorkloadRunner, replicas: int, **options: Any) -> tuple[PodSnapshot, ...]:
-    """Run pods of `hello` behind a Service, whose users the drill measures.
-
-    Return the pods once they are ready.
+    """Deploy `hello` with its Service, wait until its pods are ready, and return them.
 
     Args:
         options: further arguments of `deployment`.
@@ -55,7 +63,7 @@ def run_hello(lab: WorkloadRunner, replicas: int, **options: Any) -> tuple[PodSn
 def await_hello(
     lab: Observer, replicas: int, what: str = "hello is ready", **limits: float
 ) -> tuple[PodSnapshot, ...]:
-    """Wait until so many pods of `hello` are ready and no other is left, and return them.
+    """Wait until exactly `replicas` pods of `hello` exist and are ready, and return them.
 
     Args:
         limits: `within` (60 s if missing), `predicted` and `every`, as in `Lab.expect`.
@@ -101,6 +109,7 @@ def announce_hello(lab: WorkloadRunner) -> Target | None:
         within=90,
     )
     lab.monitor.address = announcement.address
+    # A `Target` is a node, why it was chosen, and the command that shows this.
     return Target(
         announcement.node,
         f"announces the address {announcement.address}, and runs a pod of hello",
@@ -127,9 +136,8 @@ def deployment(
         tolerate: seconds that pods stay bound to a node that is NotReady; None for Kubernetes'
             default of 300.
         spread: whether the pods must run on different nodes, as far as there are enough nodes.
-        linger: how long a pod goes on serving after it is told to terminate, so that its endpoint
-            is removed first. On a node whose API server is slow, kube-proxy hears of that more than
-            2 s later.
+        linger: how long a pod keeps serving after SIGTERM, so that its endpoint is removed first.
+            If the API server is slow, kube-proxy learns of the removal more than 2 s late.
         grace: seconds until a pod that does not terminate is killed.
         everywhere: whether pods may also run on control planes.
         near: name of a node that the pods prefer.
@@ -269,7 +277,7 @@ def service(name: str, node_port: int | None = None) -> dict[str, Any]:
 
 
 def on_any_port(objects: Sequence[dict[str, Any]]) -> tuple[dict[str, Any], ...]:
-    """Return objects whose Services leave it to the API which port of the nodes they get."""
+    """Return copies of the objects without fixed node ports, so that the API assigns free ones."""
     changed = copy.deepcopy(tuple(objects))
     for item in changed:
         if item["kind"] == "Service":

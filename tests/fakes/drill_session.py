@@ -104,9 +104,9 @@ def fakes(monkeypatch: pytest.MonkeyPatch, pytester: pytest.Pytester) -> Fakes:
     monkeypatch.setattr(pool, "Pool", made.pool)
     monkeypatch.setattr(runner, "run", made.run)
     monkeypatch.setattr(
-        runner.loaded.components, "go_version", lambda: "go version go1 linux/amd64"
+        runner.saved_builds.components, "go_version", lambda: "go version go1 linux/amd64"
     )
-    monkeypatch.setattr(runner.loaded.components, "build", made.build)
+    monkeypatch.setattr(runner.saved_builds.components, "build", made.build)
     return made
 
 

@@ -1,6 +1,12 @@
-"""Check that the agents of the user's network plugin keep the API when a control plane dies.
+"""Check that the agents of the user's network plugin still reach the API after a node dies.
 
-The evidence is in the nodes: each agent's TCP connections to the API, and when they last got data.
+An agent is a pod of the plugin's DaemonSet, such as Cilium's. If the agents are configured with the
+address of one API server, they lose the API when that control plane dies. Drills that kill a
+control plane use this check. The evidence comes from `ss` on the nodes: each agent's TCP
+connections to the API, and when they last received data.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass).
 """
 
 from __future__ import annotations
@@ -23,13 +29,14 @@ from kubedrill.system import live_line
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
-# Seconds from a node's death. client-go gives up a silent connection, and then backs off for up to
-# 30 s.
+# Seconds after a node's death within which agents must reconnect. client-go first gives up the
+# silent connection, and then backs off for up to 30 s.
 _RECONNECT_SECONDS = PING_AFTER + PING_TIMEOUT + 30
 # The setting with which a plugin's agents are tied to one API server.
 _API_HOST_SETTINGS = {plugins.CILIUM: "k8sServiceHost"}
 _USUAL_API_HOST_SETTING = "KUBERNETES_SERVICE_HOST"
-# Prints the processes of the pods whose IDs match $0, and then the node's connections to the API.
+# Prints the cgroup file of each process in the agents' pods, and then the node's connections to the
+# API. $0 is a regular expression for the pods' UIDs.
 _LIST_CONNECTIONS = f"""\
 grep -lE "pod($0)" /proc/[0-9]*/cgroup 2>/dev/null
 ss --no-header --oneline --tcp --numeric --processes --info \
@@ -45,7 +52,9 @@ class ApiConnection:
 
 
 class AgentsCheck:
-    """The connections of all agents to the API, as they are when this object is created.
+    """Records which agents are connected to the API, and checks them again after a fault.
+
+    Create it before the fault.
 
     On kubedrill's own flannel, it checks nothing.
 
@@ -65,6 +74,7 @@ class AgentsCheck:
             if connections:
                 self._connected_nodes.append(node)
             servers.update(connection.server for connection in connections)
+        # At most one control plane matches: the one whose address is the only server in use.
         sole_planes = [plane.name for plane in lab.control_planes() if servers == {plane.address}]
         self.only_server = sole_planes[0] if sole_planes else ""
         if self._plugin and not self._connected_nodes:
@@ -75,9 +85,10 @@ class AgentsCheck:
 
     @contextlib.contextmanager
     def requiring_api_without(self, dead_node: str) -> Iterator[None]:
-        """Require that the agents hear from the API during a block in which a node is dead.
+        """Require that the agents receive data from the API during a block with a dead node.
 
-        This is checked at the block's end, even if a wait in it failed: agents may be the cause.
+        The check runs at the end of the block. It also runs if a wait in the block has failed,
+        since the agents may be the cause of that failure.
         """
         died_at = self._lab.now()
         try:
@@ -104,8 +115,10 @@ class AgentsCheck:
                     silent_nodes.remove(node)
             return silent_nodes
 
+        # Wait for the rest of the reconnection time, but at least 5 s.
         seconds_left = max(5.0, died_at + _RECONNECT_SECONDS - lab.now())
-        # Raises if a node cannot be examined, which must not count as a silent agent.
+        # This first read raises if a node cannot be examined. In the wait below, such an error
+        # would be suppressed, and look like a silent agent.
         lab.read(update_silent_nodes)
         with (
             contextlib.suppress(TimedOut),
@@ -118,14 +131,15 @@ class AgentsCheck:
                 every=2,
             )
 
-        guilty_setting = ""
+        setting_at_fault = ""
         if dead_node == self.only_server:
-            guilty_setting = _API_HOST_SETTINGS.get(plugin_name, _USUAL_API_HOST_SETTING)
+            setting_at_fault = _API_HOST_SETTINGS.get(plugin_name, _USUAL_API_HOST_SETTING)
         requirement = lost_agents.require_none(
-            plugin_name, dead_node, silent_nodes, len(surviving_nodes), guilty_setting
+            plugin_name, dead_node, silent_nodes, len(surviving_nodes), setting_at_fault
         )
-        # A busy host may delay a new connection, but it does not choose the server.
-        excusable_windows = [] if guilty_setting else [(died_at, lab.now())]
+        # An overloaded host can excuse a slow reconnection, but not agents that are configured with
+        # the dead server.
+        excusable_windows = [] if setting_at_fault else [(died_at, lab.now())]
         lab.add_requirement(requirement, excusable_windows)
 
     def _list_pod_ids(self) -> dict[str, list[str]]:
@@ -153,7 +167,8 @@ def parse_connections(output: str) -> list[ApiConnection]:
             continue
         peer = line.split()[3]  # such as 10.0.0.1:6443, or [::ffff:10.0.0.1]:6443
         server = peer.rpartition(":")[0].strip("[]").removeprefix("::ffff:")
-        # ss leaves out a time of 0 ms. Without any data, it gives the age of the connection.
+        # ss omits `lastrcv` if it is 0 ms. If no data ever arrived, `lastrcv` is only the age of
+        # the connection, so such connections are skipped.
         silence = re.search(r"\blastrcv:(\d+)", line)
         if "bytes_received:" in line:
             silent_seconds = int(silence[1]) / 1000 if silence else 0

@@ -1,4 +1,13 @@
-"""Check that a cluster works before any fault: a drill on a broken cluster proves nothing."""
+"""Check that a cluster works before any fault is injected.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It begins with the
+baseline: a few seconds of measuring the healthy cluster. If the cluster is broken even then, the
+drill would prove nothing, and ends as inconclusive.
+
+A probe is a named stream of test requests, such as `api-read`, and a sample is the result of one
+request. Some probes run in "probe pods", inside the cluster. `lab` is the drill's handle on the
+cluster, and `lab.expect(what, read, check)` polls `read` until `check` accepts its result.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +30,8 @@ from kubedrill.system.wait import CheckResult
 
 # Seconds in which each probe must succeed again if it fails at the end of the baseline.
 AGAIN = 30
-# Further seconds for each wait before a fault, on a plugin of the user's. Cilium compiles a program
-# for the first pod of each node.
+# Extra seconds for each wait before a fault, if the cluster has the user's own network plugin.
+# Cilium compiles a program for the first pod on each node.
 FIRST_POD = 180
 
 
@@ -35,9 +44,11 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
         lambda reasons: (not reasons, "; ".join(reasons)),
         within=120,
     )
-    # On a shared cluster, a request to each pod of CoreDNS would need permissions in its namespace.
+    # On a shared cluster, which kubedrill did not create, querying each CoreDNS pod would need
+    # permissions in its namespace.
     if lab.shared:
         return
+    # The DNS check needs a pod of the sample application `hello`, which not every drill runs.
     service_pods = lab.read(lambda: lab.pods(dns.SERVICE))
     if any(not pod.deleting for pod in service_pods):
         lab.expect(
@@ -49,7 +60,7 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
 
 
 def await_probe_pods(lab: Observer) -> None:
-    """Wait until the pods that sample from inside have started, or were rejected."""
+    """Wait until the probe pods have started, or were rejected."""
 
     def have_started(pods: Sequence[PodSnapshot]) -> CheckResult:
         pending_pods = [pod.name for pod in pods if pod.phase == "Pending"]
@@ -61,9 +72,10 @@ def await_probe_pods(lab: Observer) -> None:
 
 
 def require_probe_pods(lab: Observer) -> None:
-    """Raise Inconclusive if a node has rejected the pod that samples from inside."""
+    """Raise Inconclusive if a node has rejected a probe pod."""
     for pod in lab.read(lambda: lab.api.pods(probes.NAMESPACE)):
-        if pod.phase == "Failed":  # it has a node already, so nobody would schedule it elsewhere
+        # The pod is bound to its node, so it will not be scheduled elsewhere.
+        if pod.phase == "Failed":
             reason = f"{pod.node} does not run the pod that samples from inside: {pod.why}"
             raise Inconclusive(reason)
 
@@ -87,10 +99,12 @@ def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excu
         )
     except TimedOut as error:
         failing_probes = list_failing_probes()
-        if not failing_probes:  # they succeed by now
+        # The probes have recovered just after the timeout.
+        if not failing_probes:
             return
         excuse = find_excuse()
-        # Load from the nodes' own work does not explain a probe that has never succeeded.
+        # An overload from outside (a CPU limit, or other programs) can excuse any failing probe.
+        # Load from the nodes' own work cannot excuse a probe that has never succeeded.
         is_outside_load = excuse is not None and excuse.overload in ("limit", "others")
         if not is_outside_load and not all(monitor.has_worked(name) for name in failing_probes):
             excuse = None
@@ -99,9 +113,10 @@ def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excu
 
 
 def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
-    """Return a client for the API server of each control plane.
+    """Return a client for each control plane's API server, by node name.
 
-    Behind the load balancer, a failed server would go unnoticed.
+    The clients bypass the load balancer, which would hide a failed server. For a shared cluster,
+    there is only one client, for its usual endpoint.
     """
     if lab.shared:
         return {"the API": lab.api}

@@ -1,4 +1,8 @@
-"""List a pod's containers through the runtime of its node. This works without the API."""
+"""List a pod's containers through the runtime of its node. This works without the API.
+
+Drills (kubedrill's failure tests) use this to see whether a container survived or was replaced
+while the control plane was down.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,10 @@ from kubedrill.providers.base import Node
 
 @dataclass(frozen=True)
 class Container:
-    """A container, as the runtime of its node reports it."""
+    """A container, as the runtime of its node reports it.
+
+    `created` is in nanoseconds since 1970.
+    """
 
     id: str
     pod_uid: str
@@ -23,7 +30,9 @@ def containers(node: Node, pod: str) -> list[Container]:
     """Return the running containers of a pod, the newest last."""
     command = ["crictl", "ps", "--label", f"io.kubernetes.pod.name={pod}", "-o", "json"]
     output = node.run(command, show=False).stdout
-    if not output.strip():  # seen once on a busy host: Docker did not pass the output on
+    # crictl always prints JSON. Empty output was seen once on a busy host, where Docker had lost
+    # it.
+    if not output.strip():
         raise CommandFailed(shlex.join(command), 0, output, node.name)
     running_containers = []
     for entry in json.loads(output)["containers"] or []:

@@ -1,4 +1,14 @@
-"""`DiskCheck`: slow down the disks of etcd's members, and record which harm each delay does."""
+"""Slow down etcd's disks step by step, and record which harm each delay does.
+
+This implements a drill (a failure test with a verdict) for slow disks. In each step, strace delays
+the disk syncs of some etcd members. The "harms" are slow writes, leader changes, unready API
+servers, and a controller manager that loses its Lease.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass). `lab.fault` injects a fault for the duration of a block,
+and `lab.folded` hides a block's log lines. A probe is a named stream of test requests.
+`cluster.limit(seconds)` lengthens a timeout if the nodes are slow.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +34,11 @@ from kubedrill.system import live_line
 
 _MANAGER = "kube-controller-manager"
 _CONFIG_MAP = "slow-disk"
-# A step lasts _STEP_SECONDS plus the time of _STEP_SYNCS delayed syncs. A Lease is given up after
-# 12 s at most.
+# A step lasts _STEP_SECONDS plus the time of _STEP_SYNCS delayed syncs. For comparison, a leader
+# gives up its Lease after 12 s at most.
 _STEP_SECONDS = 3
 _STEP_SYNCS = 4
-# Seconds for which a write is awaited. The probes give up after 1 s.
+# Seconds for which this check waits for one write. The regular probes give up after 1 s.
 _WRITE_TIMEOUT = 15
 # Names of probes.
 _ENDPOINT_PING = "api-ping"
@@ -36,7 +46,7 @@ _DIRECT_PING = "api-ping-direct"
 
 
 class DiskCheck:
-    """Plays and judges the slow disks of one run. Create it after `lab.baseline`.
+    """Injects the delays of one run, and collects the results. Create it after `lab.baseline`.
 
     Attributes:
         members: the nodes of etcd's members.
@@ -62,16 +72,23 @@ class DiskCheck:
         )
 
     def watch_endpoint(self) -> None:
-        """Send requests that need no etcd, which tell a slow cluster from a dead endpoint."""
+        """Start two probes that need no etcd: one through the load balancer, and one around it.
+
+        Comparing them distinguishes a slow cluster from a dead load balancer.
+        """
         servers = [f"https://{node.address}:{API_PORT}" for node in self._lab.control_planes()]
         self._lab.monitor.add_ping(_ENDPOINT_PING, "the API's endpoint")
         self._lab.monitor.add_ping(_DIRECT_PING, "each API server in turn", servers)
 
     def require_endpoint(self, at_most: float) -> None:
-        """Limit the seconds for which the endpoint led to no API server, and name the causes."""
+        """Require that the load balancer was never down for more than `at_most` seconds.
+
+        If it was, note the settings that may be the cause.
+        """
         lab = self._lab
         direct_pings = lab.monitor.samples()[_DIRECT_PING]
         reachable_periods = disk_steps.list_reachable(direct_pings, len(self.members))
+        # While all API servers responded directly, an overloaded host is no excuse for an outage.
         lab.probe_limits.of_probes[_ENDPOINT_PING] = reachable_periods
         lab.require_downtime(_ENDPOINT_PING, at_most)
         if lab.requirements[-1].state == "not met":
@@ -79,7 +96,7 @@ class DiskCheck:
                 lab.note(f"cause: {cause}")
 
     def calibrate(self) -> None:
-        """Measure a sync with strace, but without a delay."""
+        """Measure each member's normal sync time, with strace attached but no delay."""
         faults = [SlowDisk(member, 0) for member in self.members]
         with self._lab.folded(""), self._lab.fault(*faults, role="no delay"):
             self._usual_sync_ms = self._measure_syncs()
@@ -87,9 +104,9 @@ class DiskCheck:
         self._lab.say(f"without a delay, a sync takes {slowest_ms:.0f} ms")
 
     def choose_leader(self) -> str:
-        """Let etcd be led from the node of the active controller manager, and return that node.
+        """Move etcd's leadership to the node of the active controller manager. Return that node.
 
-        Otherwise chance would decide whether a slow member is the controller manager's own.
+        Otherwise, chance would decide whether the controller manager uses a slow member.
         """
         lab = self._lab
         with lab.folded(""):
@@ -118,12 +135,14 @@ class DiskCheck:
         Args:
             where: the members in words, such as 'the leader'.
             delay: milliseconds.
+            healed: False leaves the delay in place, for a test that the drill can fail.
         """
         lab = self._lab
         faults: list[Fault] = [SlowDisk(member, delay) for member in members]
         if not healed:
             faults = [NotUndone(fault) for fault in faults]
         role = f"{delay} ms on {where}"
+        # In repeated runs, this waits for a random time, to vary the moment of the fault.
         lab.moments.pause()
 
         before_fault = self._read_metrics(self.members)
@@ -153,7 +172,7 @@ class DiskCheck:
         lab.say(f"{step}: {', '.join(step.harms) or 'nothing gave way'}")
 
     def await_quick_syncs(self) -> None:
-        """Wait until no member's syncs are delayed any more, not even by half the least delay."""
+        """Wait until every member's syncs take less than normal plus half the shortest delay."""
         shortest_delay = min(step.delay for step in self.steps)
         limit_ms = max(self._usual_sync_ms.values()) + shortest_delay / 2
         self._lab.expect(
@@ -175,7 +194,7 @@ class DiskCheck:
         at_start: Mapping[str, EtcdMetrics],
         at_end: Mapping[str, EtcdMetrics],
     ) -> None:
-        """Report the syncs that etcd itself measured, and add a doubt if they lack the delay."""
+        """Report the sync times that etcd measured. If they lack the delay, the run cannot pass."""
         mean_syncs = []
         for member in at_start:
             usual_ms = self._usual_sync_ms[member]
@@ -199,6 +218,8 @@ class DiskCheck:
                 lab.expect_quietly(
                     lambda: client.unready({name: self._servers[name]}),
                     lambda reasons: (bool(reasons), ""),
+                    # `within` is multiplied by the nodes' slowness, which `seconds` already
+                    # includes.
                     within=seconds / lab.cluster.slow,
                 )
                 return True
@@ -206,6 +227,7 @@ class DiskCheck:
 
         write_seconds = []
         with ThreadPoolExecutor(len(self._servers)) as pool:
+            # The threads watch the API servers while this thread writes.
             were_unready = pool.map(becomes_unready, self._servers)
             while (began_at := lab.now()) < ends_at:
                 with contextlib.suppress(TimedOut):

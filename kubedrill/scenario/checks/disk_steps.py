@@ -1,4 +1,9 @@
-"""The result of each delay of etcd's disk, and the conclusions from all of them. No I/O."""
+"""Summarize the steps of the slow-disk drill, in which etcd's disk syncs are delayed.
+
+A step applies one delay to some etcd members. A "harm" is a symptom that the step caused, such as a
+leader change. The functions here check that a delay really took effect, find the shortest delay
+that caused each harm, and suggest an alert threshold. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +21,7 @@ from kubedrill.results.run import DrillFigure, Sample
 SLOW_WRITE = 1.0
 # The share by which a measured delay may differ from the injected one.
 TOLERANCE = 0.1
+# The order must match that of the symptoms in `DiskStep.harms`.
 _HARMS = (
     f"a write took over {SLOW_WRITE:g} s",
     "etcd changed its leader",
@@ -62,7 +68,12 @@ class DiskStep:
 
 
 def doubt_delay(delay: int, usual_ms: float, at_start: EtcdMetrics, at_end: EtcdMetrics) -> str:
-    """Return why a member's metrics do not confirm a delay beyond its usual sync; '' if they do."""
+    """Return why an etcd member's metrics do not confirm an injected delay; '' if they do.
+
+    Args:
+        delay: the injected delay, in milliseconds.
+        usual_ms: the member's mean sync time without a delay.
+    """
     if at_end.has_restarted_since(at_start):
         return "restarted, and so escaped the delay"
     mean_ms = at_end.mean_sync_since(at_start)
@@ -76,9 +87,10 @@ def doubt_delay(delay: int, usual_ms: float, at_start: EtcdMetrics, at_end: Etcd
 
 
 def list_reachable(pings: Sequence[Sample], server_count: int) -> list[Explanation]:
-    """Return the periods in which all API servers responded to pings in turn.
+    """Return the periods in which every API server responded at its own address.
 
-    If their endpoint fails in such a period, load on the host is no excuse.
+    `pings` are requests that go to the servers in turn, so `server_count` successes in a row cover
+    all of them. If the load balancer fails in such a period, an overloaded host is no excuse.
     """
     reason = "each API server responded at its own address"
     periods = []

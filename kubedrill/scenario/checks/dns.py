@@ -1,10 +1,12 @@
-"""Check that every CoreDNS pod knows the current address of a Service.
+"""Check that every CoreDNS pod knows the current address of the Service `hello`.
 
-A CoreDNS pod that lost the API for a while keeps responding from its old data. It contacts the API
-again after up to a minute: client-go's reflector waits 30 s at most, and up to twice that at
-random. So if a drill begins soon after one that took the API down, CoreDNS may still give the
-address of the earlier drill's Service. Half of the requests of the drill `images` once went to such
-an old address.
+`hello` is the sample application that each drill (failure test) deploys anew. This check runs
+before the drill starts to measure.
+
+A CoreDNS pod that has lost the API keeps answering from its old data, and reconnects only after up
+to a minute: client-go's reflector backs off for up to 30 s, plus as much again at random. So soon
+after a drill that took the API down, CoreDNS may still return the address of that drill's Service.
+Without this check, half of the requests in one run of the drill `images` went to such an address.
 """
 
 from __future__ import annotations
@@ -66,8 +68,12 @@ def record(address: str) -> str:
 
 @old_parameters(told="lookup")
 def check_answers(lookup: DnsAnswers) -> CheckResult:
-    """Check that there are CoreDNS pods, and that each gives the Service's current address."""
+    """Return whether all CoreDNS pods gave the current address, and a description.
+
+    Without any answers, the check fails.
+    """
     if not lookup.answers:
+        # `ask` leaves the address empty if it found no pod of `hello` to query from.
         unready_application = "CoreDNS" if lookup.address else SERVICE
         return False, f"no pod of {unready_application} is ready"
     mistakes = []

@@ -1,4 +1,14 @@
-"""`FailoverCheck`: play the faults of an API endpoint one by one, and judge each recovery."""
+"""Inject faults into the API's load balancer one at a time, and judge how fast clients recover.
+
+This implements the drill `endpoint-failover`. The "endpoint" is whatever clients use to reach the
+API servers: a proxy such as HAProxy, a floating IP address that keepalived moves between nodes, or
+both. The "holder" is the node that has this address. A `Harm` is a kind of fault, such as a hung
+API server. Each fault is undone again, and the recovery from the undo is judged, too.
+
+A probe is a named stream of test requests, such as `api-read`, and a sample is the result of one
+request. `lab` is the object through which a drill reads the cluster, injects faults, waits, and
+records requirements (the conditions for a pass).
+"""
 
 from __future__ import annotations
 
@@ -32,8 +42,8 @@ _SHORTEST_FAULT = 12
 _LONGEST_FAULT = 60
 # Seconds of a fault from which nothing can recover, such as the loss of the only load balancer.
 _HOPELESS_FAULT = 3
-# Seconds of a fault that the proxy's health checks cannot see. The proxy then tries the silent
-# server again and again, with calm times in between.
+# Seconds of a fault that the proxy's health checks cannot see. The proxy then retries the dead
+# server again and again, with periods of success in between, so the fault must last longer.
 _UNCHECKED_FAULT = 35
 
 
@@ -44,6 +54,7 @@ class _PlayedFault:
     Args:
         was_holder: whether the node held the floating address when the fault began.
         is_limited: whether clients must recover in time while the fault lasts.
+        span: the start and the end of the fault, in seconds of the run.
     """
 
     title: str
@@ -55,7 +66,7 @@ class _PlayedFault:
 
 
 class FailoverCheck:
-    """Plays and judges the failovers of one run. Create it after `lab.baseline`.
+    """Injects and judges the faults of one run. Create it after `lab.baseline`.
 
     Args:
         within: seconds that a recovery may take, unless `--within` limits it.
@@ -64,16 +75,18 @@ class FailoverCheck:
     def __init__(self, lab: Lab, within: float) -> None:
         self._lab = lab
         self._endpoint = lab.endpoint
+        # `take_over` returns the user's limit from `--within`, or else the given default.
         api_limit = lab.probe_limits.take_over("api-read", RECOVERY_TIME, within)
         # The seconds that each probe may take to recover.
         self._limits = dict.fromkeys(PROBES, api_limit)
         self._limits["watch"] = lab.probe_limits.take_over("watch", RECOVERY_TIME, api_limit)
-        self._played: list[_PlayedFault] = []
-        # For each undo that was awaited, whether its recovery has a limit. An outage that only the
-        # undo ends lasts as long as the node's start, but it must end.
+        self._played_faults: list[_PlayedFault] = []
+        # For each undo so far: whether the recovery from it has a time limit. If clients recover
+        # only through the undo, the outage lasts until the node has started, so it merely has to
+        # end.
         self._is_undo_limited: list[bool] = []
         # Whether the endpoint has worked whenever no fault was in place.
-        self._is_sound = True
+        self._endpoint_works = True
         self._began_at = lab.now()
 
     def active_node(self) -> str:
@@ -84,20 +97,24 @@ class FailoverCheck:
         """Return a control plane that gets requests: the active node, if that is one."""
         servers = self._endpoint.list_servers()
         active_node = self.active_node()
-        if self._is_sound and not servers:
+        if self._endpoint_works and not servers:
             self._lab.assume_true("the endpoint leads to an API server", False, "to none")
         if active_node in servers or not servers:
             return active_node
         return servers[0]
 
     def play(self, title: str, harm: Harm, node: str, *, is_limited: bool = True) -> None:
-        """Harm a node until requests succeed again, then wait until it is back in use.
+        """Inject a fault on a node, undo it once requests succeed, and await the node's return.
 
-        Nothing is played on an endpoint that is broken already.
+        If the endpoint is already broken, no fault is injected.
+
+        Args:
+            title: the fault in words; the report puts 'when' in front of it.
+            is_limited: whether clients must recover in time while the fault lasts.
         """
         lab = self._lab
-        self._is_sound = self._is_sound and self._await_one_holder()
-        if not self._is_sound:
+        self._endpoint_works = self._endpoint_works and self._await_one_holder()
+        if not self._endpoint_works:
             lab.note("the endpoint did not work without a fault, so no further fault was played")
             return
         lab.say(f"next: {title}")
@@ -105,12 +122,12 @@ class FailoverCheck:
         if node in servers and len(servers) > 1:
             self._move_connections(node, title)
 
-        self._hold_fault(title, harm, node, is_limited=is_limited)
+        self._inject_and_undo(title, harm, node, is_limited=is_limited)
         has_recovered = self._print_recoveries(title, is_limited=is_limited, of_undo=False)
 
         self._await_return(title, servers)
-        self._is_sound = self._await_calm(_LONGEST_FAULT)
-        is_undo_limited = has_recovered or not self._is_sound
+        self._endpoint_works = self._await_probes_succeed(_LONGEST_FAULT)
+        is_undo_limited = has_recovered or not self._endpoint_works
         self._is_undo_limited.append(is_undo_limited)
         self._print_recoveries("it comes back", is_limited=is_undo_limited, of_undo=True)
 
@@ -120,32 +137,34 @@ class FailoverCheck:
         try:
             yield
         except KeyboardInterrupt as interrupt:
-            if not self._played:
+            if not self._played_faults:
                 raise
             self._lab.say(
                 "interrupted: judging the finished faults; to skip that, press Ctrl-C again"
             )
-            detail = f"it was interrupted after {several(len(self._played), 'fault')}"
+            detail = f"it was interrupted after {several(len(self._played_faults), 'fault')}"
             unfinished = Requirement("the drill runs to its end", detail, False, undecided="other")
             self._lab.add_requirement(unfinished)
-            with contextlib.suppress(KubedrillError):  # no error may let the next drill begin
+            # Suppress errors: they would replace the interruption, and the next drill would start.
+            with contextlib.suppress(KubedrillError):
                 self.require_recoveries()
             raise InterruptedWithResults from interrupt
         self.require_recoveries()
-        if self._is_sound:  # nothing can be read back through a broken endpoint
+        if self._endpoint_works:  # nothing can be read back through a broken endpoint
             self._lab.require_writes()
 
     def require_recoveries(self) -> None:
-        """End sampling, and require each recovery, and one holder of the address at a time."""
+        """Stop sampling, and require timely recoveries and a single holder of the address."""
         lab = self._lab
         endpoint = self._endpoint
         lab.verify()
         endpoint.read_holders(lab.spans)
         if endpoint.floats:
             self._require_one_holder()
-        # The seconds and the occasion of each recovery that has a limit.
+        # The seconds and the description of each recovery that has a limit. The first entry keeps
+        # `max` from failing on an empty list.
         limited_recoveries = [(0.0, "")]
-        for number, played in enumerate(self._played, 1):
+        for number, played in enumerate(self._played_faults, 1):
             failover = self._judge_fault(number, played)
             endpoint.failovers.append(failover)
             if number <= len(self._is_undo_limited):  # Ctrl-C may have ended the last wait
@@ -153,24 +172,27 @@ class FailoverCheck:
             if played.is_limited:
                 for seconds in failover.recoveries:
                     limited_recoveries.append((seconds or 0, failover.when))
-        if not self._is_sound and all(requirement.ok for requirement in lab.requirements):
+        if not self._endpoint_works and all(requirement.ok for requirement in lab.requirements):
             raise Unmet("the endpoint did not work although no fault was in place")
         slowest_seconds, slowest_occasion = max(limited_recoveries)
         lab.summary = f"the slowest failover took {slowest_seconds:.1f} s, {slowest_occasion}"
 
-    def _hold_fault(self, title: str, harm: Harm, node: str, *, is_limited: bool) -> None:
+    def _inject_and_undo(self, title: str, harm: Harm, node: str, *, is_limited: bool) -> None:
         """Inject a fault, keep it until requests succeed again, undo it, and remember it."""
         lab = self._lab
+        # In repeated runs, this waits for a random time, to vary the moment of the fault.
         lab.moments.pause()
         was_holder = self._endpoint.floats and node == self.active_node()
         with lab.fault(self._create_fault(harm, node), role=title):
             least_seconds = self._choose_duration(harm) if is_limited else _HOPELESS_FAULT
             lab.hold(least_seconds)
             if is_limited:
-                self._await_calm(max(_LONGEST_FAULT - least_seconds, *self._limits.values()))
+                self._await_probes_succeed(
+                    max(_LONGEST_FAULT - least_seconds, *self._limits.values())
+                )
         played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.span())
         lab.hold(1)  # the last requests of the fault are still open
-        self._played.append(played)
+        self._played_faults.append(played)
 
     def _await_return(self, title: str, servers: Collection[str]) -> None:
         """Wait until the control plane is healthy, and the endpoint uses its servers again."""
@@ -206,10 +228,13 @@ class FailoverCheck:
         proxy = self._endpoint.layout.proxy
         if proxy is None or harm in (Harm.API_STOPS, Harm.PROXY_DIES):
             return _SHORTEST_FAULT
+        # Without a health check, or with a mere TCP check of a node that still has power, the proxy
+        # never notices the fault.
         check = proxy.check
         if check is None or (check.depth == "tcp" and harm is not Harm.POWER):
             return _UNCHECKED_FAULT
         timeout = check.hang_timeout if harm is Harm.API_HANGS else check.timeout
+        # `fall` is the number of failed checks after which the proxy drops a server.
         seconds_to_notice = check.fall * (check.retry + timeout)
         return min(max(_SHORTEST_FAULT, seconds_to_notice), _UNCHECKED_FAULT)
 
@@ -237,7 +262,7 @@ class FailoverCheck:
         self._lab.hold(1)
 
     def _await_one_holder(self) -> bool:
-        """Return whether exactly one node is active within 10 s."""
+        """Wait up to 10 s for exactly one active node. Return whether that happened."""
         with contextlib.suppress(TimedOut):
             self._lab.expect_quietly(
                 self._endpoint.list_active, lambda nodes: (len(nodes) == 1, ""), within=10
@@ -245,8 +270,8 @@ class FailoverCheck:
             return True
         return False
 
-    def _await_calm(self, seconds: float) -> bool:
-        """Return whether all probes stop failing within some seconds."""
+    def _await_probes_succeed(self, seconds: float) -> bool:
+        """Wait until the requests of all probes succeed. Return whether that happened in time."""
 
         def list_failing() -> list[str]:
             return [probe for probe in PROBES if not self._lab.monitor.is_calm(probe)]
@@ -259,12 +284,12 @@ class FailoverCheck:
     def _require_one_holder(self) -> None:
         """Require that two nodes held the address together only while the network was cut."""
         excused_windows = [(-math.inf, self._began_at)]
-        for played in self._played:
+        for played in self._played_faults:
             if played.harm is Harm.CUT_OFF:
                 cut_at, healed_at = played.span
                 excused_windows.append((cut_at, healed_at + self._limits["api-read"]))
-        # Ctrl-C may have ended a later cut, which is not among the played faults.
-        last_end = self._played[-1].span[1] if self._played else self._began_at
+        # Ctrl-C may have interrupted a further fault, which may have cut the network, too.
+        last_end = self._played_faults[-1].span[1] if self._played_faults else self._began_at
         for start, _ in self._lab.windows():
             if start > last_end:
                 excused_windows.append((start, math.inf))
@@ -285,7 +310,8 @@ class FailoverCheck:
         for probe, limit in self._limits.items():
             if played.is_limited:
                 self._lab.require_recovery(probe, limit, between=played.span, when=when)
-            probe_recoveries.append(self._list_recoveries(probe, number)[0])
+            after_fault, *_ = self._list_recoveries(probe, number)
+            probe_recoveries.append(after_fault)
         reasons = (
             self._explain_slow_failover(played, probe_recoveries) if self._was_slow(when) else []
         )
@@ -299,6 +325,7 @@ class FailoverCheck:
         """Return the settings of the endpoint that may have slowed a failover down."""
         start = probe_recoveries[0].start
         end = probe_recoveries[0].end
+        # The seconds from the fault until each move of the address to another node.
         seconds_to_moves = [
             holder.start - start
             for holder in self._endpoint.holders
@@ -336,11 +363,14 @@ class FailoverCheck:
         return failovers.with_recoveries(failover, measurements)
 
     def _list_recoveries(self, probe: str, fault_number: int) -> list[Recovery]:
-        """Return a probe's recovery from a fault, and then that from its undo."""
+        """Return a probe's recovery from a fault, followed by its recovery from the undo."""
         return [item for item in self._lab.figures(probe).recoveries if item.fault == fault_number]
 
     def _was_slow(self, when: str) -> bool:
-        """Return whether a recovery missed its limit, or may have, without a busy host to blame."""
+        """Return whether a recovery missed its limit, or was too close to the limit to tell.
+
+        `when` is the description under which the recovery was required.
+        """
         limits = failovers.list_limits(self._lab.requirements, when)
         return any(
             requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE

@@ -1,4 +1,15 @@
-"""Wait until parts of the control plane work again, and check that the API is silent or serves."""
+"""Helpers with which drills wait for a cluster to recover, and require that it has recovered.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `lab` is the object
+through which a drill reads the cluster, injects faults, waits, and records requirements (the
+conditions for a pass). A probe is a named stream of test requests, such as `api-read`, and a sample
+is the result of one request. A probe is "silent" while none of its requests succeeds.
+
+The `await_*` functions take `within`, the timeout in seconds, and `predicted`, the seconds that the
+recovery should take in theory. `predicted` is only printed next to the measured time. The `blame_*`
+functions record that the cluster caused an outage, so that an overloaded host cannot serve as an
+excuse for it.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +61,7 @@ def node_grace(lab: Lab) -> int:
 
 
 def blame_election(lab: Lab, timers: Timers) -> None:
-    """Name a long election timeout as the cause of the API's outage.
+    """If etcd's election timeout is longer than the default, record it as the outage's cause.
 
     Call this once etcd has lost its leader.
     """
@@ -76,14 +87,14 @@ def blame_cluster(lab: Lab, since: float, reason: str) -> None:
 
 
 def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:
-    """Note that the drill's pods leave a dead node at another time than the user's would."""
+    """Add a note if the drill's pods tolerate a dead node for other than the default time."""
     if seconds != timers.toleration:
         other_pods = f"other pods stay for {timers.toleration:g} s, unless they say otherwise"
         lab.note(f"the drill's pods tolerate a dead node for {seconds:g} s; {other_pods}")
 
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:
-    """Return a check that a probe has been silent for longer than a working API ever is."""
+    """Return a check of whether a silence, in seconds, is too long for a working API."""
     limit = lab.cluster.limit(_SILENCE_SECONDS)
     return lambda seconds: (seconds > limit, f"for {seconds:.1f} s")
 
@@ -112,6 +123,8 @@ def await_answer(
 def await_requests(lab: Lab) -> None:
     """Wait until each probe has sent enough further requests to show whether it has recovered."""
     interval = max(lab.monitor.find_probe(name).interval for name in lab.monitor.names())
+    # CALM successes in a row prove a recovery. `lab.hold` multiplies its argument by the nodes'
+    # slowness, which `interval` already includes.
     lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN_REQUEST_SECONDS)
 
 
@@ -136,6 +149,7 @@ def await_api(
 
 def await_apis(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the API of every control plane responds."""
+    # With several control planes, each has its own probe: cp-1, cp-2 and so on.
     probes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
     await_answer(
         lab, "the API of every control plane responds", probes, within=within, predicted=predicted
@@ -156,7 +170,9 @@ def await_members(lab: Lab, *, within: float, predicted: float | None = None) ->
 def await_balancer(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the load balancer uses every control plane."""
     planes = names(lab.control_planes())
-    if lab.endpoint.swapped:  # only kubedrill's own load balancer reports its state
+    # `swapped` is the user's own load balancer, from `--endpoint`. Unlike kubedrill's, it does not
+    # report which servers it uses.
+    if lab.endpoint.swapped:
         layout = lab.endpoint.swapped
         await_endpoint(lab, layout.planes if layout.proxy else layout.planes[:1])
         return
@@ -182,6 +198,7 @@ def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
     layout = lab.endpoint.layout
     lab.hold(seconds_to_settle(layout))
     health_check = layout.proxy.check if layout.proxy else None
+    # `rise` is the number of successful checks after which the proxy uses a server again.
     within = _SKIPPED_SERVER_SECONDS + (
         health_check.rise * health_check.interval if health_check else 0
     )
@@ -194,13 +211,15 @@ def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
 
 
 def seconds_to_settle(layout: Layout) -> float:
-    """Return after how many seconds keepalived has chosen its holder among healthy nodes."""
+    """Return the seconds that keepalived needs to choose the node for its floating address."""
     seconds_of_hosts = [0.0]
     for host in layout.hosts:
         if instance := host.instance:
             rise_seconds = max(
                 (script.rise * script.interval for script in instance.scripts), default=0
             )
+            # The health scripts must pass, a backup must miss up to four VRRP advertisements, and
+            # the preemption delay must end.
             seconds_of_hosts.append(rise_seconds + 4 * instance.advert + instance.preempt_delay)
     return min(max(seconds_of_hosts) + 1, _LONGEST_ELECTION)
 
@@ -221,7 +240,8 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
 def await_plugin(lab: Lab) -> None:
     """Wait until all pods of the user's network plugin are ready.
 
-    A node is Ready long before its agent.
+    A node becomes Ready long before the plugin's agent does. The wait is skipped for kubedrill's
+    own flannel, and on a shared cluster, which kubedrill did not create.
     """
     if lab.shared or lab.cluster.spec.has_flannel:
         return
@@ -251,7 +271,7 @@ def require_quorum(lab: Lab) -> None:
 
 
 def note_help_of_balancer(lab: Lab) -> None:
-    """Say that the drill has spared the API's clients, in a way that plain kubeadm does not."""
+    """Note that the drill took API servers out of the load balancer, as kubeadm would not."""
     if len(lab.control_planes()) > 1:
         lab.note(
             "the drill took each API server out of the load balancer before its restart; "

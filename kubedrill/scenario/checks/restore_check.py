@@ -1,4 +1,14 @@
-"""The acts of `etcd-disaster --runbook`: a user's runbook restores, and the result is judged."""
+"""Let a user's runbook restore etcd from a snapshot, and judge the result.
+
+This implements the drill `etcd-disaster --runbook`. A runbook is the user's own Ansible playbook or
+shell script. The drill calls `take_snapshot`, `run_runbook`, `require_working_cluster` and
+`sum_up`, in this order. Two marker ConfigMaps show whether the restore worked: IN_SNAPSHOT exists
+only in the snapshot, and LATER only in the live cluster.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass). A `Flaw` is a problem in words, with advice on how to fix
+it. `session.doubt(wanted, seen)` makes the run inconclusive.
+"""
 
 from __future__ import annotations
 
@@ -28,23 +38,24 @@ from kubedrill.scenario.lab import Lab, names
 from kubedrill.system import live_line
 
 _SNAPSHOT = f"{preparation.HOME}/backups/snapshot.db"
-# A line of runbooks/assets/list_work.sh.
-_TRACE = re.compile(r"(?m)^etcdutl snapshot restore at ([\d.]+) into (.*)/member/snap$")
-_NEW_PODS = "after-the-restore"
+# Matches a line of runbooks/assets/list_work.sh: when, and into which directory, etcd was restored.
+_RESTORE_LOG_LINE = re.compile(r"(?m)^etcdutl snapshot restore at ([\d.]+) into (.*)/member/snap$")
+_DAEMON_SET_NAME = "after-the-restore"
 # Seconds. A kubelet waits up to two minutes for an API server without etcd before it starts the
 # next etcd.
-_HEALING = 180
+_ETCD_TIMEOUT = 180
 # Seconds. Controllers and kubelets pause for up to a minute after a long outage.
-_ACTING = 120
+_CONTROLLER_TIMEOUT = 120
 _RESTART_CONTROLLERS = (
     f"restart the controller managers, schedulers and kubelets, or {problems.RAISE_REVISION}"
 )
 
 
 class RestoreCheck:
-    """A restore by a runbook.
+    """The steps of the drill, as a context manager.
 
-    The block prepares the nodes, and ends the runbook. Nothing is undone.
+    Entering it prepares the nodes for the runbook, and leaving it stops the runbook. The changes to
+    the cluster are never undone.
     """
 
     def __init__(self, lab: Lab, runbook: Runbook) -> None:
@@ -56,7 +67,7 @@ class RestoreCheck:
         self._servers = baseline.list_servers(lab, lab.cluster)
         self._members: list[MemberView] = []
         self._old_revision = 0
-        self._began = 0.0
+        self._began_at = 0.0
 
     def __enter__(self) -> RestoreCheck:
         self._session.begin()
@@ -66,9 +77,10 @@ class RestoreCheck:
         self._session.end()
 
     def take_snapshot(self) -> None:
-        """Save a snapshot that has one marker, and lacks another."""
+        """Save a snapshot, copy it to all control planes and etcd nodes, and swap the markers."""
         lab, source = self._lab, self._nodes[0]
-        lab.apply(_marker(IN_SNAPSHOT))
+        lab.apply(_build_marker(IN_SNAPSHOT))
+        # `lab.command` only prints the command.
         lab.command(f"etcdctl snapshot save {_SNAPSHOT}     (on {source.name})")
         members.save_snapshot(source, _SNAPSHOT)
         receivers = dict.fromkeys([*lab.control_planes(), *self._nodes])
@@ -82,7 +94,7 @@ class RestoreCheck:
             lab.namespace,
             "--ignore-not-found",
         )
-        lab.apply(_marker(LATER))
+        lab.apply(_build_marker(LATER))
         lab.say(
             f"only the snapshot has the ConfigMap {IN_SNAPSHOT}, and only the cluster has {LATER}"
         )
@@ -91,7 +103,7 @@ class RestoreCheck:
     def run_runbook(self) -> None:
         """Run the runbook, and show its output."""
         session = self._session
-        self._began = self._lab.now()
+        self._began_at = self._lab.now()
         session.run()
         session.await_background_jobs()
         if session.problem:
@@ -104,7 +116,7 @@ class RestoreCheck:
         """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
         lab = self._lab
         if not self._session.problem and self._require_restored() and self._require_new_pods():
-            took = lab.now() - self._began
+            took = lab.now() - self._began_at
             lab.fact(
                 "from the start of the runbook until the cluster worked again", f"{took:.0f} s"
             )
@@ -113,7 +125,7 @@ class RestoreCheck:
                 f"and the cluster worked again after {took:.0f} s"
             )
             self._warn_of_lower_revision()
-            recovery.await_answer(lab, "writes succeed", ["api-write"], within=_ACTING)
+            recovery.await_answer(lab, "writes succeed", ["api-write"], within=_CONTROLLER_TIMEOUT)
             recovery.await_requests(lab)
         self._session.record_histories()
         self._note_removed_commands()
@@ -126,27 +138,31 @@ class RestoreCheck:
             lab.summary += f"; writes were down for {lab.figures('api-write').longest:.0f} s"
 
     def _require_restored(self) -> bool:
+        """Wait for the restored etcd, and record the requirement. Return whether it is met."""
         lab = self._lab
         began = lab.now()
-        remaining = self._await_none("the restored etcd", self._list_flaws, _HEALING)
-        # Data and lists of members do not depend on the speed of this host.
+        remaining = self._await_no_flaws("the restored etcd", self._list_flaws, _ETCD_TIMEOUT)
+        # Wrong data or membership is certain to be a flaw: a slow host cannot cause either.
         traces = self._read_traces()
-        certain = [
+        certain_flaws = [
             *problems.list_wrong_data(self._members, traces),
             *problems.list_wrong_members(self._members),
         ]
-        text = "all API servers show the snapshot, from one etcd with all members"
+        requirement_text = "all API servers show the snapshot, from one etcd with all members"
         if remaining and not traces and (excuse := excuses.find(self._session.output)):
-            self._session.doubt(text, f"nothing was restored, but {excuse}")
-        elif certain or not remaining:
-            lab.add_requirement(flaws.require_none(text, certain, "they do"))
+            self._session.doubt(requirement_text, f"nothing was restored, but {excuse}")
+        elif certain_flaws or not remaining:
+            lab.add_requirement(flaws.require_none(requirement_text, certain_flaws, "they do"))
         else:
-            self._require_in_time(text, remaining, (began, lab.now()))
+            self._require_in_time(requirement_text, remaining, (began, lab.now()))
         return not remaining
 
     def _require_new_pods(self) -> bool:
+        """Require that a new DaemonSet gets a pod on every node. Return whether it does."""
         began = self._lab.now()
-        remaining = self._await_none("a new pod on every node", self._list_idle_components, _ACTING)
+        remaining = self._await_no_flaws(
+            "a new pod on every node", self._list_idle_components, _CONTROLLER_TIMEOUT
+        )
         text = "a new write reaches all API servers, and controllers and kubelets act on it"
         self._require_in_time(text, remaining, (began, self._lab.now()))
         return not remaining
@@ -156,10 +172,10 @@ class RestoreCheck:
         requirement = flaws.require_none(text, remaining, "each node runs a new pod")
         self._lab.add_requirement(replace(requirement, proven=False), [waited])
 
-    def _await_none(
+    def _await_no_flaws(
         self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float
     ) -> list[Flaw]:
-        """Wait until there are no flaws. Return those that are left in the end."""
+        """Poll `list_flaws` until it returns none. Return the flaws of the last poll."""
         remaining: list[Flaw] = []
 
         def check() -> list[Flaw]:
@@ -171,33 +187,34 @@ class RestoreCheck:
         return remaining
 
     def _list_flaws(self) -> list[Flaw]:
+        """Return the flaws of etcd. If it has none, return those of the API servers."""
         prefix = f"/registry/configmaps/{self._lab.namespace}/"
         with ThreadPoolExecutor() as pool:
             self._members = list(pool.map(lambda node: members.read(node, prefix), self._nodes))
-        of_etcd = [
+        etcd_flaws = [
             *problems.list_wrong_data(self._members, ()),
             *problems.list_wrong_members(self._members),
             *problems.list_silent_members(self._members),
         ]
         path = f"/api/v1/namespaces/{self._lab.namespace}/configmaps"
-        return of_etcd or problems.list_wrong_servers(
+        return etcd_flaws or problems.list_wrong_servers(
             {name: _list_names(api, path) for name, api in self._servers.items()}
         )
 
     def _list_idle_components(self) -> list[Flaw]:
-        """Create a DaemonSet, and return the first part of the cluster that has not acted on it."""
+        """Create a DaemonSet, and return a flaw for the first component that has not acted."""
         lab = self._lab
         try:
             lab.kubectl(
-                "apply", "--filename=-", stdin=workload.manifest(_pods_everywhere()), timeout=20
+                "apply", "--filename=-", stdin=workload.manifest(_build_daemon_set()), timeout=20
             )
-            pods = lab.api.pods(lab.namespace, f"app={_NEW_PODS}")
+            pods = lab.api.pods(lab.namespace, f"app={_DAEMON_SET_NAME}")
         except KubedrillError:
             cure = "see the logs of etcd and the API servers in the report"
             return [Flaw("the API accepts no write", cure)]
         for name, api in self._servers.items():
             responses = _list_names(api, f"/apis/apps/v1/namespaces/{lab.namespace}/daemonsets")
-            if not responses or not all(_NEW_PODS in response for response in responses):
+            if not responses or not all(_DAEMON_SET_NAME in response for response in responses):
                 cure = f"restart all API servers, or {problems.RAISE_REVISION}"
                 return [Flaw(f"the API server on {name} does not show a new write", cure)]
         nodes = names([*lab.control_planes(), *lab.workers()])
@@ -213,17 +230,20 @@ class RestoreCheck:
         return []
 
     def _read_traces(self) -> list[RestoreTrace]:
+        """Return the restores that the etcd nodes have logged, and the task that ran each."""
         session = self._session
         traces = []
         for node in self._nodes:
             with contextlib.suppress(KubedrillError):  # the node is down
-                for stamp, directory in _TRACE.findall(preparation.read_commands(node)):
+                for stamp, directory in _RESTORE_LOG_LINE.findall(preparation.read_commands(node)):
+                    # `session.zero` is the start of the run, as a timestamp.
                     written = float(stamp) - session.zero
                     moment = session.log.describe_moment((written, written))
                     traces.append(RestoreTrace(node.name, directory, moment))
         return traces
 
     def _warn_of_lower_revision(self) -> None:
+        # The old revision counts as compacted only if the restore has bumped the revision.
         if not members.is_compacted(self._nodes[0], self._old_revision):
             self._lab.note(
                 "warning: the restore lowered etcd's revision, "
@@ -239,7 +259,7 @@ class RestoreCheck:
 
 
 def _list_names(api: Kube, path: str) -> list[set[str]] | None:
-    """Return the objects that an API server lists from etcd, and those from its cache.
+    """Return two sets of object names: as listed from etcd, and from the API server's cache.
 
     Return None if the server does not respond.
     """
@@ -250,7 +270,7 @@ def _list_names(api: Kube, path: str) -> list[set[str]] | None:
     return [{item["metadata"]["name"] for item in items} for items in responses]
 
 
-def _marker(name: str) -> dict[str, Any]:
+def _build_marker(name: str) -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -258,8 +278,9 @@ def _marker(name: str) -> dict[str, Any]:
     }
 
 
-def _pods_everywhere() -> dict[str, Any]:
-    daemon_set = workload.daemon_set(_NEW_PODS, "")
+def _build_daemon_set() -> dict[str, Any]:
+    """Return a DaemonSet that runs on every node, whatever its taints."""
+    daemon_set = workload.daemon_set(_DAEMON_SET_NAME, "")
     pod = daemon_set["spec"]["template"]["spec"]
     del pod["nodeSelector"]
     pod["tolerations"] = [{"operator": "Exists"}]

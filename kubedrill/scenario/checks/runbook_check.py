@@ -1,4 +1,16 @@
-"""The acts of the drill `maintenance`: run a user's runbook, and judge its effects."""
+"""Run a user's maintenance runbook while measuring downtime, and judge its effects.
+
+The drill `maintenance` calls the public methods of `RunbookCheck` in their order. A runbook is an
+Ansible playbook or a shell script, such as one that reboots or upgrades nodes. The cluster is
+"whole" if it is healthy, and has no cordoned node, stale certificate or stopped load balancer. A
+"harm" is an outage, a lost quorum, or a node left cordoned.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass). A probe is a named stream of test requests, such as
+`api-read`, and a sample is the result of one request. `session.doubt(wanted, seen)` makes the run
+inconclusive. `session.offer` describes the versions of `--upgrade-to`, and `session.zero` is the
+start of the run as a timestamp.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +40,7 @@ from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
 
 # Seconds in which the cluster must be healthy after the runbook.
-_HEALING = 180
+_HEALTH_TIMEOUT = 180
 # Seconds by which the taint of a cordoned node may follow the command.
 _TAINT_DELAY = 0.5
 # A smaller etcd has no quorum while any member restarts.
@@ -36,16 +48,18 @@ _FEWEST_MEMBERS = 3
 
 
 class RunbookCheck:
-    """A runbook on the cluster of a drill. The block prepares the nodes, and ends the runbook."""
+    """The steps of the drill. Entering the context prepares the nodes; leaving ends the runbook."""
 
     def __init__(self, lab: Lab, runbook: Runbook) -> None:
         self._lab = lab
         self._session = RunbookSession(lab, runbook, work.OF_UPGRADE if runbook.upgrade_to else ())
         self._upgrade: UpgradeCheck | None = None
         self._certificates: dict[str, set[str]] = {}
-        self._pods: set[str] = set()
+        self._pods_before: set[str] = set()
+        # Phrases for what the runbook has changed, such as 'rebooted 3 nodes'.
         self._changes: list[str] = []
-        self._harms: list[Window] = []
+        # When each harm began, as (earliest, latest) in seconds of the run.
+        self._harm_windows: list[Window] = []
         self._is_healthy = False
 
     def __enter__(self) -> RunbookCheck:
@@ -58,15 +72,17 @@ class RunbookCheck:
         self._session.end()
 
     def measure_baseline(self) -> None:
-        """Start to sample, with pods on two nodes, since the runbook may reboot either."""
+        """Start sampling, with probe pods on two nodes, since the runbook may reboot either one."""
         lab = self._lab
         session = self._session
         planes = lab.control_planes()
         # With one control plane, a worker has the second pod.
         lab.monitor.standby_node = (planes[1:] or lab.workers())[-1].name
-        # Nodes that boot take the cores, and requests that wait for one would look like an outage.
-        lab.baseline(5, inside=planes[0].name, every=0.5)
-        lab.monitor.end("service")  # it would call the node port of a worker that is down
+        # Sample only twice a second. Booting nodes use up the CPU, and requests that wait for it
+        # would look like an outage.
+        lab.baseline(seconds=5, inside=planes[0].name, every=0.5)
+        # Stop the probe `service`: it would call the node port of a worker that is down.
+        lab.monitor.end("service")
         lab.assume(
             "two pods sample from inside",
             lambda: lab.api.pods(manifest.NAMESPACE, f"app={PROBE_LABEL}"),
@@ -75,7 +91,7 @@ class RunbookCheck:
         self._certificates = {
             node.name: wholeness.read_certificates(node) for node in session.servers
         }
-        self._pods = self._list_pods()
+        self._pods_before = self._list_pods()
         if session.offer:
             self._upgrade = UpgradeCheck(lab, session, session.offer)
 
@@ -84,12 +100,13 @@ class RunbookCheck:
         self._session.run()
 
     def await_whole_cluster(self) -> None:
-        """Wait for all that heals by itself, and require that nothing else is left."""
+        """Wait for the cluster to recover by itself, and require that no damage is left."""
         lab = self._lab
         session = self._session
         session.await_background_jobs()
         unchecked = session.list_unchecked_work()
-        if Work.RESTORE in unchecked:  # even a sound restore loses the quorum, and writes
+        # Even a correct restore loses the quorum and some writes, so this drill would fail it.
+        if Work.RESTORE in unchecked:
             raise Inconclusive(
                 f"the runbook {Work.RESTORE.value}, which this drill cannot judge; "
                 f"{Work.RESTORE.advice}"
@@ -104,11 +121,14 @@ class RunbookCheck:
         try:
             with live_line.running("the cluster to be healthy"):
                 lab.expect_quietly(
-                    self._check_health, lambda result: result, within=_HEALING, every=2
+                    self._check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2
                 )
         except TimedOut as error:
             seen = error.evidence[0].removeprefix("last seen: ").splitlines()[0]
-            damage = [*wholeness.list_stopped_balancers(lab), f"{seen}, even {_HEALING} s later"]
+            damage = [
+                *wholeness.list_stopped_balancers(lab),
+                f"{seen}, even {_HEALTH_TIMEOUT} s later",
+            ]
             self._require_whole(damage, waited=(began, lab.now()))
         else:
             self._is_healthy = True
@@ -118,7 +138,7 @@ class RunbookCheck:
                 *wholeness.list_stopped_balancers(lab),
             ]
             self._require_whole(damage)
-            if self._pods - self._list_pods():
+            if self._pods_before - self._list_pods():
                 self._changes.append("replaced or restarted pods")
             lab.await_watched()
             recovery.await_requests(lab)
@@ -129,19 +149,24 @@ class RunbookCheck:
         lab = self._lab
         if len(etcd.etcd_nodes(lab.cluster.nodes)) >= _FEWEST_MEMBERS:
             history = lab.monitor.recorder.read()
-            self._harms += [(loss.start, loss.start) for loss in quorum.list_losses(history)]
+            self._harm_windows += [(loss.start, loss.start) for loss in quorum.list_losses(history)]
             lab.add_requirement(quorum.require_kept(history))
-        # The run has a doubt then, or its cluster is broken.
+        # If the writes cannot be read back, the run is already inconclusive or has failed.
         with contextlib.suppress(KubedrillError):
             lab.require_writes()
 
     def require_limits(self, seconds: Mapping[str, float]) -> None:
-        """Require limits on the outages of probes, and those of `--within`, which replace them."""
+        """Require that no probe's outage exceeds its limit.
+
+        Args:
+            seconds: the drill's limit for each probe. A limit from `--within` replaces it.
+        """
         lab = self._lab
         limits = lab.probe_limits
         probes_of_user = [probe for probe, _, _ in limits.of_user]
         for probe in dict.fromkeys([*seconds, *probes_of_user]):
-            is_limited_by_user = (probe, DOWNTIME) in [limit[:2] for limit in limits.of_user]
+            user_limit_kinds = [kind for name, kind, _ in limits.of_user if name == probe]
+            is_limited_by_user = DOWNTIME in user_limit_kinds
             is_limited = is_limited_by_user or probe in seconds
             if probe not in lab.monitor.samples() or not is_limited:
                 continue
@@ -149,12 +174,13 @@ class RunbookCheck:
             lab.services.require_limit(probe, at_most)
             if lab.requirements[-1].state != "not met":
                 continue
+            # The limit was missed. Remember when each of the too long outages began.
             for outage in lab.figures(probe).gaps:
                 if outage.bad and outage.longest > at_most:
-                    self._harms.append((outage.since, outage.begun))
+                    self._harm_windows.append((outage.since, outage.begun))
 
     def require_evidence(self) -> None:
-        """Let no runbook pass that missed hosts, did nothing, or did not upgrade as it should."""
+        """Keep a runbook from passing if it missed hosts, changed nothing, or upgraded wrongly."""
         session = self._session
         session.doubt_unknown_groups()
         if self._upgrade:
@@ -170,14 +196,14 @@ class RunbookCheck:
         lab = self._lab
         session = self._session
         session.note_skipped_parts()
-        if self._harms:
-            first = min(self._harms)
-            down = evidence.list_down_together(session.histories, first)
-            note = f"the harm began {session.log.describe_moment(first)}"
-            if len(down) > 1:
-                note += f"; down together: {', '.join(down)}"
-            elif down:
-                note += f"; down then: {down[0]}"
+        if self._harm_windows:
+            first_harm = min(self._harm_windows)
+            down_nodes = evidence.list_down_together(session.histories, first_harm)
+            note = f"the harm began {session.log.describe_moment(first_harm)}"
+            if len(down_nodes) > 1:
+                note += f"; down together: {', '.join(down_nodes)}"
+            elif down_nodes:
+                note += f"; down then: {down_nodes[0]}"
             lab.note(note)
         changes = "; ".join(self._changes)
         if session.offer:
@@ -188,10 +214,12 @@ class RunbookCheck:
         lab.summary = f"{session.name} {changes}; {writes}, and the cluster is whole"
 
     def _list_pods(self) -> set[str]:
+        """Return a string for each ready pod that changes if the pod is replaced or restarts."""
         pods = self._lab.read(self._lab.api.pods)
         return {f"{pod.uid} {pod.restarts}" for pod in pods if pod.ready}
 
     def _check_health(self) -> CheckResult:
+        """Return whether the cluster is healthy after its reboots, and the reason if it is not."""
         session = self._session
         session.read_histories()
         boots = {}
@@ -204,6 +232,7 @@ class RunbookCheck:
         return wholeness.check_health(self._lab, boots, session.ended + session.zero)
 
     def _list_stale_servers(self) -> list[str]:
+        """Describe each server that still uses a certificate which the runbook has renewed."""
         renewed = {
             node: wholeness.list_renewed(node, self._certificates[node.name])
             for node in self._session.servers
@@ -216,11 +245,13 @@ class RunbookCheck:
         return stale
 
     def _list_cordoned(self) -> list[str]:
+        """Describe each node that is still cordoned, and record when it was cordoned."""
         cordoned = wholeness.list_cordoned(self._lab)
         zero = self._session.zero
         for added in cordoned.values():
             if added and not self._session.problem:
-                self._harms.append((added - zero - _TAINT_DELAY, added - zero + 1))
+                # The taint's timestamp is rounded down to a whole second.
+                self._harm_windows.append((added - zero - _TAINT_DELAY, added - zero + 1))
         return [f"{node} is still cordoned" for node in cordoned]
 
     def _require_whole(self, damage: list[str], waited: Window | None = None) -> None:
@@ -228,6 +259,10 @@ class RunbookCheck:
 
         A runbook that broke off is excused: it may have lacked something that only production has,
         and would have repaired the rest.
+
+        Args:
+            waited: the period of a wait for health that timed out. An overloaded host may then
+                excuse the damage.
         """
         seen = "; ".join(damage) or "it is"
         rule = {"kind": rules.WHOLE}

@@ -1,4 +1,14 @@
-"""Prepare the cluster of a drill for a runbook, run it, and keep what it did."""
+"""Prepare a cluster for a user's runbook, run the runbook, and record what it did.
+
+A runbook is an Ansible playbook or a shell script. The drills `maintenance` and `etcd-disaster` use
+this class, and add their own checks. The jump host is the container in which the runbook runs. On
+each node, a firewall (the "guard") blocks traffic that would leave the cluster, and a service (the
+"witness") logs reboots and process restarts. `Work` is an upgrade, a package installation or an
+etcd restore.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass). The `doubt*` methods make the run inconclusive.
+"""
 
 from __future__ import annotations
 
@@ -38,14 +48,17 @@ from kubedrill.system import live_line
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
+# The longest time for which a runbook may run.
 MOST_MINUTES = 60
+# The text of a requirement in the report.
 RUNS_TO_ITS_END = "the runbook runs to its end"
 # Seconds in which a runbook's background jobs must end.
-_BACKGROUND = 180
-# A shorter task gets no bar in the timeline. The loops of a script have thousands.
+_BACKGROUND_TIMEOUT = 180
+# Seconds. Shorter tasks are left out of the report's timeline: a script's loops produce thousands.
 _SHORTEST_TASK = 0.05
+# The most items that one message lists.
 _MOST_NAMED = 10
-_COLOR = re.compile(r"\x1b\[[0-9;]*m")
+_ANSI_COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class RunbookSession:
@@ -53,14 +66,15 @@ class RunbookSession:
 
     Args:
         checked_work: the work that the drill checks.
-        values: those of the drill's own placeholders.
+        values: the drill's own placeholders for the runbook's arguments, such as {snapshot}.
 
     Attributes:
-        offer: the versions of `--upgrade-to`.
+        offer: the old and the new version of `--upgrade-to`; None without that flag.
         output: the end of what the runbook printed. It may hold secrets.
         problem: why the runbook did not run to its end; '' if it did.
         zero: the start of the run on the nodes' clock.
         ended: when the runbook and its background jobs had ended, in seconds of the run.
+        servers: the nodes that the runbook may manage.
     """
 
     def __init__(
@@ -71,7 +85,7 @@ class RunbookSession:
         values: Mapping[str, str] | None = None,
     ) -> None:
         self._lab = lab
-        self._screen = Console()
+        self._console = Console()
         self._checked_work = checked_work
         self._loaded: LoadedRunbook | None = None
         self._files = files.collect(runbook)
@@ -84,24 +98,27 @@ class RunbookSession:
         self.histories: dict[str, NodeHistory] = {}
         self.output = ""
         self._work: list[Work] = []
+        # For each node, and for the runbook's container: the destinations that the guard has
+        # blocked.
         self._blocked: dict[str, list[str]] = {}
         self.problem = ""
         self.zero = 0.0
         self.ended = 0.0
 
     def _list_addresses(self) -> dict[str, str]:
+        """Return the values of placeholders such as {worker-1} and {endpoint}: IP addresses."""
         cluster = self._lab.cluster
-        addresses = {self._key_of(node.name): node.address for node in cluster.nodes}
+        addresses = {self._shorten_node_name(node.name): node.address for node in cluster.nodes}
         endpoint = addresses.get("load-balancer", addresses["control-plane-1"])
         if self._lab.endpoint.floats:
             endpoint = self._lab.endpoint.addresses.floating
         return {**addresses, "endpoint": endpoint}
 
-    def _key_of(self, node: str) -> str:
+    def _shorten_node_name(self, node: str) -> str:
         return node.removeprefix(f"{self._lab.cluster.spec.name}-")
 
     def begin(self) -> None:
-        """Load the runbook, guard the nodes, and give them what it expects of servers."""
+        """Validate the runbook, start the guard and the jump host, and install sshd on nodes."""
         lab = self._lab
         preparation.require_possible(lab.cluster.spec)
         image = ansible_image.ensure(Docker(), lab.say)
@@ -109,17 +126,19 @@ class RunbookSession:
         began = lab.now()
         with contextlib.ExitStack() as on_error, live_line.running("the nodes to be prepared"):
             nodes = [
-                InventoryNode(node.name, self._key_of(node.name), node.role, node.address)
+                InventoryNode(
+                    node.name, self._shorten_node_name(node.name), node.role, node.address
+                )
                 for node in self.servers
             ]
             with ThreadPoolExecutor() as pool:
-                loaded = pool.submit(
+                loading_future = pool.submit(
                     loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
                 )
                 if self.runbook.upgrade_to:
-                    platform = clusters.local_platform(self._screen)
+                    platform = clusters.local_platform(self._console)
                     self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
-            self._loaded = loaded.result()
+            self._loaded = loading_future.result()
             other_names = jump_host.list_host_names(self._loaded)
             stores = {}
             if self.offer:
@@ -133,6 +152,7 @@ class RunbookSession:
             preparation.prepare_servers(lab.cluster, programs, secrets, self._loaded.users)
             if self.offer:
                 self._serve_upgrade(self.offer)
+            # All went well, so cancel the removal of the jump host.
             on_error.pop_all()
         lab.say(
             "the nodes have sshd and Python, "
@@ -141,19 +161,23 @@ class RunbookSession:
         self._note_preparation(self._loaded)
 
     def _serve_upgrade(self, upgrade: UpgradeOffer) -> None:
+        """Make the packages and images of the new version available to the nodes."""
         lab = self._lab
         with ThreadPoolExecutor() as pool:
             serving = pool.submit(repository.serve, self.jump_host.node, self.servers, upgrade)
-            kept = images.offer_to_kubeadm(lab.cluster, self.jump_host.node, upgrade)
+            unchanged_components = images.offer_to_kubeadm(
+                lab.cluster, self.jump_host.node, upgrade
+            )
             serving.result()
         lab.say(
             f"apt's source is that of {upgrade.old}, "
             f"and {repository.url_of(upgrade.new)} has {upgrade.new}"
         )
         lab.fact("upgrade", f"from {upgrade.old} to {upgrade.new}")
-        if kept:
+        if unchanged_components:
             lab.note(
-                f"{' and '.join(kept)} kept the same binaries: these nodes lack the official images"
+                f"{' and '.join(unchanged_components)} kept the same binaries: "
+                "these nodes lack the official images"
             )
 
     def _note_preparation(self, loaded: LoadedRunbook) -> None:
@@ -227,11 +251,13 @@ class RunbookSession:
             live_line.running("the runbook's background jobs to end"),
         ):
             self._lab.expect_quietly(
-                list_leftovers, lambda jobs: not jobs, within=_BACKGROUND, every=2
+                list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
             )
         self.ended = self._lab.now()
         if leftovers:
-            self.problem = f"it left {name_some(leftovers)}, still pending after {_BACKGROUND} s"
+            self.problem = (
+                f"it left {name_some(leftovers)}, still pending after {_BACKGROUND_TIMEOUT} s"
+            )
 
     def read_commands(self) -> str:
         """Return what ran on the nodes of kubeadm, apt and etcd's tools. It may hold secrets."""
@@ -242,12 +268,12 @@ class RunbookSession:
         return "\n".join(commands)
 
     def list_unchecked_work(self) -> list[Work]:
-        """Return what the runbook did or tried, and the drill does not check."""
+        """Return the kinds of work that the runbook did or tried, but the drill does not check."""
         done = {*self._work, *work.find(self.read_commands())}
         return [kind for kind in Work if kind in done and kind not in self._checked_work]
 
     def list_unknown_groups(self) -> list[tuple[str, str]]:
-        """Return each play that named a group which has no nodes by mistake, with that group."""
+        """Return (play, group) for each group that a play names and the inventory lacks."""
         assert self._loaded
         inventory = self._loaded.inventory
         made_groups = self._loaded.made_groups
@@ -271,12 +297,13 @@ class RunbookSession:
             self.histories[node.name] = evidence.parse_history(text, self.zero)
 
     def record_histories(self) -> None:
-        """Add what the nodes have witnessed to the run's history, and make its faults of that."""
+        """Add the witnesses' logs to the run. Each reboot or stop of etcd counts as a fault."""
         lab = self._lab
         self.read_histories()
         for node, history in self.histories.items():
             lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
             if history.reboots:
+                # Record that the pods of the user's Services on this node were affected.
                 lab.services.watched.struck([node])
             for name, (start, end) in history.list_outages():
                 lab.spans.append(FaultSpan(name, node, "", start, end if end < math.inf else None))
@@ -286,7 +313,12 @@ class RunbookSession:
         self._note_blocked()
 
     def doubt(self, wanted: str, seen: str) -> None:
-        """Keep the run from passing, if something else was seen than was wanted."""
+        """Add an undecided requirement, which keeps the run from passing, unless `seen` is ''.
+
+        Args:
+            wanted: the text of the requirement.
+            seen: what was observed instead.
+        """
         if seen:
             self._lab.add_requirement(rules.excused(Requirement(wanted, seen, False), ""))
 
@@ -315,6 +347,7 @@ class RunbookSession:
             )
 
     def _note_blocked(self) -> None:
+        """Note the blocked destinations, with one note for all sources that have the same ones."""
         sources: dict[str, list[str]] = {}
         for source, targets in self._blocked.items():
             if targets:
@@ -323,11 +356,12 @@ class RunbookSession:
             self._lab.note(f"the guard kept {', '.join(blocked_sources)} from: {named_targets}")
 
     def _show(self, line: str) -> None:
-        line = _COLOR.sub("", line)
+        """Print a line of the runbook's output. It enters the report only if the user allows it."""
+        line = _ANSI_COLOR.sub("", line)
         if self.runbook.reports_output and line:
             self._lab.say(f"| {printable(line)}")
         elif line:
-            self._screen.line(f"           | {printable(line)}")
+            self._console.line(f"           | {printable(line)}")
 
     def _describe_failure(self, status: int) -> str:
         failure = self.find_failure()

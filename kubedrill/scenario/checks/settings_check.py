@@ -1,4 +1,12 @@
-"""Check that an upgrade keeps every setting that differs from the defaults."""
+"""Check that a Kubernetes upgrade keeps every setting that differs from the defaults.
+
+`kubeadm upgrade` rewrites the static pod manifests and the kubelet's configuration, and so drops
+manual changes. An `Edit` is one non-default setting of one component on a node. A "twin" is a test
+cluster that copies the settings of a production cluster; `spec.imported` describes that copy.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass).
+"""
 
 from __future__ import annotations
 
@@ -16,34 +24,36 @@ if TYPE_CHECKING:
 
 
 class SettingsCheck:
-    """The settings of all nodes, as the API shows them when this object is created."""
+    """Compares the nodes' settings before and after an upgrade. Create it before the upgrade."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        # Both map a node's short name to settings: those that differ from the defaults now, and
-        # those that `require_kept` has missed afterwards.
-        self._chosen = {
+        # Both map a node's short name to settings. `_before` has the non-default settings before
+        # the upgrade, and `lost` has the ones that `require_kept` finds missing afterwards.
+        self._before = {
             node: comparison.list_chosen(state) for node, state in self._read_nodes().items()
         }
         self.lost: dict[str, list[Edit]] = {}
 
     def ignore_own_patches(self) -> None:
-        """Do not check the edits that would survive an upgrade in production.
+        """Exclude the edits that the user has declared to survive an upgrade in production.
 
-        In the twin, only kubedrill's own patches keep those edits.
+        In the twin, they survive only through kubedrill's own kubeadm patches, which the user's
+        upgrade procedure does not apply.
         """
         for node, node_edits in self._lab.cluster.spec.imported.edits.items():
             patched_keys = {edit.key for edit in node_edits if edit.survives}
-            chosen = self._chosen.get(node, ())
-            self._chosen[node] = [edit for edit in chosen if edit.key not in patched_keys]
+            chosen = self._before.get(node, ())
+            self._before[node] = [edit for edit in chosen if edit.key not in patched_keys]
 
     def require_kept(self) -> None:
-        """Require that each node still runs with all settings that were not its defaults."""
+        """Require that each node still has all the non-default settings that it had before."""
         spec = self._lab.cluster.spec
-        self.lost = find_lost(self._chosen, self._read_nodes())
+        self.lost = find_lost(self._before, self._read_nodes())
         descriptions = edits.describe_all(self.lost, spec.node_keys())
-        compared_count = sum(len(settings) for settings in self._chosen.values())
+        compared_count = sum(len(settings) for settings in self._before.values())
         self._lab.add_requirement(lost_settings.require_none(descriptions, compared_count))
+        # For a twin (`like` names its original), explain how to declare that an edit survives.
         if descriptions and spec.imported.like:
             self._lab.note(edits.LIKE_A_PATCH)
         if spec.imported.untried:
@@ -64,7 +74,7 @@ class SettingsCheck:
 def find_lost(
     chosen: Mapping[str, Sequence[Edit]], states: Mapping[str, NodeState]
 ) -> dict[str, list[Edit]]:
-    """Return the settings that each node had, and has no longer."""
+    """Return, by node, the settings in `chosen` that the node's present state lacks."""
     return {
         node: comparison.list_missing(settings, states[node]) for node, settings in chosen.items()
     }

@@ -1,4 +1,10 @@
-"""The requirements on a run itself: the host never slept, and each probe had a good response."""
+"""Check that a run's measurements can be trusted, whatever the cluster did.
+
+After each drill (a failure test with a verdict), two things are required: the host never slept, and
+every probe got at least one good response. A probe is a named stream of test requests. A `Jump` is
+a discontinuity of the host's clock: `slept` seconds of suspension, or a wall clock that was
+`stepped` by some seconds.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +17,7 @@ from kubedrill.scenario.probe_limits import SampledRun
 
 
 class NarratedRun(SampledRun, Protocol):
-    """The part of `Lab` that also has the event log and the facts."""
+    """The members of `Lab` that this module needs: samples, the event log and report facts."""
 
     def say(self, text: str) -> None: ...
 
@@ -19,7 +25,10 @@ class NarratedRun(SampledRun, Protocol):
 
 
 def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
-    """Add each of these requirements that is not met. Also report if somebody set the clock."""
+    """Add a requirement to the run for each of the two conditions that is violated.
+
+    A step of the wall clock is only reported: runs are timed with a monotonic clock.
+    """
     clock_changes = [
         f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start"
         for jump in jumps
@@ -34,6 +43,7 @@ def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
     figures_by_title = {}
     for name in lab.monitor.samples():
         figures = lab.figures(name)
+        # `lane` is the name of the probe.
         figures_by_title[lab.monitor.find_probe(figures.lane).title] = figures
     for requirement in (rules.awake(sleeps), rules.answered(figures_by_title)):
         if requirement is not None:  # None means that it is met

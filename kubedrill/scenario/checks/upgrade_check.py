@@ -1,4 +1,12 @@
-"""Judge the upgrade that a runbook has made: versions, their order, and settings."""
+"""Judge a Kubernetes upgrade by a user's runbook: final versions, version skew and settings.
+
+The drill `maintenance` uses this with `--upgrade-to`. A runbook is an Ansible playbook or a shell
+script, and `session` holds what it did. `offer` has the old and the new version.
+
+A `Flaw` is a problem in words, with advice on how to fix it. A "mistake" is a flaw that would also
+occur in production, and fails the run. An "excuse" is a cause that exists only in the test cluster;
+`session.doubt` then makes the run inconclusive.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +36,7 @@ class UpgradeCheck:
         self._settings.ignore_own_patches()
 
     def judge_break(self) -> None:
-        """Fail a runbook that broke off only if production would have stopped it, too."""
+        """Judge a runbook that stopped with an error: fail it only for a mistake of its own."""
         session = self._session
         failure = session.find_failure()
         nodes = self._read_nodes()
@@ -40,14 +48,19 @@ class UpgradeCheck:
         causes = self._diagnose(nodes)
         if causes.mistakes:
             first, *others = causes.mistakes
-            placed = [Flaw(f"{place}: {first.problem}", first.cure), *others]
-            self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, placed, ""))
+            located_mistakes = [Flaw(f"{place}: {first.problem}", first.cure), *others]
+            # `require_none` builds a requirement that is met only if the list of flaws is empty.
+            self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, located_mistakes, ""))
         else:
             reasons = filter(None, [session.problem, causes.excuse])
             session.doubt(RUNS_TO_ITS_END, "; ".join(reasons))
 
     def require_upgraded(self, *, is_healthy: bool) -> None:
-        """Require the new version everywhere, reached in the right order, with no setting lost."""
+        """Require the new version everywhere, reached in the right order, with no setting lost.
+
+        Versions and settings are checked only if the cluster is healthy (`is_healthy`). Packages
+        without `apt-mark hold` cause a warning.
+        """
         lab = self._lab
         session = self._session
         nodes = self._read_nodes()
@@ -70,19 +83,22 @@ class UpgradeCheck:
             )
 
     def _require_new_version(self, nodes: list[UpgradedNode]) -> None:
+        """Require that the kubelets, the control plane and kube-proxy all run the new version."""
         text = f"all nodes run Kubernetes {self._offer.new}"
-        not_restarted, behind = problems.list_old_programs(
+        not_restarted, outdated = problems.list_old_programs(
             nodes, self._offer.new, self._session.log
         )
-        causes = self._diagnose(nodes) if behind else FailureCauses()
+        causes = self._diagnose(nodes) if outdated else FailureCauses()
+        # A kubelet that was not restarted is always the runbook's mistake, so no excuse covers it.
         if causes.excuse and not not_restarted:
-            self._session.doubt(text, f"{behind[0].problem}, but {causes.excuse}")
+            self._session.doubt(text, f"{outdated[0].problem}, but {causes.excuse}")
         else:
-            all_flaws = [*not_restarted, *causes.mistakes, *behind]
-            if_none = "kubelets, control planes and kube-proxy do"
-            self._lab.add_requirement(flaws.require_none(text, all_flaws, if_none))
+            all_flaws = [*not_restarted, *causes.mistakes, *outdated]
+            text_if_met = "kubelets, control planes and kube-proxy do"
+            self._lab.add_requirement(flaws.require_none(text, all_flaws, text_if_met))
 
     def _require_settings(self, nodes: list[UpgradedNode]) -> None:
+        """Require that no setting was lost. For lost ones, note which task rewrote the file."""
         self._settings.require_kept()
         by_name = {node.name: node for node in nodes}
         for key, edits in self._settings.lost.items():
@@ -99,6 +115,7 @@ class UpgradeCheck:
         return problems.diagnose(self._session.output, nodes, self._offer.old, self._offer.new)
 
     def _read_nodes(self) -> list[UpgradedNode]:
+        """Return each node with its process history and its installed packages."""
         session = self._session
         session.read_histories()
         nodes = []

@@ -1,4 +1,10 @@
-"""Find what a runbook has left broken in a cluster."""
+"""Find damage that a user's maintenance runbook has left in a cluster.
+
+A runbook is an Ansible playbook or a shell script. After it has run, the drill `maintenance` uses
+these functions to look for unhealthy components, cordoned nodes, stopped load balancers, and
+servers that still use a certificate which has been renewed. `lab` is the drill's handle on the
+cluster, and `lab.read` retries a read while the API is slow.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +27,9 @@ for file in pki/*.crt pki/etcd/*.crt; do echo "$file $(sha256sum <$file)"; done
 for file in admin.conf controller-manager.conf scheduler.conf; do
     echo "$file $(grep client-certificate-data $file | sha256sum)"
 done"""
-# Prints "PROGRAM FILE" for each program that does not use the current version of that file. Some
-# servers reload a certificate by themselves, so the script connects to them. A kubeconfig is read
-# only at the start.
+# Prints "PROGRAM FILE" for each program that does not use the current version of that file. The API
+# server and etcd may reload a certificate, so the script connects and compares. The controller
+# manager and the scheduler read their kubeconfig only at startup, so the script compares times.
 _LIST_STALE = """cd /etc/kubernetes || exit 0
 ask() {
     shown=$(timeout 5 openssl s_client -connect 127.0.0.1:$2 </dev/null | openssl x509) &&
@@ -38,7 +44,7 @@ done"""  # noqa: E501
 
 
 def read_certificates(node: Node) -> set[str]:
-    """Return the path of each certificate of a node, with a hash of its content."""
+    """Return a string 'PATH HASH' for each certificate and kubeconfig of a node."""
     return set(_run_script(node, _HASH_CERTIFICATES).splitlines())
 
 
@@ -76,14 +82,16 @@ def list_cordoned(lab: Lab) -> dict[str, float | None]:
 
 def list_stopped_balancers(lab: Lab) -> list[str]:
     """Return a sentence for each program of the user's load balancer that does not run."""
-    with contextlib.suppress(KubedrillError):  # a node that is down is damage of its own
+    # Ignore a node that is down: the health check reports it.
+    with contextlib.suppress(KubedrillError):
+        # `swapped` is set if `--endpoint` has replaced kubedrill's load balancer with the user's.
         stopped_programs = lab.endpoint.list_stopped() if lab.endpoint.swapped else []
         return [f"{program} is stopped on {host.node}" for host, program in stopped_programs]
     return []
 
 
 def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckResult:
-    """Check the parts of a cluster that recover by themselves: etcd, API servers, nodes and pods.
+    """Return whether etcd, the API servers, nodes and pods are healthy, and a description.
 
     Args:
         boots: the newest boot of each node that has rebooted, in seconds since 1970.
@@ -106,7 +114,10 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
     nodes = names([*lab.control_planes(), *lab.workers()])
     state = lifecycle.look(lab.api)
     has_flannel = lab.cluster.spec.has_flannel
-    results = [lifecycle.is_whole(state, nodes, [], since, resumed=nodes, flannel=has_flannel)]
+    # Every node needs a new heartbeat. A rebooted node also needs pods that started after its boot.
+    results = [
+        lifecycle.is_whole(state, nodes, booted=[], since=since, resumed=nodes, flannel=has_flannel)
+    ]
     for node, booted_at in boots.items():
         results.append(lifecycle.is_whole(state, nodes, [node], booted_at, flannel=has_flannel))
     return min(results)  # a failure, if there is one: False sorts first

@@ -1,4 +1,9 @@
-"""Read the requests of controllers from the lines of an audit log. Pure."""
+"""Parse the API server's audit log into the requests that controllers have made.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. Each request is attributed to a client: a pod, or the kubelet of a node. Requests by
+people, and by kubedrill's own measuring pods (the probes), are dropped. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +19,12 @@ from kubedrill.kube import namespaces
 KUBELET = "kubelet"
 STATIC_PODS = ("kube-controller-manager", "kube-scheduler")
 WRITES = ("create", "update", "patch", "delete", "deletecollection")
+# The key under which the audit log names the pod of a service account token.
 _POD_NAME = "authentication.kubernetes.io/pod-name"
 
 
 class WatchKey(NamedTuple):
-    """What tells the watches of one pod apart."""
+    """Identifies a watch among those of one client. `agent` is the HTTP user agent."""
 
     agent: str
     resource: str
@@ -33,11 +39,13 @@ class ApiRequest:
 
     Args:
         client: NAMESPACE/NAME of a pod, or 'kubelet of NODE'.
+        agent: the HTTP user agent.
         resource: with its group: 'deployments.apps'.
-        revision: the resourceVersion from which a watch goes on; 0 if it begins with all objects.
+        revision: the resourceVersion from which a watch resumes; 0 if it begins with all objects.
         end: None while a watch is open, or if its API server died.
         timeout: its timeoutSeconds, or 0.
-        is_cut: whether an earlier fault or restart ended the request, which the log does not show.
+        is_cut: whether an earlier fault or restart ended the request. The log does not show such an
+            end, so the caller sets this.
     """
 
     client: str
@@ -56,7 +64,7 @@ class ApiRequest:
 
     @property
     def key(self) -> WatchKey:
-        """The same for a watch and its renewals."""
+        """The key that a watch shares with its renewals."""
         return WatchKey(self.agent, self.resource, self.namespace, self.name, self.selectors)
 
     @property
@@ -69,6 +77,7 @@ class ApiRequest:
         """Whether the server has ended the watch after its timeoutSeconds."""
         if self.end is None or self.timeout <= 0:
             return False
+        # Allow for 10 % of inaccuracy in the logged times.
         return self.end - self.start >= 0.9 * self.timeout
 
     def is_open_at(self, moment: float) -> bool:
@@ -76,16 +85,16 @@ class ApiRequest:
         return self.start <= moment and (self.end is None or moment < self.end)
 
     def measure(self, now: float) -> float:
-        """Return for how many seconds the request was open until now."""
+        """Return the request's duration in seconds, counted until `now` at most."""
         end = now if self.end is None else min(now, self.end)
         return end - self.start
 
 
 def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]:
-    """Return the requests of controllers by their IDs. A list of several pages is one request.
+    """Return the requests in a node's audit log, by audit ID. A paginated list counts once.
 
     Args:
-        zero: the start of the run by the node's clock.
+        zero: the start of the run, as a timestamp of the node's clock.
     """
     requests = {}
     for line in lines:
@@ -95,6 +104,7 @@ def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]
             continue
         client = _name_client(entry, node)
         query = dict(parse_qsl(urlsplit(entry["requestURI"]).query))
+        # A watch is logged at its start and again at its end. The later entry replaces the earlier.
         if client and "objectRef" in entry and "continue" not in query:
             requests[entry["auditID"]] = _read_request(entry, query, client, zero)
     return requests
@@ -107,7 +117,8 @@ def _name_client(entry: Mapping[str, Any], node: str) -> str:
     pod_names = entry["user"].get("extra", {}).get(_POD_NAME)
     if user.startswith("system:node:"):
         return f"{KUBELET} of {user.removeprefix('system:node:')}"
-    if not pod_names and binary in STATIC_PODS:  # each calls the API server of its own node
+    # These static pods have no token that names them, but each calls its own node's API server.
+    if not pod_names and binary in STATIC_PODS:
         return f"{namespaces.SYSTEM}/{binary}-{node}"
     if pod_names and user.startswith("system:serviceaccount:"):
         namespace = user.split(":")[2]

@@ -1,4 +1,13 @@
-"""The API servers' audit log for drills of controllers: its settings, and its reader."""
+"""Configure and read the API servers' audit log, which shows who watches what.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. They compare each client's watches before and after the fault, and the audit log is their
+source. `as_files` enables the log in a new cluster, and `as_change` in a running one.
+
+A "cut" is a fault or restart that ends all watches of an API server at the same time. The log does
+not show these ends, so cuts are tracked separately. Unless noted otherwise, times are in seconds
+since the start of the run.
+"""
 
 from __future__ import annotations
 
@@ -16,22 +25,29 @@ from kubedrill.scenario.controllers.api_requests import STATIC_PODS, WRITES, Api
 from kubedrill.scenario.controllers.workloads import ContainerRun
 from kubedrill.scenario.lab import Lab
 
+# Names the log's directory and volume on each control plane.
 _PURPOSE = "watches"
 _DIRECTORY = api_server.name_directory(_PURPOSE)
-_PATCH = f"{kubeadm_config.PATCHES}/kube-apiserver-{_PURPOSE}+json.json"
-# The time of the last fault that has cut all watches, by the node's clock.
+_PATCH_FILE = f"{kubeadm_config.PATCHES}/kube-apiserver-{_PURPOSE}+json.json"
+# A file that holds the timestamp of the last cut, by the node's clock, for later drills on the same
+# cluster.
 _CUT = f"{_DIRECTORY}/cut"
 _FLAG_PREFIX = "audit-"
 _FLAGS = (
     f"--audit-policy-file={_DIRECTORY}/file",
     f"--audit-log-path={_DIRECTORY}/audit.log",
-    # A killed drill leaves the log on. It then takes at most twice this size, in megabytes.
+    # If a drill is killed, the log stays enabled. It then takes at most twice this many megabytes.
     "--audit-log-maxsize=100",
     "--audit-log-maxbackup=1",
 )
-_ACCOUNTS = "system:serviceaccounts"
-_UNLOGGED_GROUPS = ("system:masters", "kubeadm:cluster-admins", f"{_ACCOUNTS}:{namespaces.PROBES}")
-# The log has no content of any object: https://kubernetes.io/docs/tasks/debug/debug-cluster/audit/
+_SERVICE_ACCOUNTS_GROUP = "system:serviceaccounts"
+_UNLOGGED_GROUPS = (
+    "system:masters",
+    "kubeadm:cluster-admins",
+    f"{_SERVICE_ACCOUNTS_GROUP}:{namespaces.PROBES}",
+)
+# The level Metadata logs no content of any object:
+# https://kubernetes.io/docs/tasks/debug/debug-cluster/audit/
 _POLICY = {
     "apiVersion": "audit.k8s.io/v1",
     "kind": "Policy",
@@ -40,21 +56,24 @@ _POLICY = {
         {"level": "None", "userGroups": _UNLOGGED_GROUPS},
         {"level": "None", "resources": [{"resources": ["pods/exec"]}]},  # its URL has the command
         {"level": "Metadata", "verbs": ["watch", "list"]},
-        {"level": "Metadata", "verbs": WRITES, "userGroups": [_ACCOUNTS]},
+        {"level": "Metadata", "verbs": WRITES, "userGroups": [_SERVICE_ACCOUNTS_GROUP]},
         {"level": "Metadata", "verbs": WRITES, "users": [f"system:{pod}" for pod in STATIC_PODS]},
     ],
 }
 
 
 def as_change(nodes: Sequence[str]) -> api_server.ApiServerFlags:
-    """Return the change that gives running API servers the log."""
+    """Return a reversible change that adds the audit flags to running API servers."""
     return api_server.ApiServerFlags(
         tuple(nodes), _PURPOSE, _FLAGS, json.dumps(_POLICY), _FLAG_PREFIX
     )
 
 
 def as_files(spec: ClusterSpec, more_flags: Sequence[str] = ()) -> list[File]:
-    """Return the files with which kubeadm gives new API servers the log, unless they have one."""
+    """Return the policy file and a kubeadm patch that enable the log in a new cluster.
+
+    The result is empty if the cluster's settings already configure an audit log.
+    """
     if any(name.startswith(_FLAG_PREFIX) for name in spec.extra_args.get("apiserver", {})):
         return []
     additions: list[tuple[str, object]] = [
@@ -64,17 +83,17 @@ def as_files(spec: ClusterSpec, more_flags: Sequence[str] = ()) -> list[File]:
     for flag in (*_FLAGS, *more_flags):
         additions.append(("containers/0/command", flag))
     patch = [{"op": "add", "path": f"/spec/{path}/-", "value": value} for path, value in additions]
-    return [File(f"{_DIRECTORY}/file", json.dumps(_POLICY)), File(_PATCH, json.dumps(patch))]
+    return [File(f"{_DIRECTORY}/file", json.dumps(_POLICY)), File(_PATCH_FILE, json.dumps(patch))]
 
 
 def is_built_in(lab: Lab) -> bool:
     """Return whether the cluster was created with `as_files`."""
-    result = lab.control_planes()[0].run(["test", "-e", _PATCH], check=False, show=False)
+    result = lab.control_planes()[0].run(["test", "-e", _PATCH_FILE], check=False, show=False)
     return result.status == 0
 
 
 class AuditLog:
-    """The audit logs of all API servers, as far as they concern the containers that run now."""
+    """Reads the audit logs of all API servers, keeping the requests of current containers."""
 
     def __init__(self, lab: Lab, containers: Sequence[ContainerRun]) -> None:
         self._lab = lab
@@ -85,6 +104,7 @@ class AuditLog:
         self._run_starts: dict[str, float] = {}
         # By node: when a fault or a restart last ended all watches of its API server.
         self._last_cuts: dict[str, float] = {}
+        # By node: the log files that existed at the last read. A change means a rotation.
         self._file_names: dict[str, str] = {}
         self._lines_read: Counter[str] = Counter()
         self._requests: dict[str, ApiRequest] = {}
@@ -118,7 +138,7 @@ class AuditLog:
         output = node.run(["env", "LC_ALL=C", "sh", "-c", script], show=False).stdout
         file_names, *lines, _unfinished_line = output.split("\n")
         self._lines_read[node.name] += len(lines)
-        # A rotation may have deleted the first lines.
+        # The log was rotated, so line numbers have shifted. Start from the first line next time.
         if self._file_names.get(node.name, file_names) != file_names:
             self._lines_read[node.name] = 0
         self._file_names[node.name] = file_names
@@ -138,6 +158,6 @@ class AuditLog:
         self._lines_read.clear()
 
     def mark_cut(self, moment: float) -> None:
-        """Tell later drills that no watch has outlived a moment. The log may never show its end."""
+        """Record a cut on all control planes, so that later drills treat older watches as ended."""
         for node in self._lab.control_planes():
             node.write([File(_CUT, f"{moment + self._run_starts[node.name]:f}\n")])

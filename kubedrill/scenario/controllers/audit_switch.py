@@ -1,4 +1,11 @@
-"""Switch on the audit log of a running cluster, and find the watches that this restart ends."""
+"""Enable the audit log of a running cluster, and detect the watches lost in that restart.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. They need the audit log, and enabling it restarts the API servers. A client that never
+reconnects after this restart would not appear in the log at all. So this module counts watches and
+connections before and after the restart, and records the losses in `lab.controllers`. `lab` is the
+drill's handle on the cluster.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +29,12 @@ from kubedrill.scenario.controllers.demands import WITHIN
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 
-# Without the watches of single objects: kubelets have some for each pod, and pods come and go.
+# Matches the API server's metric of open watches, and captures the resource and the count. Watches
+# of single objects are left out: kubelets have some for each pod, and pods come and go.
 _WATCH_GAUGE = re.compile(r',resource="([^"]+)",scope="(?:cluster|namespace)".*"WATCH".* (\d+)')
-_CONNECTIONS = f"conntrack --dump --proto tcp --state ESTABLISHED --reply-port-src {API_PORT}"
+_LIST_API_CONNECTIONS = (
+    f"conntrack --dump --proto tcp --state ESTABLISHED --reply-port-src {API_PORT}"
+)
 
 
 class Watchers(NamedTuple):
@@ -41,7 +51,7 @@ class Watchers(NamedTuple):
 
 @contextlib.contextmanager
 def switch_on(lab: Lab) -> Iterator[None]:
-    """Let the API servers log watches for the time of a block, unless they do already."""
+    """Keep the audit log enabled during a block. Restart the API servers only if necessary."""
     if lab.controllers.is_audited:
         yield
         return
@@ -56,27 +66,33 @@ def switch_on(lab: Lab) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _restart_with_log(lab: Lab) -> Iterator[None]:
+    """Restart the API servers with the audit log, and after the block again without it."""
     nodes = names(lab.control_planes())
     change = audit_log.as_change(nodes)
+    # Both calls raise: if the user has not allowed this change, or if another fault conflicts.
     lab.rollbacks.require_consent(change)
     require_no_clash(lab.cluster, change)
     first = lab.read(partial(_find_watchers, lab))
-    lab.hold(1)  # a watch that is open at only one of the two times may be a short wait
+    # Look twice, a second apart. A watch that is open only once may be a short wait for an object.
+    lab.hold(1)
     second = lab.read(partial(_find_watchers, lab))
     before = Watchers(first.counts & second.counts, first.pods & second.pods)
     lab.say("restarting the API server with an audit log, which tells who watches what")
     # The outer stack keeps the line of progress on the screen while the inner one runs the undo.
     with contextlib.ExitStack() as progress_stack, contextlib.ExitStack() as fault_stack:
+        # The journal records the change, so that `invoke heal` can undo it if kubedrill is killed.
         journal = Journal.of(lab.cluster.spec.name)
         fault_stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
         try:
             with live_line.running("the API server to restart"):
                 for node in nodes:
                     for step in api_server.list_restart_steps(node):
+                        # `mend` runs one step on its node.
                         perform.mend(lab.cluster, step)
             lab.say("waiting for all clients to open their watches again, which may take 2 minutes")
             with live_line.running("clients to open their watches again"):
                 _await_watchers(lab, before)
+            # Time the drill's next waits from here, and not from before the restart.
             lab.from_now()
             yield
         finally:
@@ -87,6 +103,7 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
 
 
 def _find_watchers(lab: Lab) -> Watchers:
+    """Count watches from the API servers' metrics, and find connected pods with conntrack."""
     counts: Counter[str] = Counter()
     for node in lab.control_planes():
         script = f"kubectl --server=https://{node.address}:{API_PORT} get --raw /metrics"
@@ -95,7 +112,7 @@ def _find_watchers(lab: Lab) -> Watchers:
             counts[resource] += int(count)
     client_addresses = set()
     for node in (*lab.control_planes(), *lab.workers()):
-        script = f"{_CONNECTIONS} --family ipv6; {_CONNECTIONS} --family ipv4"
+        script = f"{_LIST_API_CONNECTIONS} --family ipv6; {_LIST_API_CONNECTIONS} --family ipv4"
         output = node.run(["sh", "-c", script], show=False).stdout
         client_addresses.update(re.findall(r"ESTABLISHED src=(\S+)", output))
     connected_pods = workloads.name_workloads(
@@ -109,6 +126,7 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
 
     The audit log has only the watches that are opened again, so it would not show this loss.
     """
+    # Everything counts as lost until it is seen again. Pods that no longer exist are dropped.
     lost_resources = set(before.counts)
     lost_pods = set(before.pods)
 
@@ -122,6 +140,7 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
     with contextlib.suppress(TimedOut):
         lab.expect_quietly(list_missing, lambda missing: (not missing, ""), within=WITHIN, every=2)
     lab.controllers.lost_pods = lost_pods
+    # Missing watches count against the user's pods only if one of these had a connection.
     if before.pods:
         lab.controllers.lost_resources = lost_resources
     elif lost_resources:

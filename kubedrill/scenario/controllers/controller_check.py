@@ -1,4 +1,16 @@
-"""`ControllerCheck`: what a drill does before and after its fault to test all controllers."""
+"""Check that controllers work again after a failure of the control plane.
+
+A drill (a failure test with a verdict) enters `check_controllers`, injects its fault, and then
+calls `await_recovery` and `require_recovery`. Two things are checked. First, each workload must
+reopen the watches that it had, as seen in the audit log; the result for one workload is a "row".
+Second, each "reaction" must work: a change, such as a new Service, must have its effect, such as a
+DNS record.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass). `lab.controllers` holds the time limits and the user's own
+reactions. `hello` is the small sample application that drills deploy. `cluster.limit(seconds)`
+lengthens a timeout if the nodes are slow.
+"""
 
 from __future__ import annotations
 
@@ -32,11 +44,13 @@ from kubedrill.system import check_results, live_line
 from kubedrill.system.wait import CheckResult
 
 _BASELINE_SECONDS = 5
+_HELLO_REPLICAS = 2
 # Seconds between two polls of reactions and watches. Each poll starts several processes.
-_POLL = 1.0
+_POLL_INTERVAL = 1.0
 # Seconds that polls may take on top of a limit.
-_SLACK = OVERTIME + 120
-# While nothing on the path of a request is broken, none should fail. These allow for a slow host.
+_EXTRA_TIMEOUT = OVERTIME + 120
+# Limits for requests to Services and DNS, in seconds and percent. These requests do not need the
+# control plane, so none should fail; the limits only allow for a slow host.
 _LONGEST_OUTAGE = 5
 _FAILED_PERCENT = 10
 
@@ -52,7 +66,8 @@ def check_controllers(lab: Lab) -> Iterator[ControllerCheck]:
         try:
             yield ControllerCheck(lab)
         finally:
-            lab.monitor.stop()  # the next restart of the API server is no outage of the drill
+            # Stop sampling first: disabling the audit log restarts the API server once more.
+            lab.monitor.stop()
 
 
 class ControllerCheck:
@@ -65,7 +80,7 @@ class ControllerCheck:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         lab.from_now()
-        self.built_in = BuiltInReactions(lab, workload.run_hello(lab, 2))
+        self.built_in = BuiltInReactions(lab, workload.run_hello(lab, _HELLO_REPLICAS))
         self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
         self._healthy_times = self._try_reactions()
         lab.baseline(_BASELINE_SECONDS)
@@ -75,7 +90,8 @@ class ControllerCheck:
         containers = workloads.list_containers(lab)
         self._restarts_before = workloads.count_restarts(containers)
         self._log = AuditLog(lab, containers)
-        lab.read(self.read_log)  # a power cut may take the end of the log
+        # Read the log now: a power cut may destroy its last lines.
+        lab.read(self.read_log)
         self._rows: list[ControllerRow | Unmeasured] = []
         self._frozen_pods: tuple[str, ...] = ()
         self._reaction_times: list[ReactionTime] = []
@@ -97,31 +113,36 @@ class ControllerCheck:
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in self._reactions]
         user_timers = timers[: len(lab.controllers.reactions)]
+        # Reject a user's reaction whose check passes even without the change: it would prove
+        # nothing.
         for timer in user_timers:
             with contextlib.suppress(KubedrillError):
-                has_effect, _ = check_results.read(timer.reaction.check(timer.word))
-                if has_effect:
+                is_already_true, _ = check_results.read(timer.reaction.check(timer.word))
+                if is_already_true:
                     raise Inconclusive(
                         f'the effect of "{timer.reaction.name}" is there before its change; let '
                         "both commands use $KUBEDRILL_WORD, which is new for each try"
                     )
         with live_line.running("each reaction on the healthy cluster"):
-            within = max((timer.patience for timer in timers), default=0) + _SLACK
+            within = max((timer.patience for timer in timers), default=0) + _EXTRA_TIMEOUT
             lab.expect_quietly(
-                lambda: _poll_timers(timers), _is_over, within=within, every=_POLL / 2
+                lambda: _poll_timers(timers), _is_over, within=within, every=_POLL_INTERVAL / 2
             )
-        times = [timer.read() for timer in timers]
-        for time in times:
-            if not time.is_ok:
-                raise Inconclusive(f"before any fault, {time.describe()}")
-        return {time.name: time.after for time in times}
+        results = [timer.read() for timer in timers]
+        for result in results:
+            if not result.is_ok:
+                raise Inconclusive(f"before any fault, {result.describe()}")
+        return {result.name: result.after for result in results}
 
     def await_recovery(self, fault: Interruption, *, more: Sequence[Reaction] = ()) -> None:
-        """Make each change now, and wait for all effects and watches until their limits.
+        """After the fault, trigger each reaction, and wait for all effects and watches.
 
         Args:
-            more: reactions that could not be tried before the fault. If one has a longer limit,
-                all get it, since they may depend on that one, unless the user has set a limit.
+            fault: when the fault ended the watches (`since`), and from when they could be reopened
+                (`zero`).
+            more: reactions that could not be tried before the fault. If one has a longer limit, all
+                reactions get that limit, since they may depend on it. A limit set by the user is
+                never raised.
         """
         lab = self._lab
         longest_extra_limit = max((reaction.within or 0 for reaction in more), default=0)
@@ -140,31 +161,36 @@ class ControllerCheck:
             if not have_watches_settled:
                 elapsed = lab.now() - fault.zero
                 self._rows = self._list_rows(fault, limit)
-                unsettled = [row.name for row in self._rows if elapsed < _find_patience(row, limit)]
+                unsettled = [row.name for row in self._rows if elapsed < _find_deadline(row, limit)]
                 have_watches_settled = not unsettled
                 awaited += unsettled
             live_line.now(", ".join(awaited))
             return awaited
 
         lab.say(f"waiting up to {limit:g} s for controllers to watch and react again")
+        # A controller that was late in an earlier reference run (the baseline) is allowed more
+        # time.
         allowances = [
             lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline
         ]
-        timeout = max([within, *allowances]) + _SLACK
+        timeout = max([within, *allowances]) + _EXTRA_TIMEOUT
         with live_line.running("controllers to watch and react again"):
-            lab.expect_quietly(list_awaited, _is_over, within=timeout, every=_POLL)
+            lab.expect_quietly(list_awaited, _is_over, within=timeout, every=_POLL_INTERVAL)
         self._reaction_times = []
         for timer in timers:
             healthy_time = self._healthy_times.get(timer.reaction.name)
             self._reaction_times.append(timer.read(healthy_time))
         self._recovery_window = (fault.zero, lab.now())
+        # Unless only single pods were frozen, the fault has ended all watches.
         if not fault.frozen:
             self._log.mark_cut(fault.since)
 
     def _list_rows(self, fault: Interruption, limit: float) -> list[ControllerRow | Unmeasured]:
+        """Return each workload's result so far, from its requests before and after the fault."""
         lab = self._lab
         now = lab.now()
-        # An API server that shuts down ends watches before `since`.
+        # Take the earliest start of the fault: an API server that shuts down ends watches before
+        # `since`.
         fault_starts = [span.injected for span in lab.spans if span.injected >= self._before.moment]
         before = replace(self._before, moment=min([fault.since, *fault_starts]))
         comparison = WatchComparison(self.read_log(), before, self._read_workloads(), fault, now)
@@ -178,9 +204,11 @@ class ControllerCheck:
         """Time further reactions, after `await_recovery`."""
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
-        within = max(timer.patience for timer in timers) + _SLACK
+        within = max(timer.patience for timer in timers) + _EXTRA_TIMEOUT
         with live_line.running("further reactions"):
-            lab.expect_quietly(lambda: _poll_timers(timers), _is_over, within=within, every=_POLL)
+            lab.expect_quietly(
+                lambda: _poll_timers(timers), _is_over, within=within, every=_POLL_INTERVAL
+            )
         self._reaction_times += [timer.read() for timer in timers]
 
     def require_recovery(self, *, counts_restarts: bool = True) -> None:
@@ -233,6 +261,7 @@ class ControllerCheck:
         return [*observations, *self._reaction_times]
 
     def _count_restarts(self) -> Mapping[str, int]:
+        """Return how often each workload's containers have restarted since before the fault."""
         owners = self.workloads | self._lab.read(self._read_workloads)
         restarts: Counter[str] = Counter()
         new_restarts = self.count_starts() - self._restarts_before
@@ -248,6 +277,7 @@ class ControllerCheck:
         """
         lab = self._lab
         requirement = controllers.as_requirement(observation)
+        # `after` is the recovery time in seconds; None if the controller never recovered.
         is_timed = isinstance(observation, ControllerRow | ReactionTime) and observation.after
         may_be_late = is_timed or isinstance(observation, RestartCount)
         if requirement.state == "not met":
@@ -256,10 +286,12 @@ class ControllerCheck:
         lab.add_requirement(requirement)
 
 
-def _find_patience(row: ControllerRow | Unmeasured, limit: float) -> float:
-    """Return for how many seconds after the fault a row may still change."""
+def _find_deadline(row: ControllerRow | Unmeasured, limit: float) -> float:
+    """Return for how many seconds after the fault it is worth waiting for a row to change."""
+    # Without evidence, wait only if a rare request or an interrupted wait may still come.
     if isinstance(row, Unmeasured):
         return limit if row.reason in (NoEvidence.RARE, NoEvidence.WAITING) else 0
+    # The workload has recovered already.
     if row.after is not None:
         return 0
     return max(limit, row.known) + OVERTIME

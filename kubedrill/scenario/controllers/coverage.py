@@ -1,4 +1,10 @@
-"""Decide whether a drill has seen enough of the user's workloads to pass. Pure."""
+"""Keep a controller drill from passing if it has measured nothing of the user's workloads.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. The result for each workload is a "row": a `ControllerRow` if its watches were measured, or
+`Unmeasured` if there was no evidence. An unmeasured row that is marked as a "doubt" makes the run
+inconclusive. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -16,25 +22,30 @@ def add_doubts(
     frozen: Collection[str],
     demands: ControllerDemands,
 ) -> list[ControllerRow | Unmeasured]:
-    """Return the rows, with those marked as doubts that forbid a pass.
+    """Return the rows, sorted for display, with the doubts marked.
 
-    The rows of the user's workloads come first, and among them the worst.
+    A row is a doubt if its workload did not reconnect when the audit log was enabled. If none of
+    the user's workloads was measured at all, each unmeasured row is a doubt, too.
 
     Args:
-        frozen: the workloads whose leaders were frozen. Their takeover is a measurement.
+        workloads: the workload of each pod.
+        frozen: the workloads whose leader pods the drill has frozen. They count as measured.
+        demands: what the user has asked for. Its `bystanders` are workloads that are not under
+            test.
     """
     lost_workloads = {workloads.get(pod) for pod in demands.lost_pods}
     measured_workloads = [*frozen, *(row.name for row in rows if isinstance(row, ControllerRow))]
-    is_measured = any(
+    is_anything_measured = any(
         is_users(name) and name not in demands.bystanders for name in measured_workloads
     )
-    is_measured = is_measured or bool(demands.reactions or demands.has_requests)
+    # The user's own reactions (change and effect) and requests count as measurements, too.
+    is_anything_measured = is_anything_measured or bool(demands.reactions or demands.has_requests)
     marked_rows: list[ControllerRow | Unmeasured] = []
     for row in rows:
         if row.name in lost_workloads and row.is_ok:
             marked_rows.append(Unmeasured(row.name, NoEvidence.LOST, is_doubt=True))
         elif isinstance(row, Unmeasured) and row.name not in demands.bystanders:
-            marked_rows.append(replace(row, is_doubt=not is_measured))
+            marked_rows.append(replace(row, is_doubt=not is_anything_measured))
         else:
             marked_rows.append(row)
     for resource in sorted(demands.lost_resources):
@@ -43,5 +54,6 @@ def add_doubts(
 
 
 def _rank(row: ControllerRow | Unmeasured) -> tuple[bool, ...]:
-    is_deaf = isinstance(row, ControllerRow) and row.after is None
-    return not is_users(row.name), row.is_ok, not is_deaf
+    """Sort the user's workloads first, then failures, then those that never watched again."""
+    never_recovered = isinstance(row, ControllerRow) and row.after is None
+    return not is_users(row.name), row.is_ok, not never_recovered

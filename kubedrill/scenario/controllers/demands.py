@@ -1,4 +1,10 @@
-"""What a drill demands of controllers. A rehearsal fills this in from its file."""
+"""The time limits and the user-defined checks that controller drills apply.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. A "reaction" is a change together with a check for its effect: for example, scaling a
+Deployment must create a pod. A drill uses the defaults of `ControllerDemands`. A rehearsal (`invoke
+rehearse`, which tests the user's application) fills it in from its configuration file.
+"""
 
 from __future__ import annotations
 
@@ -8,18 +14,20 @@ from dataclasses import dataclass, field
 from kubedrill.judge.findings.controllers import ReactionTime
 from kubedrill.system.wait import CheckResult
 
-# Seconds. After an outage, client-go pauses for up to 60 s, learns that its revision is too old,
-# and pauses once more before it lists. It gives up a silent connection after 45 s.
+# The default time limit, in seconds. After an outage, client-go pauses for up to 60 s, learns that
+# its revision is too old, and pauses once more before it lists. It gives up a silent connection
+# after 45 s.
 WITHIN = 150.0
-# Seconds that a drill waits beyond a limit, to tell what is late from what never comes.
+# Seconds that a drill waits beyond a limit, to distinguish "late" from "never".
 OVERTIME = 30.0
 
 
 @dataclass(frozen=True)
 class Reaction:
-    """A change, and a check for its effect. Both get a word that is new for each try.
+    """A change, and a check for its effect.
 
-    Either may raise KubedrillError, and is then called again.
+    Both functions get a random token that is new for each attempt, so that the effect of an earlier
+    attempt cannot be mistaken for this one. If either raises KubedrillError, it is called again.
 
     Args:
         within: seconds, if the reaction has a limit of its own.
@@ -39,14 +47,14 @@ class ControllerDemands:
 
     Args:
         within: seconds in which each watch must be open again, and each reaction must come.
-        is_firm: whether the user has set that limit, so that nothing may raise it.
         restarts: how often each of the user's controllers may restart; None for any number.
-        baseline: the seconds that each controller and reaction took in an earlier rehearsal.
-        bystanders: the workloads that were there before a rehearsal's own.
-        has_requests: whether the user has named requests to measure. None outside a rehearsal.
         is_audited: whether the API servers log watches already.
+        is_firm: whether the user has set that limit, so that nothing may raise it.
+        baseline: the seconds that each controller and reaction took in an earlier rehearsal.
+        bystanders: the workloads that existed before the rehearsal installed the application.
+        has_requests: whether the user has named requests to measure. None outside a rehearsal.
         lost_pods: the pods that did not connect again after the restart for the audit log.
-        lost_resources: the resources that have fewer watches since then.
+        lost_resources: the resources that have fewer watches since that restart.
     """
 
     within: float = WITHIN
@@ -61,14 +69,17 @@ class ControllerDemands:
     lost_resources: Collection[str] = ()
 
     def choose_limit(self, own_limit: float | None) -> float:
-        """Return the limit of a reaction or a watch, which may have a limit of its own."""
+        """Return the limit in seconds for a reaction or watch. `own_limit` overrides the default.
+
+        It cannot exceed a limit that the user has set.
+        """
         limit = own_limit or self.within
         return min(limit, self.within) if self.is_firm else limit
 
     def find_allowance(self, name: str, limit: float) -> float:
-        """Return the seconds allowed to a controller or reaction that was late in the baseline.
+        """Return a longer limit for a controller or reaction that was already late in the baseline.
 
-        If it was on time there, return 0.
+        The allowance is 1.5 times the baseline's seconds. If the baseline met `limit`, return 0.
         """
         baseline_seconds = self.baseline.get(name, 0)
         return round(1.5 * baseline_seconds) if baseline_seconds > limit else 0

@@ -1,4 +1,9 @@
-"""Say where CoreDNS runs, and move it off the control plane of a cluster for drills."""
+"""Report where CoreDNS runs, and move it to the workers before the control plane is killed.
+
+CoreDNS pods on a control plane die with it, and without an API nothing replaces them. That would
+decide the outcome of a drill (a failure test) that takes the control plane down. `lab` is the
+drill's handle on the cluster; `lab.fact` and `lab.note` add to its report.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,7 @@ _AFFINITY = {
 
 
 def _build_patch_command(affinity: object) -> str:
+    """Return a command that sets CoreDNS's node affinity. None removes the affinity."""
     patch = json.dumps({"spec": {"template": {"spec": {"affinity": {"nodeAffinity": affinity}}}}})
     return f"kubectl --namespace kube-system patch deployment coredns --patch {shlex.quote(patch)}"
 
@@ -34,14 +40,14 @@ def _list_dns_pods(lab: Lab) -> Sequence[PodSnapshot]:
 
 
 def note_place(lab: Lab) -> None:
-    """Note the pods of CoreDNS that die with the control plane, if there are any."""
+    """Report CoreDNS's nodes, and warn if any of its pods runs on a control plane."""
     pods = [pod for pod in lab.read(lambda: _list_dns_pods(lab)) if not pod.deleting]
     lab.fact("CoreDNS ran on", ", ".join(sorted({pod.node for pod in pods})))
-    control_plane_hosts = [pod.node for pod in pods if pod.node in names(lab.control_planes())]
-    if control_plane_hosts:
-        nodes = ", ".join(sorted(set(control_plane_hosts)))
+    nodes_of_exposed_pods = [pod.node for pod in pods if pod.node in names(lab.control_planes())]
+    if nodes_of_exposed_pods:
+        nodes = ", ".join(sorted(set(nodes_of_exposed_pods)))
         lab.note(
-            f"{len(control_plane_hosts)} of {len(pods)} pods of CoreDNS ran on {nodes}, "
+            f"{len(nodes_of_exposed_pods)} of {len(pods)} pods of CoreDNS ran on {nodes}, "
             "and without an API nothing replaces them or takes them out of their Service; fix: "
             f"give CoreDNS a node affinity with `{_ON_WORKERS['key']} DoesNotExist`"
         )
@@ -49,17 +55,16 @@ def note_place(lab: Lab) -> None:
 
 @contextlib.contextmanager
 def move_to_workers(lab: Lab) -> Iterator[None]:
-    """Run CoreDNS on workers for the time of a block, if nobody has chosen its place.
+    """Keep CoreDNS on the workers during a block, if its placement was left to chance.
 
-    In a cluster that was made for a drill, chance decides where CoreDNS runs, and must not decide
-    the verdict. In the user's cluster, that place is what the drill tests.
+    This applies only to a cluster that was created for the drill, where chance must not decide the
+    verdict. In the user's own cluster, the placement is part of what the drill tests.
     """
     control_planes = names(lab.control_planes())
 
     def is_on_workers(pods: Sequence[PodSnapshot]) -> CheckResult:
-        return all(
-            pod.ready and pod.node not in control_planes for pod in pods
-        ), "it is still moving"
+        have_all_moved = all(pod.ready and pod.node not in control_planes for pod in pods)
+        return have_all_moved, "it is still moving"
 
     runs_on_workers, _ = is_on_workers(lab.read(lambda: _list_dns_pods(lab)))
     if (
@@ -70,6 +75,7 @@ def move_to_workers(lab: Lab) -> Iterator[None]:
         yield
         return
     lab.note("CoreDNS ran on the control plane of this new cluster, and was moved to workers")
+    # A `Script` is a command with its undo. `inject` runs the undo at the end of the block.
     move = Script(control_planes[0], _build_patch_command(_AFFINITY), _build_patch_command(None))
     with inject(move, lab.cluster, Journal.of(lab.cluster.spec.name)):
         lab.assume("CoreDNS runs on workers", lambda: _list_dns_pods(lab), is_on_workers)
@@ -77,6 +83,7 @@ def move_to_workers(lab: Lab) -> Iterator[None]:
 
 
 def _has_placement_rules(lab: Lab) -> bool:
+    """Return whether CoreDNS has a node name, node affinity, or selector other than the OS."""
     path = "/apis/apps/v1/namespaces/kube-system/deployments"
     deployments = lab.read(lambda: lab.api.items(path, fieldSelector="metadata.name=coredns"))
     pod_spec = deployments[0]["spec"]["template"]["spec"]

@@ -1,6 +1,12 @@
-"""Find the habits of a pod: the requests that it kept making before a fault. Pure.
+"""Find the "habits" of an API client: the watches and periodic lists that it kept up.
 
-After the fault, the pod must make these requests again.
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. The habits are derived from the audit log before the fault, and the client must resume each
+of them afterwards. The hard part is to tell a permanent watch from a "wait": a one-off watch, like
+that of `kubectl wait`, which need not come back.
+
+`moment` is the time just before the fault, in seconds of the run. A request `is_cut` if an earlier
+fault has ended it. `is_users` tells the user's pods from Kubernetes' own. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -23,7 +29,7 @@ _MIN_OVERLAP = 0.5
 _SHORT_TIMEOUT = 120
 # Seconds within which a client renews a watch that has timed out: client-go's longest backoff.
 _RENEWAL = 60
-# A watch of one such object ends with the object.
+# Resources whose objects do not last. A watch of a single such object is a wait.
 _SHORT_LIVED_RESOURCES = ("pods", "jobs.batch")
 
 
@@ -32,7 +38,7 @@ class HabitKind(Enum):
 
     WATCHES = auto()
     POLLS = auto()
-    # The fault has hit a wait for one object.
+    # The pod was in the middle of a wait when the fault came.
     WAITS = auto()
     # The pod has listed, or waited for one object. It may do that again, but need not.
     UNKNOWN = auto()
@@ -61,10 +67,12 @@ def list_habits(requests: Sequence[ApiRequest], moment: float) -> list[Habit]:
     habits = list(_list_watch_habits(watches, _list_finished_watches(requests, moment), moment))
     has_watches = any(habit.kind is HabitKind.WATCHES for habit in habits)
     watched_objects = {(key.resource, key.selectors) for key in watches}
+    # Lists count only for the user's pods, and only if they do not merely start a watch.
     for key, lists in _group_by_key(earlier, "list").items():
         if not is_users(lists[0].client) or (key.resource, key.selectors) in watched_objects:
             continue
-        # Beside a watch, lists may be a reaction to its events, and end with them.
+        # In a pod that also watches, lists may be reactions to events. They count as polling only
+        # if they are regular.
         is_polling = _is_ongoing(lists, moment) and (not has_watches or _is_regular(lists))
         kind = HabitKind.POLLS if is_polling else HabitKind.UNKNOWN
         habits.append(Habit(kind, lists[-1]))
@@ -80,7 +88,7 @@ def count_together(watches: Iterable[ApiRequest], moment: float) -> int:
 def _group_by_key(requests: Iterable[ApiRequest], verb: str) -> dict[WatchKey, list[ApiRequest]]:
     groups: dict[WatchKey, list[ApiRequest]] = {}
     for request in requests:
-        # A kubelet watches the volumes of its pods, which come and go.
+        # Skip a kubelet's namespaced watches: they are for the volumes of pods, which come and go.
         is_for_pod = request.client.startswith(f"{KUBELET} ") and request.namespace
         if request.verb == verb and not is_for_pod:
             groups.setdefault(request.key, []).append(request)
@@ -106,6 +114,7 @@ def _list_watch_habits(
         last = watches[-1]
         is_open = any(watch.is_open_at(moment) for watch in watches)
         is_renewing = last.has_timed_out and moment - (last.end or 0) < _RENEWAL
+        # For Kubernetes' own components, only a watch that is open counts.
         if not is_users(last.client):
             if is_open:
                 yield Habit(HabitKind.WATCHES, last)
@@ -118,7 +127,8 @@ def _list_watch_habits(
 
 
 def _measure_watch_habit(watches: Sequence[ApiRequest], moment: float) -> Habit:
-    # A pair of watches may be in the middle of a renewal, so the last five seconds count.
+    """Return the habit for a series of watches: how many are open together, and how long."""
+    # Take the highest count of the last five seconds: one of two watches may be in mid-renewal.
     counts = [count_together(watches, moment - seconds) for seconds in range(1, 6)]
     durations = [watch.measure(moment) for watch in watches if not watch.is_open_at(moment)]
     lasting = LASTING
@@ -133,6 +143,8 @@ def _is_wait(watch: ApiRequest, finished: Iterable[ApiRequest], moment: float) -
     has_short_timeout = 0 < watch.timeout <= _SHORT_TIMEOUT
     if watch.name and (watch.resource in _SHORT_LIVED_RESOURCES or has_short_timeout):
         return True
+    # It is also a wait if the pod had a similar watch that ended by itself, and this one has not
+    # yet lasted much longer.
     for other in finished:
         is_alike = other.resource == watch.resource and bool(other.name) == bool(watch.name)
         is_young = watch.measure(moment) < 2 * other.measure(moment) + LASTING
@@ -148,11 +160,12 @@ def _list_periods(requests: Sequence[ApiRequest]) -> list[float]:
 def _is_ongoing(requests: Sequence[ApiRequest], moment: float) -> bool:
     """Return whether requests were repeated, and the next one is not overdue."""
     periods = _list_periods(requests)
+    # Overdue means later than 1.5 times the longest period, plus 2 s.
     return bool(periods) and moment - requests[-1].start < 1.5 * max(periods) + 2
 
 
 def _is_regular(requests: Sequence[ApiRequest]) -> bool:
-    """Return whether at least three of the last five periods were about the same."""
+    """Return whether at least three of the last five periods are within 20 % of the median."""
     periods = _list_periods(requests)[-5:]
     median = statistics.median(periods)
     return sum(0.8 * median < period < 1.2 * median for period in periods) >= 3

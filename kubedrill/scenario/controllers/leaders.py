@@ -1,4 +1,13 @@
-"""Find the pods that hold Leases, and check that others take over from them."""
+"""Test leader election: find the pods that hold Leases, and check what happens if one freezes.
+
+A drill (a failure test) freezes a leader's process, and later lets it continue. Another process
+must take over the Lease, and the old leader must "stand down": exit, or stop writing. Each of these
+expectations is a `Reaction`: a change, and a check that is polled until the effect is seen. Here
+the drill itself makes the change, so the reactions' own change functions do nothing.
+
+Writes are observed in the audit log (`check.read_log`). `lab` is the drill's handle on the cluster.
+A check returns a pair: whether the condition holds, and the present state in words.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +26,11 @@ from kubedrill.scenario.controllers.workloads import list_containers
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-# Seconds in which a leader renews its Lease. OpenShift asks for 26.
+# The longest expected time between two renewals of a Lease, in seconds. OpenShift recommends 26.
 _RENEWAL_SECONDS = 30
 # Seconds for which an old leader must be quiet, once it can know that its Lease is lost.
 _QUIET_SECONDS = 15
+# The message if the test proves nothing, because neither leader wrote anything.
 _NO_WORK = "neither leader had anything to write; add an entry to `reactions` in rehearse.yaml"
 
 
@@ -61,7 +71,13 @@ def _is_renewal(request: ApiRequest) -> bool:
 def match_leaders(
     leases: Iterable[Object], requests: Iterable[ApiRequest], workloads: Mapping[str, str]
 ) -> list[Leader]:
-    """Return each Lease whose last writer is a pod. Not every library names its pod in a Lease."""
+    """Return a `Leader` for each Lease that a pod has last written.
+
+    The pod is taken from the audit log, since not every library puts its name into the Lease.
+
+    Args:
+        workloads: the workload of each pod.
+    """
     writers = {}
     for request in filter(_is_renewal, requests):
         writers[f"{request.namespace}/{request.name}"] = request.client
@@ -84,7 +100,7 @@ class Leaders:
     def __init__(self, lab: Lab, check: ControllerCheck) -> None:
         self._lab = lab
         self._check = check
-        self._running = self._list_running()
+        self._containers_before = self._list_running()
         self._frozen_at = lab.now()
         # For each leader that got a successor: whether that is a new process of its own pod.
         self._has_restarted: dict[Leader, bool] = {}
@@ -95,13 +111,13 @@ class Leaders:
         return {(run.pod, run.name, run.attempt) for run in runs if run.is_running}
 
     def list_all(self) -> list[Leader]:
-        """Return the leaders, once each has renewed its Lease under the audit log."""
+        """Return all leaders, once the audit log shows a renewal of each Lease."""
 
         def read_leaders() -> tuple[list[Leader], list[str]]:
             leases = self._list_leases()
             leaders = match_leaders(leases, self._check.read_log(), self._check.workloads)
             matched = {leader.lease for leader in leaders}
-            unmatched = [name for name in self._list_held(leases) if name not in matched]
+            unmatched = [name for name in self._list_unexpired(leases) if name not in matched]
             return leaders, unmatched
 
         began_at = self._lab.now()
@@ -117,6 +133,7 @@ class Leaders:
         return leaders
 
     def _list_leases(self) -> list[Object]:
+        """Return all Leases except the heartbeats of nodes and API servers."""
         leases = self._lab.api.items(
             "/apis/coordination.k8s.io/v1/leases",
             fieldSelector="metadata.namespace!=kube-node-lease",
@@ -124,8 +141,11 @@ class Leaders:
         )
         return list(leases)
 
-    def _list_held(self, leases: list[Object]) -> list[str]:
-        """Return the Leases that have not expired by the time of the newest renewal of any."""
+    def _list_unexpired(self, leases: list[Object]) -> list[str]:
+        """Return the names of the Leases that have a holder and have not expired.
+
+        The newest renewal of any Lease stands in for the cluster's present time.
+        """
         renewals = [objects.moment(lease["spec"].get("renewTime")) for lease in leases]
         held = []
         for lease, renewed in zip(leases, renewals, strict=True):
@@ -149,6 +169,7 @@ class Leaders:
         A frozen process renews nothing, so such a renewal comes from a restarted container.
         """
         for request in filter(_is_renewal, self._check.read_log()):
+            # Skip the first second: a renewal may have been on its way when the pod was frozen.
             is_after_freeze = request.client == leader.pod and self._frozen_at + 1 < request.start
             if is_after_freeze and f"{request.namespace}/{request.name}" == leader.lease:
                 return True
@@ -178,31 +199,37 @@ class Leaders:
         return Reaction(name, lambda _: None, has_successor, within)
 
     def expect_standing_down(self, leader: Leader) -> Reaction:
-        """Return the reaction of an old leader that wakes: it exits, or leaves work to the new."""
+        """Return the reaction to a frozen leader that resumes: it exits, or stops writing."""
         lab = self._lab
         woke_at = lab.now()
+        # After one Lease duration, the old leader must know that it has lost the Lease.
         deadline = woke_at + lab.cluster.limit(leader.duration)
         old_leader = OldLeader(leader.pod, leader.standbys, self._frozen_at, woke_at, deadline)
         pending_changes = [reaction.change for reaction in lab.controllers.reactions]
+        # `is_decided` sets the outcome, and `conclude` turns it into the reaction's result.
         outcome = StandingDown(None)
         quiet_since = deadline
 
         def is_decided(_: str) -> CheckResult:
             nonlocal outcome, quiet_since
-            still_running = self._running & self._list_running()
+            still_running = self._containers_before & self._list_running()
             survivors = {pod for pod, *_ in still_running}
+            # The old process has exited, which is a correct way to stand down.
             if leader.pod not in survivors or self._has_restarted.get(leader):
                 outcome = StandingDown(round(lab.now() - woke_at, 1))
                 return True, ""
             if lab.now() < deadline:
                 return False, "it still runs"
+            # The old leader holds the Lease: either it took it back, or it never lost it.
             if self._read_holder(leader) == leader.identity:
                 had_lost_lease = leader in self._has_restarted
                 outcome = StandingDown(
                     None, "it has taken the Lease back" if had_lost_lease else ""
                 )
                 return True, ""
-            while pending_changes:  # give both leaders work
+            # Give both leaders work, by making the user's changes with a random token. A change is
+            # removed only after it has succeeded, so the next poll repeats a failed one.
+            while pending_changes:
                 pending_changes[-1](f"k{secrets.token_hex(4)}")
                 pending_changes.pop()
                 quiet_since = lab.now()

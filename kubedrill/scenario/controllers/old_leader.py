@@ -1,4 +1,9 @@
-"""Judge from the audit log whether a leader that wakes without its Lease stands down. Pure."""
+"""Judge from the audit log whether a leader stops working after it has lost its Lease.
+
+A drill (a failure test) freezes the leader of a controller until a standby pod has taken over, and
+then lets it continue. If the old leader keeps writing, two leaders are active. "Work" means write
+requests other than events, Leases and access reviews. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +14,14 @@ from typing import NamedTuple
 from kubedrill.scenario.controllers.api_requests import WRITES, ApiRequest
 
 LEASES = "leases.coordination.k8s.io"
-# Every pod may write these: they hold no work.
-_NO_WORK = ("events", "events.k8s.io", LEASES, ".authentication.k8s.io", ".authorization.k8s.io")
+# Suffixes of resources that any pod may write, whether it leads or not.
+_NOT_WORK_SUFFIXES = (
+    "events",
+    "events.k8s.io",
+    LEASES,
+    ".authentication.k8s.io",
+    ".authorization.k8s.io",
+)
 
 
 class StandingDown(NamedTuple):
@@ -30,6 +41,7 @@ class OldLeader:
     """A pod that was frozen. Times are seconds of the run.
 
     Args:
+        standbys: the other pods of the same workload.
         frozen: when the pod was frozen.
         woke: when it went on running.
         deadline: from then on, the pod must know that it has lost its Lease.
@@ -49,7 +61,8 @@ class OldLeader:
         """
         writes = list(filter(_is_work, requests))
         standby_writes = [write for write in writes if write.client in self.standbys]
-        # Standbys wrote these resources even before the fault, so that is no work of a leader.
+        # Standbys wrote these resources even before the fault, so writing them is not a leader's
+        # work, unless the new leader writes the very same object.
         common_resources = {write.resource for write in standby_writes if write.start < self.frozen}
         successor_writes = [write for write in standby_writes if write.start > self.deadline]
         successor_objects = {_name_object(write) for write in successor_writes}
@@ -70,6 +83,7 @@ class OldLeader:
         )
         if successor_had_work or self._has_stopped_watching(requests):
             return StandingDown(round(last_work_at - self.woke, 1))
+        # The pod is quiet, but it may only have had nothing to do.
         return StandingDown(None)
 
     def _has_stopped_watching(self, requests: Sequence[ApiRequest]) -> bool:
@@ -91,8 +105,8 @@ class OldLeader:
 
 
 def _is_work(request: ApiRequest) -> bool:
-    """Return whether a request shows work. So does a write that the API refuses."""
-    return request.verb in WRITES and not request.resource.endswith(_NO_WORK)
+    """Return whether a request is work. A write counts even if the API has refused it."""
+    return request.verb in WRITES and not request.resource.endswith(_NOT_WORK_SUFFIXES)
 
 
 def _name_object(request: ApiRequest) -> str:

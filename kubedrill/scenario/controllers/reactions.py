@@ -1,4 +1,13 @@
-"""Measure how long reactions take, and define the three that every drill of controllers has."""
+"""Time the "reactions" of controllers, and define three built-in reactions.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. A reaction is a change together with a check for its effect: for example, a new Service
+must resolve in DNS. Both get a `word`, a random token that identifies the attempt. A check returns
+a pair: whether the condition holds, and the present state in words.
+
+`lab` is the drill's handle on the cluster, and `lab.controllers` holds the time limits. `hello` is
+the small sample application that drills deploy.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +26,28 @@ from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
+# The names of the Service whose endpoint is switched, and of the Deployment that is scaled.
 _SWITCHED = "switched"
 _SCALED = "scaled"
 
 
 class ReactionTimer:
-    """One try of a reaction. Each `poll` takes one step, so that many can run side by side."""
+    """Times one attempt of a reaction. Each `poll` takes one step, so timers can be interleaved.
+
+    Attributes:
+        patience: the seconds after which the timer gives up. It exceeds the limit, so that a late
+            effect is still seen.
+    """
 
     def __init__(self, lab: Lab, reaction: Reaction) -> None:
         self._lab = lab
         self.reaction = reaction
         self.word = f"k{secrets.token_hex(4)}"
         self._limit = lab.cluster.limit(lab.controllers.choose_limit(reaction.within))
+        # A longer limit if the reaction was already late in an earlier reference run; otherwise 0.
         self._allowance = lab.controllers.find_allowance(reaction.name, self._limit)
-        # A conclusion needs its whole time of observation, whatever the limit.
+        # A reaction with `conclude` must be observed for its full time, even if the limit is
+        # shorter.
         observation_time = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0
         self.patience = max(self._limit, self._allowance, observation_time) + OVERTIME
         self._started_at: float | None = None
@@ -62,7 +79,11 @@ class ReactionTimer:
         self.is_over = is_late or self._took is not None
 
     def read(self, before: float | None = None) -> ReactionTime:
-        """Return the time from the first try of the change until the end of its check."""
+        """Return the result: the time from the first attempt of the change until its effect.
+
+        Args:
+            before: the seconds that the reaction took on the healthy cluster, for comparison.
+        """
         name = self.reaction.name
         conclude = self.reaction.conclude
         problem = self._problem if self._took is None else ""
@@ -82,8 +103,10 @@ class BuiltInReactions:
     def __init__(self, lab: Lab, hello: Sequence[PodSnapshot]) -> None:
         self._lab = lab
         self._hello = hello
+        # By word: the pod, and the number of replicas, that this attempt has chosen.
         self._endpoints: dict[str, PodSnapshot] = {}
         self._replicas: dict[str, int] = {}
+        # Without a selector, Kubernetes leaves the Service's EndpointSlice to `_switch`.
         switched = workload.service(_SWITCHED)
         del switched["spec"]["selector"]
         lab.apply(switched)
@@ -112,7 +135,7 @@ class BuiltInReactions:
         self._apply(workload.service(name))
 
     def resolve(self, service: str) -> dict[str, str]:
-        """Return the address that each ready pod of CoreDNS gives a Service; '' for none."""
+        """Return each ready CoreDNS pod's answer for a Service, by pod name; '' for no answer."""
         pod = self._hello[0]
         container = f"$(crictl ps --quiet --label io.kubernetes.pod.name={pod.name})"
         host = f"{service}.{self._lab.namespace}.svc.{self._lab.cluster.spec.domain}."
@@ -138,6 +161,7 @@ class BuiltInReactions:
         return self._endpoints.setdefault(word, self._hello[len(self._endpoints) % 2])
 
     def _switch(self, word: str) -> None:
+        """Point the Service at the other `hello` pod. Each node's kube-proxy must follow."""
         address = self._pick_endpoint(word).ip
         labels = {"kubernetes.io/service-name": _SWITCHED}
         self._apply(
@@ -157,6 +181,7 @@ class BuiltInReactions:
         command = ["curl", "--silent", "--noproxy", "*", "--max-time", "1", f"http://{host}/"]
         for node in self._lab.workers():
             response = node.run(command, check=False, show=False).stdout
+            # `hello` responds with the name of its pod.
             if self._pick_endpoint(word).name not in response:
                 return False, f"{node.name} does not send requests to the new endpoint"
         return True, ""
@@ -167,6 +192,7 @@ class BuiltInReactions:
 
     def _scale(self, word: str) -> None:
         scaled = workload.deployment(_SCALED, self._pick_replicas(word), linger="0s", grace=1)
+        # `patient` relaxes the readiness probe if the nodes are slow.
         self._apply(workload.patient(scaled, self._lab.cluster.slow))
 
     def _is_scaled(self, word: str) -> CheckResult:

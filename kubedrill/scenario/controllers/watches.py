@@ -1,4 +1,14 @@
-"""Judge each workload: has it resumed its watches and polls after a fault? Pure."""
+"""Judge from the audit log whether each workload has resumed its watches after a fault.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. A "habit" is a watch or a periodic list that a pod kept up before the fault. It is resumed
+once the same pod, or a replacement, makes the same request successfully again. A pod that never
+resumes a habit is "deaf". A "wait" is a one-off watch, like that of `kubectl wait`, which need not
+be repeated.
+
+The result for one workload is a "row": a `ControllerRow`, or `Unmeasured` if there is too little
+evidence. Pods and workloads are named NAMESPACE/NAME. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +22,10 @@ from kubedrill.scenario.controllers.api_requests import KUBELET, ApiRequest
 from kubedrill.scenario.controllers.habits import Habit, HabitKind, count_together, list_habits
 from kubedrill.scenario.controllers.workloads import is_drills, is_users
 
-# Seconds. A watch from a revision that is too old ends at once.
-_INSTANT = 0.5
-_GONE = 410
-_FORBIDDEN = 403
+# Seconds. The API server ends a watch within this time if its revision is too old.
+_REJECTION_SECONDS = 0.5
+_HTTP_GONE = 410
+_HTTP_FORBIDDEN = 403
 _READS = ("watch", "list")
 _STEADY_HABITS = (HabitKind.WATCHES, HabitKind.POLLS)
 
@@ -28,9 +38,9 @@ class Interruption:
         since: no watch from before this moment works any more.
         zero: from this moment, controllers could watch again.
         restored: the revision of the snapshot that etcd went back to, if it did.
-        frozen: if only some clients lost their watches, these. Any pod of their workloads may
-            take over.
-        is_silent: whether connections died without a word to their clients.
+        frozen: the pods that the fault has frozen; empty if it affected all clients. Any pod of the
+            same workload may take over.
+        is_silent: whether connections died without their clients being notified.
     """
 
     since: float
@@ -46,7 +56,7 @@ class PodsAtFault:
 
     Args:
         workloads: the workload of each pod.
-        kinds: the plural of the kind of each resource.
+        kinds: for each resource, its name for display, such as 'NetworkPolicies'.
     """
 
     moment: float
@@ -55,7 +65,7 @@ class PodsAtFault:
 
 
 class WatchComparison:
-    """The requests before a fault, and those after it until now.
+    """Compares each pod's requests before a fault with its requests since then.
 
     Args:
         requests: in the order of their starts.
@@ -85,7 +95,10 @@ class WatchComparison:
         }
 
     def list_rows(self, limit: float) -> list[ControllerRow | Unmeasured]:
-        """Return a row for each workload of the user's, and for each other one that watched."""
+        """Return a row for each of the user's workloads, and for each other measured workload.
+
+        `limit` is the time allowed for resuming, in seconds.
+        """
         rows = []
         for name in sorted(set(self._workloads.values())):
             row = self._judge(name, limit)
@@ -97,29 +110,32 @@ class WatchComparison:
         """Return the row of one workload."""
         fault = self._fault
         pods = [pod for pod, workload in self._workloads.items() if workload == name]
-        hit_pods = [pod for pod in pods if not fault.frozen or pod in fault.frozen]
-        if not hit_pods:
+        affected_pods = [pod for pod in pods if not fault.frozen or pod in fault.frozen]
+        if not affected_pods:
             return Unmeasured(name, NoEvidence.NOT_FROZEN)
         if name not in self._present_workloads.values():
             return Unmeasured(name, NoEvidence.ENDED)
 
         habits = []
-        for pod in hit_pods:
+        for pod in affected_pods:
             habits += self._habits[pod]
+        # Habits of the kind UNKNOWN need not be resumed. Judge by them only if there are no others.
         certain_habits = [habit for habit in habits if habit.kind is not HabitKind.UNKNOWN]
         judged_habits = certain_habits or habits
         resumed_at = {habit: self._find_resumption(habit, pods) for habit in judged_habits}
         times = [time for time in resumed_at.values() if time is not None]
         recovery_seconds = round(max([fault.zero, *times]) - fault.zero, 1)
-        # Without a known period, a late request may be on time.
+        # Such uncertain habits can prove a recovery, but not a failure: the next request may not be
+        # due.
         if not certain_habits and (not times or recovery_seconds > limit):
-            reason = NoEvidence.RARE if habits else self._explain_absence(hit_pods)
+            reason = NoEvidence.RARE if habits else self._explain_absence(affected_pods)
             return Unmeasured(name, reason)
 
         lost_by_pod: dict[str, list[Habit]] = defaultdict(list)
         for habit in certain_habits:
             if resumed_at[habit] is None and habit.kind is not HabitKind.WAITS:
                 lost_by_pod[habit.last.client].append(habit)
+        # If only interrupted waits are outstanding, there is no evidence either way.
         lacks_only_waits = not lost_by_pod and None in resumed_at.values()
         if certain_habits and lacks_only_waits and recovery_seconds <= limit:
             return Unmeasured(name, NoEvidence.WAITING)
@@ -142,35 +158,37 @@ class WatchComparison:
             reads += [request for request in self._requests[pod] if request.verb in _READS]
         if any(request.is_granted for request in reads):
             return NoEvidence.LATE
-        is_refused = any(request.status == _FORBIDDEN for request in reads)
+        is_refused = any(request.status == _HTTP_FORBIDDEN for request in reads)
         return NoEvidence.FORBIDDEN if is_refused else NoEvidence.NO_REQUEST
 
     def _find_resumption(self, habit: Habit, pods: Sequence[str]) -> float | None:
-        """Return when the pod, or one that has taken its place, had the habit again."""
+        """Return when the first of a workload's pods resumed a habit; None if none has."""
         times = []
         for pod in pods:
-            tries = self._list_tries(habit, pod)
-            working = [request for request in tries if self._works(request, habit)]
+            attempts = self._list_attempts(habit, pod)
+            working = [request for request in attempts if self._works(request, habit)]
             fresh = [request for request in working if self._is_fresh(request)]
             for request in fresh:
+                # If the pod had several such watches open together, it must have as many again.
                 if habit.count == 1 or count_together(fresh, request.start) >= habit.count:
                     times.append(request.start)
                     break
         return min(times, default=None)
 
-    def _list_tries(self, habit: Habit, pod: str) -> list[ApiRequest]:
+    def _list_attempts(self, habit: Habit, pod: str) -> list[ApiRequest]:
         """Return the requests with which a pod tried to resume a habit after the fault."""
         fault = self._fault
         old_request = habit.last
+        # A standby is a pod that kept running while its leader was frozen.
         is_standby = bool(fault.frozen) and pod not in fault.frozen
         if not is_standby and self._is_independent_peer(pod, old_request):
             return []
-        # Some user agents and selectors have the name of their pod.
+        # Some user agents and selectors contain the pod's name, which differs in a replacement pod.
         old_pod_name = old_request.client.partition("/")[2]
         pod_name = pod.partition("/")[2]
         renamed_key = tuple(part.replace(old_pod_name, pod_name) for part in old_request.key)
         other_keys = {other.last.key for other in self._habits[pod]} - {old_request.key}
-        tries = []
+        attempts = []
         for request in self._requests[pod]:
             has_outlived_fault = is_standby and request.is_open_at(fault.since)
             is_after_fault = request.start >= fault.since or has_outlived_fault
@@ -182,13 +200,14 @@ class WatchComparison:
             else:  # the next wait, or a last read of the object, shows that the pod has gone on
                 is_same = request.verb in _READS and request.key not in other_keys
             if is_same:
-                tries.append(request)
-        return tries
+                attempts.append(request)
+        return attempts
 
     def _is_independent_peer(self, pod: str, old_request: ApiRequest) -> bool:
-        """Return whether a pod's watches say nothing about another, living pod's request.
+        """Return whether a pod's watches must not count as resuming another living pod's request.
 
-        Another pod counts if it has become the leader, but not if it has always watched the same.
+        They count if the pod has taken over as the leader. They do not count if it always had the
+        same watch itself, or if it is another node's kubelet.
         """
         if pod == old_request.client or old_request.client not in self._present_workloads:
             return False
@@ -207,14 +226,16 @@ class WatchComparison:
         is_finished_wait = habit.kind not in _STEADY_HABITS and request.end is not None
         if request.verb == "list" or request.has_timed_out or is_finished_wait:
             return True
-        minimum_seconds = 0 if request.end else _INSTANT
+        minimum_seconds = 0 if request.end else _REJECTION_SECONDS
         return request.measure(self._now) >= max(habit.lasting, minimum_seconds)
 
     def _is_fresh(self, watch: ApiRequest) -> bool:
-        """Return False if a watch goes on from a revision that a restore of etcd has lost."""
+        """Return False if a watch resumes from a revision that a restore of etcd has discarded."""
         fault = self._fault
         if fault.restored is None or watch.revision <= fault.restored:
             return True
+        # The revision is above the snapshot's. It is valid only if the pod has listed since the
+        # restore.
         for request in self._requests[watch.client]:
             # Some libraries list under another user agent.
             is_same = request.key._replace(agent=watch.agent) == watch.key and request.is_granted
@@ -226,15 +247,17 @@ class WatchComparison:
         return False
 
     def _describe_deaf(self, lost: Sequence[Habit]) -> DeafPod:
+        """Describe a pod that has lost habits, with the symptom of the first lost habit."""
         first = lost[0]
-        tries = self._list_tries(first, first.last.client)
-        working = [request for request in tries if self._works(request, first)]
+        attempts = self._list_attempts(first, first.last.client)
+        working = [request for request in attempts if self._works(request, first)]
         symptom = Symptom.SILENT if self._fault.is_silent else Symptom.GAVE_UP
         if self._fault.frozen:
             symptom = Symptom.NO_SUCCESSOR
         elif first.kind is HabitKind.POLLS:
             symptom = Symptom.NO_POLL
-        elif sum(map(_is_rejected, tries)) > 2:
+        elif sum(map(_is_rejected, attempts)) > 2:
+            # Three or more rejected watches: the pod keeps retrying with an expired revision.
             symptom = Symptom.LOOPS
         elif first.last.is_cut:
             symptom = Symptom.GAVE_UP
@@ -248,7 +271,9 @@ class WatchComparison:
         )
 
     def _list_kinds(self, habits: Iterable[Habit]) -> tuple[str, ...]:
-        # Operators watch CRDs and Namespaces only to find their real subjects, which come first.
+        """Return the display names of the resources that the habits concern."""
+
+        # Sort CRDs and Namespaces last: operators watch them only to find their real subjects.
         def rank(kind: str) -> tuple[bool, str]:
             return kind in ("CustomResourceDefinitions", "Namespaces"), kind
 
@@ -258,20 +283,23 @@ class WatchComparison:
 
 
 def _is_rejected(watch: ApiRequest) -> bool:
-    """Return whether a watch's revision was too old. The log has no error inside a response."""
-    is_brief = watch.end is not None and watch.end - watch.start < _INSTANT
+    """Return whether a watch was rejected because its revision was too old.
+
+    The audit log does not show an error inside a response, so a very short watch counts, too.
+    """
+    is_brief = watch.end is not None and watch.end - watch.start < _REJECTION_SECONDS
     has_revision = watch.verb == "watch" and watch.is_granted and watch.revision > 0
-    return watch.status == _GONE or (has_revision and is_brief)
+    return watch.status == _HTTP_GONE or (has_revision and is_brief)
 
 
 def read_kinds(api_resources: str) -> dict[str, str]:
-    """Return the plural of each kind by its resource, from `kubectl api-resources --no-headers`."""
+    """Parse `kubectl api-resources --no-headers` into {resource: plural of its kind}."""
     kinds = {}
     for line in api_resources.splitlines():
         plural, *_, version, _, kind = line.split()
         group = version.rpartition("/")[0]
         resource = f"{plural}.{group}" if group else plural
-        # The kind has the capitals, and the resource has the ending: 'NetworkPolic' and 'ies'.
+        # Take the capitals from the kind, and the ending from the resource: 'NetworkPolic' + 'ies'.
         stem = kind[:-1]
         if plural.startswith(stem.lower()):
             kinds[resource] = stem + plural[len(stem) :]

@@ -1,4 +1,9 @@
-"""Find the workload and the containers of each pod. Names are NAMESPACE/NAME."""
+"""Map pods to their workloads, and list the containers that run on the nodes.
+
+Controller drills test whether operators and other API clients work again after a control-plane
+failure. They report by workload (a Deployment, DaemonSet and so on), since pods may be replaced
+meanwhile. Pods and workloads are named NAMESPACE/NAME. `lab` is the drill's handle on the cluster.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,12 @@ from kubedrill.scenario.lab import Lab
 
 
 class ContainerRun(NamedTuple):
-    """The newest start of a container, in seconds of the run. The first attempt is 0."""
+    """The newest run of a container.
+
+    Args:
+        attempt: the number of restarts before this run.
+        start: in seconds since the start of the drill.
+    """
 
     pod: str
     name: str
@@ -23,21 +33,23 @@ class ContainerRun(NamedTuple):
 
 
 def is_users(workload_or_pod: str) -> bool:
-    """Return whether NAMESPACE/NAME is no part of Kubernetes, nor of its add-ons."""
+    """Return whether a name belongs to the user, and not to Kubernetes or one of its add-ons."""
     namespace, slash, _ = workload_or_pod.partition("/")
     return bool(slash) and namespace not in namespaces.OF_THE_CLUSTER
 
 
 def is_drills(workload_or_pod: str) -> bool:
-    """Return whether a drill has created NAMESPACE/NAME for itself."""
+    """Return whether a name is in one of the namespaces that drills create for themselves."""
     return workload_or_pod.partition("/")[0] in (namespaces.DRILLS, namespaces.PROBES)
 
 
 def name_workloads(pods: Iterable[PodSnapshot]) -> dict[str, str]:
-    """Return the workload of each pod that has not ended."""
+    """Return {pod: workload} for the pods that have neither ended nor been deleted."""
     workloads = {}
     for pod in pods:
         kind, _, name = pod.owner.partition("/")
+        # A Deployment's name is that of its ReplicaSet without the hash. A static pod is owned by
+        # its node, and has the node's name as a suffix.
         if kind == "ReplicaSet":
             name = name.removesuffix(f"-{pod.labels.get('pod-template-hash')}")
         elif kind == "Node":
@@ -65,6 +77,7 @@ def list_containers(lab: Lab) -> list[ContainerRun]:
                 pod=f"{labels['io.kubernetes.pod.namespace']}/{labels['io.kubernetes.pod.name']}",
                 name=metadata["name"],
                 attempt=metadata.get("attempt", 0),
+                # Convert from nanoseconds on the node's clock to seconds of the drill.
                 start=int(container["createdAt"]) / 1e9 - float(node_time) + asked_at,
                 is_running=container["state"] == "CONTAINER_RUNNING",
             )

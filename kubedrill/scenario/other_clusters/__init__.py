@@ -1,1 +1,1 @@
-"""Run drills on clusters that kubedrill did not create. Start with `elsewhere.py`."""
+"""Run drills (failure tests) on clusters that kubedrill did not create. See `elsewhere.py`."""

@@ -1,4 +1,9 @@
-"""Run drills on a cluster that kubedrill did not create: `invoke scenario drain --context NAME`."""
+"""Run a drill on a cluster that kubedrill did not create: `invoke scenario --context NAME`.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. Other people may use
+such a "shared" cluster, so only drills that declare `shared` can run there, and drills that break a
+node also need `--allow nodes`. kubedrill reaches the cluster only through the user's kubeconfig.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from pathlib import Path
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.remote import cluster as foreign
+from kubedrill.remote import cluster as foreign_cluster
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
 from kubedrill.results.run import Run
@@ -24,16 +29,17 @@ from kubedrill.terminal.console import Console
 
 @dataclass(frozen=True)
 class Elsewhere:
-    """A cluster of the user's, and how drills may treat it.
+    """The command-line options that name a shared cluster, and limit what drills may do to it.
 
     Args:
         context: name of the context; '' for the current one of `kubeconfig`.
         kubeconfig: a file; '' for the files that kubectl reads.
-        image: name of the image with the programs `hello` and `probe`; '' for the name that
-            kubedrill gives it.
+        image: the container image with kubedrill's sample application `hello` and its measuring
+            program `probe`; '' for the default name.
         pull_secret: name of the Secret with which nodes pull the image; '' for none.
-        stop_when: 'PROBE SECONDS'; '' for no limit.
-        allow: 'nodes' for drills that break nodes; 'api' or '' for the others alone.
+        stop_when: ends the fault if an outage lasts too long, such as 'service 10s'; '' for no
+            limit.
+        allow: 'nodes' also allows drills that break nodes; 'api' or '' allows only the others.
     """
 
     context: str
@@ -44,15 +50,19 @@ class Elsewhere:
     allow: str = ""
 
     def check(self, watching: Watching | None = None) -> None:
-        """Raise if the cluster cannot be used. The errors are those of `run`."""
+        """Validate the options and log in, before any drill starts.
+
+        `watching` has the user's own services to measure, which `stop_when` may name.
+        """
+        # The next two calls only validate: each raises if its option is invalid.
         if self.stop_when:
             Limit.of(self.stop_when, watching.services if watching else ())
         rights.drills(self.allow)
-        # pytest, which runs the drill, has no terminal.
+        # Log in now, since that may need a terminal. pytest, which runs the drill later, has none.
         Login.of(self.context, self.kubeconfig).begin()
 
     def options(self) -> list[str]:
-        """Return the options of pytest that mean this cluster."""
+        """Return these fields as `--drill-*` options for pytest."""
         options = []
         for field, value in asdict(self).items():
             if value:
@@ -68,18 +78,22 @@ class Elsewhere:
         slow: bool = False,
         watching: Watching | None = None,
     ) -> tuple[Run, Path]:
-        """Run a drill on this cluster. See `runner.run`."""
+        """Run a drill on this cluster, and return the run with the directory of its report."""
         require_shared([drill], self.allow)
         services = watching.services if watching else ()
         limit = Limit.of(self.stop_when, services) if self.stop_when else None
         login = Login.of(self.context, self.kubeconfig)
-        cluster = foreign.attach(login, self.image or HELLO, self.pull_secret)
+        cluster = foreign_cluster.attach(login, self.image or HELLO, self.pull_secret)
+        # Raise early if the user lacks a permission, or if the cluster would block the drill.
         if drill.name in rights.drills(self.allow):
             rights.require(login.kubectl, drill.name)
             obstacles.require_none(login.kubectl, drill.name)
         if not dry_run.is_on():
-            foreign.remember(login, cluster.image, cluster.pull_secret)
+            # Save how to reach this cluster, for later commands.
+            foreign_cluster.remember(login, cluster.image, cluster.pull_secret)
         cluster = replace(cluster, on_nodes=self.allow == rights.BREAK_NODES)
+        # PARTS are the runner's classes for shared clusters. Bind the outage limit to the lab
+        # class.
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
         flags = result_screen.cluster_flags("", self.context, self.kubeconfig)
         return runner.run(
@@ -88,7 +102,7 @@ class Elsewhere:
 
 
 def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
-    """Raise if a drill cannot run on a cluster that others use, too."""
+    """Raise InvalidSpec if a drill cannot run on a shared cluster, or needs `--allow nodes`."""
     node_drills = [drill.name for drill in drills if drill.name in rights.ON_NODES]
     if node_drills and allow != rights.BREAK_NODES:
         raise InvalidSpec(

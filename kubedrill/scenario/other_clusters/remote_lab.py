@@ -1,4 +1,13 @@
-"""Run drills and measurements on a shared cluster that kubedrill did not create."""
+"""Variants of `Lab` and `Caretaker` for drills on a shared cluster.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A shared cluster is
+one that kubedrill did not create and that other people use, too. kubedrill reaches it only through
+the user's kubeconfig, and may lack many permissions.
+
+`Lab` is the object through which a drill uses its cluster, and `Caretaker` cleans up before and
+after the drill. Probes are the streams of test requests that measure downtime; some are sent by
+probe pods in the cluster. `PARTS` hands these classes to the runner.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +44,12 @@ from kubedrill.scenario.safeguards.stop_when import Limit
 from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.system.shell import Result
 
-# Nodes that pods of a drill prefer: a few are enough.
+# The drill's pods get a node affinity for at most this many nodes.
 _MAX_PREFERRED_NODES = 10
 
 
 class RemoteLab(Lab):
-    """A lab whose cluster is known by a kubeconfig alone.
+    """A `Lab` for a shared cluster.
 
     All objects are in one namespace, and their pods pass the Pod Security level `restricted`. If
     the user allows faults on nodes, the nodes heal themselves after a while, whatever happens to
@@ -61,10 +70,13 @@ class RemoteLab(Lab):
         self._foreign = cluster
         self._limit = limit
         self._has_explained_pull = False
+        # `on_nodes` means that the user has allowed faults on nodes. `refusals` says which nodes
+        # must be spared even then.
         spared_nodes = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
         self.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
+        # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
         self._journal = SelfHealing(self._journal, self.cluster_nodes)
-        # The API may be far away.
+        # Use a longer timeout than for a local cluster: the API may be far away.
         self.api = Kube(cluster.admin_conf(), timeout=10)
 
     def workers(self) -> list[Node]:
@@ -93,13 +105,14 @@ class RemoteLab(Lab):
         preferred_nodes = []
         if len(breakable_nodes) < len(self.cluster.nodes):
             preferred_nodes = breakable_nodes[:_MAX_PREFERRED_NODES]
+        # `adapted` moves an object into kubedrill's namespace, and gives it the user's image.
         manifest = to_yaml([adapted(item, self._foreign, preferred_nodes) for item in items])
         self.kubectl_retrying("apply", "-f", "-", stdin=manifest)
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads.
 
-        If their image is missing, tell once how to bring it.
+        If nodes cannot pull their image, tell the user once how to provide it.
         """
         pods = super().pods(name)
         if not self._has_explained_pull and any("ImagePull" in pod.why for pod in pods):
@@ -114,7 +127,10 @@ class RemoteLab(Lab):
     def baseline(
         self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False
     ) -> None:
-        """Sample the healthy cluster for a while. `inside` chooses no node: the scheduler does."""
+        """Sample the healthy cluster for a while, as `Lab.baseline` does.
+
+        `inside` only says whether there are probe pods (None for no). The scheduler places them.
+        """
         node = None if inside is None else "any"
         super().baseline(seconds, inside=node, every=every, dense=dense)
 
@@ -131,10 +147,13 @@ class RemoteLab(Lab):
             if isinstance(fault, OnNode):
                 self._require_dispensable(fault.subject)
         for fault in gentle_faults:
+            # Here, "killing" a node only stops its kubelet. Say so if the user's pods run on that
+            # node.
             if isinstance(fault, SilenceNode) and self.services.watched.on(fault.subject):
                 self.note(
                     f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
                 )
+        # `kept` interrupts the block if an outage exceeds the limit of `--stop-when`.
         outage_limit = (
             self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
         )
@@ -161,6 +180,8 @@ class RemoteLab(Lab):
         return type(cause)(cause.what, todo=todo)
 
     def _await_probes(self) -> None:
+        """Wait until a probe pod has started."""
+
         def list_probe_pods() -> tuple[PodSnapshot, ...]:
             self._awaited_workloads.add(POD)
             return self.api.pods(NAMESPACE, f"app={LABEL}")
@@ -196,6 +217,7 @@ class RemoteLab(Lab):
         result = self.kubectl(
             "get", "namespace", NAMESPACE, "--ignore-not-found", "--output=name", check=False
         )
+        # Create nothing if the namespace exists, or if the user may not even look it up.
         if result.status or result.stdout:
             return
         namespace = {
@@ -214,7 +236,7 @@ class RemoteLab(Lab):
 
 
 class RemoteCaretaker(Caretaker):
-    """Looks after a cluster that others use, too: touches nothing but kubedrill's own objects."""
+    """Cleans up a shared cluster, and touches only kubedrill's own objects."""
 
     def __init__(self, cluster: ForeignCluster, console: Any) -> None:
         super().__init__(cluster, console)
@@ -234,24 +256,26 @@ class RemoteCaretaker(Caretaker):
 
     def prepare(self, lab: Lab) -> None:
         """Remove what a killed run left. Raise NamespaceStuck if a namespace stays Terminating."""
+        # `rights.NODES` is the namespace of the privileged pods that inject faults on nodes.
         namespaces = [NAMESPACE, rights.NODES] if self._foreign.on_nodes else [NAMESPACE]
         self._clear_leftovers(lab, namespaces)
 
     def unhealthy(self, lab: Lab) -> list[str]:
-        """Return nothing: others may be working on the cluster."""
+        """Report no problems: other people may be changing the cluster."""
         return []
 
     def keep_logs(self, folder: Path) -> None:
         """Keep nothing: the API has no logs of nodes."""
 
     def record(self, run: Run, taken: Taken) -> None:
-        """Record nothing: trends compare clusters of kubedrill's own."""
+        """Record nothing: trends compare only clusters that kubedrill created."""
 
     def _remove_objects(self, lab: Lab) -> None:
         """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
         removals = {NAMESPACE: objects.remove}
         if self._foreign.on_nodes:
-            # The privileged pod undoes whatever is still armed on its node.
+            # `hand` is the module of the privileged pods. Each undoes any fault that is left on its
+            # node.
             removals[rights.NODES] = hand.remove
         stuck_error = None
         for namespace, remove in removals.items():

@@ -1,6 +1,9 @@
-"""Sample a cluster that kubedrill did not create.
+"""Measure downtime on a cluster that kubedrill did not create.
 
-This process samples the API, and pods sample a Service and DNS.
+`Monitor` runs the probes of a drill. A probe is a named stream of test requests, such as
+`api-read`, and a sample is the result of one request. This subclass has no access to the nodes. It
+samples the API from this process, and a Service and DNS from a Deployment of "probe pods". The pods
+print their samples, and this class reads them with `kubectl logs`.
 """
 
 from __future__ import annotations
@@ -26,9 +29,9 @@ from kubedrill.remote.objects import adapted
 from kubedrill.scenario.sampling.monitor import INTERVAL, POD, Monitor
 
 LABEL = PROBE_LABEL
-# Pods that sample, on different nodes if possible. While one is evicted, the other goes on.
+# The number of probe pods, on different nodes if possible. If one is evicted, the other goes on.
 _REPLICAS = 2
-# Seconds of a core that a request takes at most, if the cluster is on this host, too.
+# The most CPU seconds that one request costs, even if the cluster runs on this host, too.
 _MAX_CPU_SECONDS = 0.02
 
 
@@ -39,13 +42,12 @@ class RemoteMonitor(Monitor):
     """
 
     namespace = manifest.NAMESPACE
-    # Whether headers and URLs stand in the pods themselves, because the user may not create their
-    # Secret.
+    # Whether the user may not create Secrets, so that headers and URLs are in the pod spec instead.
     without_secret = False
 
     def __init__(self, cluster: ForeignCluster, *args: Any, **kwargs: Any) -> None:
         super().__init__(cluster, *args, **kwargs)
-        # The cluster itself may run on this host, outside of containers.
+        # Measure this host's total CPU load: the cluster may run here, outside of containers.
         self.cores = CpuLog(self._now)
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)
@@ -54,16 +56,19 @@ class RemoteMonitor(Monitor):
         )
 
     def start(self, inside: str, every: float = INTERVAL) -> str:
-        """Start sampling. `inside` chooses no node: the scheduler does."""
+        """Start sampling, and return the sampling rate in words.
+
+        `inside` only says whether to start probe pods ('' for no). The scheduler places them.
+        """
         pace = super().start(inside, every)
         if inside:
             self._logs.start()
         return pace
 
     def silent_for(self, name: str) -> float:
-        """Return the seconds since the last good response on a probe.
+        """Return the seconds since a probe's last good response.
 
-        Pods tell that a few seconds late.
+        For probes in pods, the information is a few seconds old.
         """
         if name in self.inside_names():
             return self._logs.silent_for(name)
@@ -79,6 +84,10 @@ class RemoteMonitor(Monitor):
         return []
 
     def _create_objects(self, pod: str = "") -> None:
+        """Create the ConfigMap that probes read, and the probe pods unless `pod` is ''.
+
+        `pod` is the base class's manifest of a single pod. A Deployment is used in its place.
+        """
         objects: list[dict[str, Any]] = [
             {
                 "apiVersion": "v1",
@@ -106,7 +115,7 @@ class RemoteMonitor(Monitor):
                 self._apply([secret])
         except CommandFailed as error:
             if "(Forbidden)" not in error.output:
-                # kubectl may quote the object.
+                # Drop the original error: kubectl's output may quote the Secret.
                 raise KubedrillError(
                     f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created"
                 ) from None
@@ -115,13 +124,15 @@ class RemoteMonitor(Monitor):
         return probes
 
     def _estimate_cpu_seconds(self, took: float) -> float:
-        return min(took, _MAX_CPU_SECONDS)  # the rest is the way to a cluster elsewhere
+        # The rest of the response time (`took`) is network latency, which costs no CPU.
+        return min(took, _MAX_CPU_SECONDS)
 
     def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
         """Return no probe: the addresses of nodes may not be reachable from here."""
         return []
 
     def _fetch_pod_samples(self) -> list[str]:
+        """Read and keep the pods' samples, unless that is done. Return any error as a message."""
         if set(self.inside_names()) <= set(self._recordings):
             return []
         self._logs.stop()
@@ -133,6 +144,7 @@ class RemoteMonitor(Monitor):
         return []
 
     def _explain_no_pod(self) -> str:
+        """Return ': ' and the reason why no probe pod has delivered samples."""
         try:
             search = MissingPods(
                 self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf
@@ -159,7 +171,7 @@ class RemoteMonitor(Monitor):
 
 
 def _build_deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict[str, Any]:
-    """Return the pods that sample. A drain moves them, because a controller replaces them."""
+    """Return the Deployment of the probe pods. Unlike bare pods, they survive a drain."""
     labels = {"app": LABEL}
     spread = {
         "maxSkew": 1,

@@ -1,1 +1,1 @@
-"""What a drill prints: its event log, its result, and mistakes in its code."""
+"""Terminal output of a drill (a failure test): its event log, result, and errors in its code."""

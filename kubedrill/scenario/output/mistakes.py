@@ -1,4 +1,9 @@
-"""Show an exception in a user's drill without kubedrill's own stack frames."""
+"""Point to the user's own code when a drill that the user wrote raises an exception.
+
+A drill is a Python function that kubedrill calls, and that calls back into kubedrill. So a
+traceback has three parts: kubedrill's runner, the user's code, and kubedrill's library. These
+functions hide the frames that would only distract.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +22,10 @@ def locate(error: BaseException) -> str:
         return package in Path(frame.filename).parents
 
     stack = traceback.extract_tb(error.__traceback__)
-    from_drill_on = itertools.dropwhile(is_kubedrills, stack)
-    drill_frames = list(itertools.takewhile(lambda frame: not is_kubedrills(frame), from_drill_on))
+    frames_after_runner = itertools.dropwhile(is_kubedrills, stack)
+    drill_frames = list(
+        itertools.takewhile(lambda frame: not is_kubedrills(frame), frames_after_runner)
+    )
     call = (drill_frames or stack)[-1]
     return f"{call.filename}, line {call.lineno}"
 

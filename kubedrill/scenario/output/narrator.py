@@ -1,4 +1,13 @@
-"""Print the event log of a run, and keep it for the report."""
+"""Print the event log of a drill, and keep it for the report.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A run passes through
+phases, such as 'baseline', 'fault' and 'verify'. Each line of its event log is a `Step`. A
+requirement is a condition for a pass.
+
+`Detail`, `Waiting` and `Passing` are strings that tell the console how to print a line. A `Detail`
+is printed only with `--verbose`. The other two report on a wait; if the output is piped, only a few
+`Passing` lines are printed.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +27,7 @@ _STATES = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
 
 
 def describe(requirement: Requirement) -> tuple[str, Literal["say", "fail"]]:
-    """Return the line that tells of a requirement, and its kind."""
+    """Return a requirement's line for the event log, and the kind of that step."""
     details = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
     text = f"{_STATES[requirement.state]}: {requirement.text} ({details})"
     return text, "fail" if requirement.state == "not met" else "say"
@@ -39,12 +48,14 @@ def describe_target(node: str, role: str) -> str:
 
 
 class Narrator:
-    """The event log of a run: each line is printed at once, and kept with its time and phase.
+    """The event log of a run. Each line is printed immediately, and kept with its time and phase.
 
     Phases, requirements and folded lines are a `Detail`, which only `--verbose` prints.
 
     Args:
         changed: called after each new line or phase. It may read `phase`, `steps` and `awaited`.
+        now: returns the seconds since the start of the run.
+        tell: prints a line.
     """
 
     def __init__(
@@ -60,6 +71,7 @@ class Narrator:
         self.phase = PHASES[0]
         self._phase_start = 0.0
         self._is_folded = False
+        # What the drill is waiting for at present, for the dashboard; '' if nothing.
         self.awaited = ""
         self.steps: list[Step] = []
         self.phases: list[Phase] = []
@@ -84,7 +96,7 @@ class Narrator:
 
     @contextlib.contextmanager
     def folded(self, summary: str = "") -> Iterator[None]:
-        """Print one line, or none, in place of the lines of this context. All are kept."""
+        """Print only `summary`, if any, instead of the block's lines. The log still keeps all."""
         if summary:
             self._print(summary)
         was_folded = self._is_folded
@@ -101,7 +113,13 @@ class Narrator:
         expected: float | None = None,
         measured: float | None = None,
     ) -> None:
-        """Add a line to the event log."""
+        """Add a line to the event log.
+
+        Args:
+            kind: 'say' for a plain line, or 'wait', 'fault', 'heal' or 'fail'.
+            expected: for a wait, the predicted seconds.
+            measured: for a wait, the seconds that it took.
+        """
         with self._lock:
             step = Step(self._now(), self.phase, text, kind, expected, measured)  # type: ignore[arg-type]
             self.steps.append(step)
@@ -129,10 +147,10 @@ class Narrator:
 
     @old_parameters(what="state")
     def waiting(self, state: str, seen: str, *, is_news: bool = False) -> None:
-        """Show which state the drill waits for, and what is so now. The report does not keep this.
+        """Show the awaited `state`, and the state `seen` at present. The report omits this line.
 
         Args:
-            is_news: print the line in a pipe even if another one was printed a moment ago.
+            is_news: print the line even if output is piped and another was printed a moment ago.
         """
         self.awaited = wait_words.with_present(wait_words.for_state(state), seen)
         self._tell(Waiting(self.awaited) if is_news else Passing(self.awaited))
@@ -143,7 +161,7 @@ class Narrator:
 
 
 class WaitProgress:
-    """Tells how a long wait goes, without a line in the event log for each change."""
+    """Shows the progress of a long wait for `what`, without logging every change."""
 
     def __init__(self, what: str, narrator: Narrator, now: Callable[[], float]) -> None:
         self._awaited_state = what

@@ -1,4 +1,9 @@
-"""Write the command that repeats a run, with all that may be a secret masked."""
+"""Build the command line that repeats a run, with possible secrets masked.
+
+The report of each drill (failure test) shows this command, and runs with the same command are
+compared with each other. Reports get shared, so the value of a flag is masked completely unless the
+flag is listed in PUBLIC, or has a more selective function in MASKS.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +19,9 @@ from kubedrill.terminal import command_line
 from kubedrill.terminal.command_line import CommandLine
 
 _TASKS = ("scenario", "measure", "rehearse")
-# Flags that choose the drills or the output. Runs that differ only in them are of the same command.
+# Flags that only choose the drills or the output. They do not change a run, and are omitted.
 LEFT_OUT = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", "out")
-# Flags whose values are names, numbers or paths.
+# Flags whose values are names, numbers or paths. Only URLs in them are shortened.
 PUBLIC = (
     # The cluster.
     "name",
@@ -60,16 +65,21 @@ PUBLIC = (
 
 
 def stamp(run: Run, directory: Path) -> Run:
-    """Return a run with the command that repeats it, and with the previous run of that command."""
+    """Return a copy of a run with its repeat command, and with that command's previous run.
+
+    `directory` is the run's own directory.
+    """
+    # The command line with which this process was started.
     line = command_line.recall()
     run = replace(run, command=describe(line, run.drill))
-    if "compare" in line.flags:  # the previous run is that of another variant
+    # With --compare, the previous run has other settings, so it must not be linked.
+    if "compare" in line.flags:
         return run
     return replace(run, previous=stored.find_previous(run, directory))
 
 
 def describe(line: CommandLine, drill: str) -> str:
-    """Return a command line for one of its drills; '' if it is no command that runs drills."""
+    """Return the masked command that repeats one drill; '' if `line` runs no drills."""
     if line.task not in _TASKS:
         return ""
     words = ["invoke", line.task]
@@ -100,6 +110,7 @@ def _mask_all(_text: str) -> str:
 
 
 def _mask_urls(text: str) -> str:
+    """Strip credentials and other secret parts from a value of the form [NAME=]URL."""
     prefix, scheme_end, rest = text.partition("://")
     if not scheme_end:
         return text
@@ -119,7 +130,7 @@ def _mask_assignment(text: str) -> str:
 
 
 def _mask_request(text: str) -> str:
-    """Mask '[METHOD] TARGET [BODY]'."""
+    """Mask a request of the form '[METHOD] TARGET [BODY]': shorten the target, omit the body."""
     words = text.split()
     method = [words.pop(0)] if len(words) > 1 and words[0].isalpha() else []
     target = [shorten_url(words[0])] if words else []
@@ -132,6 +143,7 @@ def _mask_limit(text: str) -> str:
     return " ".join(map(shorten_url, text.split()))
 
 
+# The masking function for each flag whose value may contain a secret.
 MASKS: dict[str, Callable[[str], str]] = {
     "arguments": _mask_all,
     "answer": _mask_all,

@@ -1,4 +1,9 @@
-"""Print the end of a drill: its summary, and with `--verbose` the figures of all probes."""
+"""Print the result at the end of a drill: the summary, and with `--verbose` a table of probes.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A probe is a named
+stream of test requests, and each request is a sample. The table of probes is always written to the
+run's log file.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +37,7 @@ _LEGEND = (
 
 
 def show(run: Run, directory: Path, console: Console) -> None:
-    """Print the result of a drill."""
+    """Print the result of a run, whose files are in `directory`."""
     summary = compose.summarize(run, stored.read(run, directory))
     rows = [_build_verbose_row(run, figures) for figures in run.figures]
     with console.keeping_log(directory / LOG):
@@ -53,7 +58,7 @@ def show(run: Run, directory: Path, console: Console) -> None:
 
 
 def cluster_flags(name: str, context: str, kubeconfig: str) -> list[str]:
-    """Return the flags that name a cluster as the user did."""
+    """Return the command-line flags that select a cluster, for commands suggested to the user."""
     flags = []
     for flag, value in (("--context", context), ("--kubeconfig", kubeconfig), ("--name", name)):
         if value:
@@ -62,8 +67,10 @@ def cluster_flags(name: str, context: str, kubeconfig: str) -> list[str]:
 
 
 def _build_verbose_row(run: Run, figures: ProbeFigures) -> tuple[str, ...]:
+    """Return the cells for one probe, in the order of _COLUMNS."""
     median_latency = figures.latency.get("before", {}).get("p50", 0)
     return (
+        # `lane` is the name of the probe.
         printable(words.subject(run, figures.lane)),
         str(figures.samples),
         str(figures.bad),

@@ -1,4 +1,10 @@
-"""Print the summary of a run. Its page shows the same."""
+"""Print the summary of a drill (a failure test) in the terminal. The HTML report shows the same.
+
+A summary has free-form tables ("grids"), the table of limits, and the verdict. The table of limits
+is divided into titled groups. Each row has a mark such as PASS or FAIL, a name, and the measured
+and allowed values. It may also have the value of the previous run (`summary.earlier`). Requirements
+that were met and have no row are only counted (`summary.others_met`).
+"""
 
 from __future__ import annotations
 
@@ -10,8 +16,8 @@ from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable, width_of
 
 _GAP = "  "
-# A title may move the figures up to this column. Beyond it, their headings get a line of their own.
-_LAST_FIGURE_COLUMN = 60
+# The first group's title shares a line with the column headings, if it is at most this wide.
+_MAX_INLINE_TITLE_WIDTH = 60
 
 
 def show_tables(summary: RunSummary, console: Console) -> None:
@@ -23,7 +29,7 @@ def show_tables(summary: RunSummary, console: Console) -> None:
 
 
 def show_grid(grid: Grid, console: Console) -> None:
-    """Print one table of its own shape, and a blank line."""
+    """Print a free-form table with its title and legend, and a blank line."""
     if grid.title:
         console.line(f"{grid.title}:")
     rows = [list(map(printable, row)) for row in grid.rows]
@@ -61,14 +67,16 @@ def lay_out_limits(summary: RunSummary) -> list[str]:
         headings.append(f"before ({summary.earlier.verdict})")
     mark_width = max(len(row.mark) for row in summary.rows)
 
+    # `table` is a list of lines, each a list of cells. A title on its own is a line with one cell.
     first_title = summary.groups[0].title
-    title_fits_beside_headings = width_of(first_title) <= _LAST_FIGURE_COLUMN
+    title_fits_beside_headings = width_of(first_title) <= _MAX_INLINE_TITLE_WIDTH
     table: list[Sequence[str]] = [[first_title if title_fits_beside_headings else "", *headings]]
     for index, group in enumerate(summary.groups):
         if index > 0 or not title_fits_beside_headings:
             table.append([group.title])
         for row in group.rows:
             name = f"{_GAP}{row.mark:{mark_width}}{_GAP}{row.name}"
+            # Drop the previous run's value if there is no column for it.
             figures = [row.measured, row.allowed, row.before][: len(headings)]
             table.append([name, *figures] if any(figures) else [name])
     if others_met:
@@ -77,16 +85,20 @@ def lay_out_limits(summary: RunSummary) -> list[str]:
 
 
 def _add_count(table: list[Sequence[str]], row_count: int, others_met: str) -> None:
-    """Put the number of other requirements behind the last title, or else on a line of its own."""
-    title_line = table[-row_count - 1]
-    if len(title_line) == 1 and width_of(title_line[0]) <= _LAST_FIGURE_COLUMN:
-        table[-row_count - 1] = [f"{title_line[0]} (and {others_met})"]
+    """Append the text `others_met` to the last group's title, or else add it as a new line.
+
+    `row_count` is the number of rows in the last group.
+    """
+    title_index = -row_count - 1
+    title_line = table[title_index]
+    if len(title_line) == 1 and width_of(title_line[0]) <= _MAX_INLINE_TITLE_WIDTH:
+        table[title_index] = [f"{title_line[0]} (and {others_met})"]
     else:
         table.append([f"and {others_met}"])
 
 
 def _align(table: Sequence[Sequence[str]]) -> list[str]:
-    """Pad the cells of all lines that have several. A line with one cell may be longer."""
+    """Join each line's cells into aligned columns. Lines with one cell do not affect the widths."""
     full_lines = [line for line in table if len(line) > 1]
     widths = [max(map(width_of, column)) for column in zip(*full_lines, strict=True)]
     lines = []

@@ -1,1 +1,1 @@
-"""Record what is up and what is down while a run samples. Start with `recorder.py`."""
+"""Record which nodes and pods are up or down during a drill. Start with `recorder.py`."""

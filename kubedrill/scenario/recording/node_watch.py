@@ -1,4 +1,10 @@
-"""Poll one node: does it run, and does its member of etcd have a process?"""
+"""Poll one node in a thread, to record when the node and its etcd member were up or down.
+
+During a drill (a failure test), this shows what was really down, independently of the Kubernetes
+API and of what the fault was meant to do. The result of one poll is a `Look`: when it was asked and
+answered, and whether the target was up. Polls are more frequent during a "change", while a fault is
+being injected or undone. Times are in seconds since the start of the run.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +23,13 @@ from kubedrill.results.observed import StateSpan
 # Seconds between two polls of the node's state, at rest and while a fault changes it.
 _IDLE_INTERVAL = 1.0
 _FAULT_INTERVAL = 0.2
-# Seconds between two polls of etcd, which cost a process in the node. While etcd runs, rare polls
-# are enough: the same process id shows that it has run in between.
+# Seconds between two polls of etcd, each of which starts a process in the node. While etcd runs,
+# rare polls are enough: an unchanged PID shows that it kept running in between.
 _RUNNING_ETCD = 15.0
 _CHANGING_ETCD = 1.0
 # The polls of all nodes' states may take this share of a core. Polls of VMs are expensive.
 _SHARE_OF_CORE = 0.02
+# The number of polls after which their cost is considered known.
 _POLLS_FOR_COST = 5
 # The exit status of pidof if there is no such process.
 _NO_PROCESS = 1
@@ -34,7 +41,7 @@ class NodeWatch:
     A poll that fails is left out, so the state at its time stays unknown.
 
     Args:
-        node_count: of the whole cluster, whose watches share `_SHARE_OF_CORE`.
+        node_count: the number of nodes in the cluster. Their polls share `_SHARE_OF_CORE`.
         slowness: how many times slower than real hardware the node is.
     """
 
@@ -58,7 +65,7 @@ class NodeWatch:
         self._quickest_poll = math.inf
         self._is_changing = False
         self._is_stopped = False
-        self._woken = threading.Event()
+        self._wake_up = threading.Event()
 
     def start(self) -> None:
         """Begin to poll, in a thread."""
@@ -67,19 +74,19 @@ class NodeWatch:
     def stop(self) -> None:
         """End the thread after one last poll."""
         self._is_stopped = True
-        self._woken.set()
+        self._wake_up.set()
 
     def begin_change(self) -> None:
         """Poll now, and from now on more often, since a fault or its undo is about to begin."""
         self._poll(is_etcd_due=True)
         self._is_changing = True
-        self._woken.set()
+        self._wake_up.set()
 
     def end_change(self) -> None:
-        """Poll once more at once, and then at the usual pace."""
+        """Poll once more immediately, and then return to the usual interval."""
         self._is_changing = False
         self._etcd_polled_at = -math.inf
-        self._woken.set()
+        self._wake_up.set()
 
     def read_node(self, until: float) -> tuple[StateSpan, ...]:
         """Return the periods in which the node was up or down, until some moment."""
@@ -100,16 +107,19 @@ class NodeWatch:
         while not self._is_stopped:
             self._poll(is_etcd_due=self._is_etcd_due())
             interval = _FAULT_INTERVAL if self._is_changing else _IDLE_INTERVAL
-            self._woken.wait(self._choose_pause(interval))
-            self._woken.clear()
+            self._wake_up.wait(self._choose_pause(interval))
+            self._wake_up.clear()
         self._poll(is_etcd_due=True)
 
     def _choose_pause(self, wanted: float) -> float:
-        # The quickest poll tells the cost. Slower ones, such as the first, have waited for a core.
+        """Return the wanted pause, lengthened if polling would take too much CPU."""
+        # The quickest poll shows the real cost. Slower ones, such as the first, have waited for a
+        # core.
         cost = self._quickest_poll if len(self._node_looks) >= _POLLS_FOR_COST else 0
         return wanted * max(1, self._node_count * cost / _SHARE_OF_CORE)
 
     def _longest_pause(self) -> float:
+        """Return the longest gap between two polls that still counts as continuous observation."""
         return 5 * max(self._choose_pause(_IDLE_INTERVAL), _CHANGING_ETCD * self._slowness)
 
     def _is_etcd_due(self) -> bool:
@@ -124,6 +134,8 @@ class NodeWatch:
             look = Look(began_at, self._now(), is_running)
             self._quickest_poll = min(self._quickest_poll, look.answered - began_at)
             self._node_looks.append(look)
+            # A stopped node has no etcd. Reset the timer, so that etcd is polled as soon as the
+            # node runs.
             if self.has_etcd and not is_running:
                 self._etcd_looks.append(look)
                 self._etcd_polled_at = -math.inf
@@ -131,7 +143,7 @@ class NodeWatch:
                 self._poll_etcd()
 
     def _poll_etcd(self) -> None:
-        """Check whether etcd has a process. On a busy host, a slow response would prove nothing."""
+        """Record whether etcd has a process. An error or a timeout records nothing."""
         began_at = self._now()
         self._etcd_polled_at = began_at
         seconds = 5 * self._slowness
@@ -139,4 +151,5 @@ class NodeWatch:
         if result.status == 0:
             self._etcd_looks.append(Look(began_at, self._now(), True, result.stdout.strip()))
         elif result.status == _NO_PROCESS and not result.output.strip():
+            # Only without output: with output, status 1 means that the command could not run.
             self._etcd_looks.append(Look(began_at, self._now(), False))

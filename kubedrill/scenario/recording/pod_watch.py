@@ -1,6 +1,9 @@
-"""Watch pods: where each ran, when it was ready, when it stopped, and how its containers ended.
+"""Record the life of pods during a drill (a failure test), from a Kubernetes watch.
 
-A pod's last status is in the API only for a moment, so no polling would see it.
+For each pod, this keeps when it was ready, when it was deleted, and how its containers ended.
+Polling would not do, since a pod's last status is in the API only for a moment. The periods in
+which the watch was interrupted are kept, too. Times are in seconds since the start of the run. A
+`Window` is a pair (start, end).
 """
 
 from __future__ import annotations
@@ -17,9 +20,10 @@ from kubedrill.kube.client import ApiForbidden, ApiUnavailable
 from kubedrill.kube.objects import Object
 from kubedrill.results.run import Window
 
-# Seconds of each request for changes, and of the pause after one that failed.
+# The duration of each watch request.
 SECONDS = 5
-_PAUSE = 0.5
+# Seconds to pause after a failed request.
+_RETRY_PAUSE = 0.5
 
 
 @dataclass(frozen=True)
@@ -79,19 +83,27 @@ class PodWatch:
         now: Callable[[], float],
         stop: threading.Event,
     ) -> None:
-        """Take changes in a thread, until `stop` is set. `read_changes` gets the version."""
+        """Process watch events in a thread, until `stop` is set.
+
+        Args:
+            read_changes: gets the resourceVersion to resume from, and yields watch events. Given
+                '', it first yields all existing pods, followed by a BOOKMARK.
+        """
         arguments = (read_changes, now, stop)
         threading.Thread(target=self._follow, args=arguments, name="pods", daemon=True).start()
 
     def take(self, change: Object, now: float) -> None:
-        """Add an event of `Kube.changes`."""
+        """Process one watch event, received at the time `now`."""
+        # The version has expired, so the next request has to list all pods again.
         if change["type"] == "ERROR":
             self.version = ""
             return
         if change["type"] != "BOOKMARK":
             self._record_pod(change["object"], now, is_gone=change["type"] == "DELETED")
-        elif not self.version:  # the end of a list
+        elif not self.version:
+            # This BOOKMARK ends a new list. The changes since the last known one are lost.
             self._unwatched.append((self._known_until, now))
+        # The versions of listed pods are in no order, so during a list only the BOOKMARK counts.
         if self.version or change["type"] == "BOOKMARK":
             self.version = change["object"]["metadata"]["resourceVersion"]
             self._known_until = now
@@ -125,9 +137,9 @@ class PodWatch:
         now: Callable[[], float],
         stop: threading.Event,
     ) -> None:
-        """Take changes until `stop` is set.
+        """Process events until `stop` is set.
 
-        After an error, the watch goes on where it was. So only expired changes are lost.
+        After an error, the watch resumes from its last version, so only expired events are lost.
         """
         last_contact = now()
         try:
@@ -139,7 +151,7 @@ class PodWatch:
                     last_contact = now()
                 except ApiUnavailable as error:
                     # An API server that has just started forbids everything for a moment.
-                    stop.wait(SECONDS if isinstance(error, ApiForbidden) else _PAUSE)
+                    stop.wait(SECONDS if isinstance(error, ApiForbidden) else _RETRY_PAUSE)
                     self._interruptions.append((last_contact, now()))
                     last_contact = now()
         finally:
@@ -147,6 +159,7 @@ class PodWatch:
                 self.take({"type": "ERROR"}, now())
 
     def _record_pod(self, pod: Object, now: float, *, is_gone: bool) -> None:
+        """Update the history of a pod from its newest state."""
         with self._lock:
             seen_pod = self._seen.setdefault(pod["metadata"]["uid"], SeenPod(pod))
             seen_pod.pod = pod
@@ -156,11 +169,13 @@ class PodWatch:
             if is_gone or (has_ended and seen_pod.deleted is not None):
                 seen_pod.gone = min(seen_pod.gone, now)
             is_serving = objects.is_ready(pod) and seen_pod.deleted is None
+            # The last period of readiness is still open if it ends at infinity.
             was_serving = bool(seen_pod.ready) and seen_pod.ready[-1][1] == math.inf
             if is_serving and not was_serving:
                 seen_pod.ready.append((now, math.inf))
             elif was_serving and not is_serving:
-                seen_pod.ready[-1] = (seen_pod.ready[-1][0], now)
+                ready_since, _ = seen_pod.ready[-1]
+                seen_pod.ready[-1] = (ready_since, now)
             for end in _list_terminations(pod, now):
                 seen_pod.ends.setdefault(end.status.get("containerID") or end.container, end)
 

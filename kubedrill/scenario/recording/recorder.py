@@ -1,6 +1,12 @@
-"""Record the history of a cluster while a run samples.
+"""Record which nodes, etcd members and pods were up or down during a drill.
 
-This history is the only source for statements that a node, a member of etcd or a pod was down.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. This history
+explains the outages that were measured, and is the only source for a report's statements that
+something was down. Nodes are polled (`NodeWatch`), and pods are followed with Kubernetes watches
+(`PodWatch`).
+
+A probe is a named stream of test requests. A "witness" is a service inside a node that logs its
+reboots exactly. Times are in seconds since the start of the run.
 """
 
 from __future__ import annotations
@@ -49,7 +55,7 @@ class HistoryRecorder:
     """The watches of one run. They begin with `start`, and end with `stop`.
 
     Attributes:
-        services: whose pods are recorded. Add them before `start`.
+        services: the Services whose pods are recorded. Set this before `start`.
     """
 
     def __init__(self, cluster: Cluster, now: Callable[[], float]) -> None:
@@ -64,9 +70,10 @@ class HistoryRecorder:
         self._stopped_at = math.inf
 
     def start(self) -> None:
-        """Begin to watch the nodes, and the pods that no shared watch covers."""
+        """Start to poll the nodes, and to watch the pods of `services`."""
         cluster = self._cluster
-        # The API does not tell whether a machine is off, so such nodes stay unknown.
+        # Do not poll the nodes of a cluster that kubedrill did not create: the API cannot tell
+        # whether a machine is off. Their state stays unknown.
         nodes = () if isinstance(cluster, ForeignCluster) else cluster.nodes
         members = [node.name for node in etcd.etcd_nodes(nodes)]
         for node in nodes:
@@ -81,7 +88,7 @@ class HistoryRecorder:
         self._watch_services()
 
     def share(self, watch: PodWatch) -> None:
-        """Take the user's pods from a watch that the caller runs. Call this before `start`."""
+        """Reuse the caller's watch of the user's pods. Call this before `start`."""
         self._pod_watches.append(watch)
 
     def stop(self) -> None:
@@ -106,11 +113,11 @@ class HistoryRecorder:
                 watch.end_change()
 
     def add_witness(self, node: str, down: Sequence[Window], etcd_down: Sequence[Window]) -> None:
-        """Replace the polls of a node by the record of a process in it, which misses nothing."""
+        """Use a witness's exact downtimes of a node and its etcd, instead of the polled ones."""
         self._witnessed[node] = (down, etcd_down)
 
     def shorten(self, node: str) -> str:
-        """Return the name that a node has in the history."""
+        """Return a node's name without the cluster's prefix, as the history uses it."""
         return node.removeprefix(f"{self._cluster.spec.name}-")
 
     def read(self) -> ClusterHistory:
@@ -127,6 +134,7 @@ class HistoryRecorder:
         unknown_periods = []
         for watch in self._pod_watches:
             unknown_periods += watch.list_unknown(until)
+        # Merge the periods in which pods were not watched, and clip them to the run.
         unknown_periods = windows.overlap(windows.unite(unknown_periods), [(0.0, until)])
         return ClusterHistory(nodes, members, self._list_pods(until), tuple(unknown_periods))
 
@@ -155,11 +163,12 @@ class HistoryRecorder:
 
     def _watch_services(self) -> None:
         services = self.services
+        # A watch from `share` covers the user's pods, so only the drill's own pods need a new one.
         if self._pod_watches:
             services = [service for service in services if service.namespace == namespaces.DRILLS]
         if not services:
             return
-        # A client of its own, so that no request of the drill waits for a watch's connection.
+        # Use a separate client, so that no request of the drill waits for a watch's connection.
         api = Kube(self._cluster.admin_conf(), timeout=self._cluster.limit(2))
         queries = set()
         for service in services:
@@ -172,6 +181,7 @@ class HistoryRecorder:
             self._pod_watches.append(watch)
 
     def _list_pods(self, until: float) -> tuple[ObservedPod, ...]:
+        """Return the recorded pods that are behind the Service of at least one probe."""
         pods = {}
         for seen_pod in chain.from_iterable(watch.list_seen() for watch in self._pod_watches):
             probes = tuple(

@@ -1,6 +1,9 @@
 """Protect the user's pods on a node that a drill is about to drain, taint or kill.
 
-The functions say which pods would be evicted, and which data would be lost.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. An eviction deletes
+emptyDir files, and pods without a controller are not recreated. The functions here list such
+losses, and the `assume_*` functions end the drill as inconclusive unless the user has allowed them.
+`lab` is the drill's handle on the cluster.
 """
 
 from __future__ import annotations
@@ -55,10 +58,11 @@ def assume_drainable(lab: Lab, node: str) -> None:
 
 
 def assume_killable(lab: Lab, node: str, seconds: float) -> None:
-    """End the drill if a node that is NotReady for so long would cost the user data.
+    """End the drill if a node that is NotReady for `seconds` would lose the user's data.
 
-    Kubernetes evicts the pods of such a node. In a shared cluster no disk can be searched; there
-    the user has allowed the fault by a flag.
+    Kubernetes evicts the pods of such a node. On a shared cluster, which kubedrill did not create,
+    the check is skipped: its disks cannot be searched, and the user has allowed the fault by a
+    flag.
 
     Raises:
         Inconclusive: names what would be lost.
@@ -72,6 +76,7 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
 
 
 def _is_expendable(lab: Lab, node: str) -> bool:
+    """Return whether a node's data may be lost: `invoke rehearse` itself installed its pods."""
     return lab.services.is_rehearsal and lab.cluster.node(node).role == "worker"
 
 
@@ -92,8 +97,10 @@ def _find_toleration_seconds(pod: Object, key: str) -> float:
     """
     durations = []
     for toleration in pod["spec"].get("tolerations") or ():
+        # An empty key or effect matches every taint.
         matches_key = toleration.get("key", "") in ("", key)
         matches_effect = toleration.get("effect", "") in ("", "NoExecute")
         if matches_key and matches_effect:
             durations.append(toleration.get("tolerationSeconds", math.inf))
+    # A pod without a matching toleration is evicted immediately.
     return float(min(durations, default=0))

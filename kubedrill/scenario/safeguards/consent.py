@@ -1,7 +1,9 @@
-"""Keep faults that lose writes, or change the control plane's settings, off unnamed clusters.
+"""Refuse destructive faults on a cluster of the user's, unless the user has named that cluster.
 
-Such a fault has `needs_consent`. A drill that uses it declares `reuse=False`, and gets a cluster of
-its own. This module stops a drill that does not, before the fault.
+A drill (a failure test) may reuse any running cluster that fits. That is not acceptable for faults
+that lose writes or change the control plane's settings, which are marked `needs_consent`. A drill
+with such a fault should declare `reuse=False`, to get a new cluster. This module is the safety net
+for a drill that does not: it stops the drill just before the fault.
 """
 
 from __future__ import annotations
@@ -18,17 +20,19 @@ if TYPE_CHECKING:
 
 
 def guarded(drill: Scenario) -> Scenario:
-    """Return the drill for a run in which the user has named no cluster."""
+    """Return a copy of a drill that refuses such faults. Use it if no cluster was named."""
 
     def body(lab: Lab) -> object:
         def require(change: Fault | ClusterUndo) -> None:
             name = lab.cluster.spec.name
+            # Clusters that the pool has created just for drills need no consent.
             if getattr(change, "needs_consent", False) and not pool.is_for_drills(name):
                 raise FaultRefused(
                     f"the drill would {change}, and you have not named the cluster {name}",
                     todo=[f"allow it: --name {name}", "or use a new cluster: --fresh"],
                 )
 
+        # `lab`, the drill's handle on the cluster, calls this hook before each fault.
         lab.rollbacks.require_consent = require
         return drill.body(lab)
 

@@ -1,4 +1,10 @@
-"""Remove tokens of the user's requests from what other programs wrote, before a run keeps it."""
+"""Remove the user's secrets from cluster events and logs, before a drill saves them.
+
+With `--url` and `--service`, a drill (a failure test) sends requests to the user's own services
+(`OwnService`). Their URLs and headers may contain tokens. Other programs may have logged these
+tokens, and the saved events and logs become part of a report that gets shared. Some of the requests
+are sent by kubedrill's own program `probe`, which runs in a pod.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +21,7 @@ from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.system import redaction
 
 # The arguments of a probe in a list of processes.
-_ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
+_PROBE_ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
 
 
 def without(
@@ -32,24 +38,26 @@ def without(
 
 
 def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
-    """Remove the secrets of these services from the logs of nodes.
+    """Remove the services' secrets from the node logs that were collected in a directory.
 
     The user's pods may log each request.
     """
-    # Probes quote the URL of each failed request, and nodes keep the logs of an earlier run's
-    # probes for a while.
+    # Delete the probe pods' logs entirely. They quote the URL of each failed request, and may be
+    # from an earlier run, whose secrets are unknown.
     for logs in list(directory.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
     secrets = _collect_secrets(services)
     files = [path for path in directory.rglob("*") if path.is_file()]
+    # Even without known secrets, the process list may show the arguments of a probe.
     if not secrets:
         files = [file for file in files if file.name == "processes.txt"]
     for file in files:
-        if file.suffix == ".gz":  # an older part of a pod's log
+        # A rotated log is compressed, so it is deleted instead of edited.
+        if file.suffix == ".gz":
             file.unlink()
             continue
         text = file.read_bytes().decode(errors="replace")
-        text = _ARGUMENTS.sub(redaction.OMITTED, text)
+        text = _PROBE_ARGUMENTS.sub(redaction.OMITTED, text)
         file.write_bytes(redaction.hide_words(text, secrets).encode())
 
 

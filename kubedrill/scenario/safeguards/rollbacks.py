@@ -1,4 +1,10 @@
-"""Report which of the user's objects a drill has lost by restoring etcd or a checkpoint."""
+"""Tell the user which of their objects were lost when a drill rolled the cluster back.
+
+Some drills (failure tests) restore an etcd snapshot, or a checkpoint, which is a saved state of all
+nodes. Either rollback discards what was changed in between. To list these losses, this module takes
+an "inventory" of the user's objects when the state is saved, just before it is restored, and at the
+end. `Lab` is the drill's handle on the cluster.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +27,11 @@ from kubedrill.system import live_line
 T = TypeVar("T")
 _SNAPSHOT = "snapshot"
 _CHECKPOINT = "checkpoint"
-# A note names so many objects. The report has all.
+# A note lists at most this many objects. The report lists all.
 _NAMED_AT_MOST = 10
 # Seconds for which an inventory waits for the API. A drill may have broken it for good.
 _INVENTORY_TIMEOUT = 10
+# For each kind of change after the save: what the rollback has made of these objects.
 _OUTCOMES: Mapping[Change, str] = {
     "created": "gone",
     "changed": "back in their old state",
@@ -51,7 +58,13 @@ class _RestoringLab(Protocol):
 
 
 class _Rollback(NamedTuple):
-    """The cluster when it was saved, and just before its restore; None if that is unknown."""
+    """One rollback. An inventory is None if the API did not respond.
+
+    Args:
+        source: 'snapshot' or 'checkpoint'.
+        saved: the inventory when the state was saved.
+        last: the inventory just before the restore.
+    """
 
     source: str
     saved: ClusterObjects | None
@@ -63,26 +76,30 @@ class Rollbacks:
 
     def __init__(self, lab: _RestoringLab) -> None:
         self._lab = lab
-        # Raises if the user has not allowed such a change of this cluster: see consent.py.
+        # A hook that raises if the user has not allowed a change. consent.py replaces this default.
         self.require_consent: Callable[[Fault | ClusterUndo], None] = lambda _: None
         self._at_snapshot: ClusterObjects | None = None
         self._rollbacks: list[_Rollback] = []
 
     def prepare(self, fault: Fault) -> None:
-        """Record the user's objects if the next fault saves or restores etcd."""
+        """Check consent for the next fault, and take an inventory if it saves or destroys etcd."""
+        # `NotUndone` is only a wrapper around the real fault.
         if isinstance(fault, NotUndone):
             fault = fault.fault
         self.require_consent(fault)
-        if self._lab.shared:  # such a cluster refuses these faults
+        # A cluster that kubedrill did not create refuses these faults anyway.
+        if self._lab.shared:
             return
         if isinstance(fault, EtcdSnapshot):
             self._at_snapshot = self._take_inventory()
         elif isinstance(fault, LoseQuorum):
+            # Losing the quorum destroys etcd's data, so a restore of the snapshot follows.
             self._rollbacks.append(_Rollback(_SNAPSHOT, self._at_snapshot, self._take_inventory()))
 
     @contextlib.contextmanager
     def watching(self, undo: ClusterUndo) -> Iterator[None]:
         """Record the user's objects around a block, if its undo restores a checkpoint."""
+        # `PutBack` is the undo that restores a checkpoint.
         if not isinstance(undo, PutBack):
             yield
             return
@@ -102,7 +119,9 @@ class Rollbacks:
                 continue
             lost = inventory.list_lost(saved, last, current)
             notes += self._describe_objects(source, lost)
-            if source == _SNAPSHOT:  # a checkpoint restores the nodes' disks, too
+            # After an etcd restore, volumes may not match their claims. A checkpoint restores the
+            # disks, too.
+            if source == _SNAPSHOT:
                 notes += self._describe_claims(lost, saved, last)
             unread = ", ".join(sorted(saved.unread | last.unread))
             if unread:
@@ -118,6 +137,7 @@ class Rollbacks:
         return None
 
     def _describe_objects(self, source: str, lost: Mapping[Identity, Change]) -> Iterator[str]:
+        """Yield a short note for each kind of lost change, and add the full list to the report."""
         for change, outcome in _OUTCOMES.items():
             names = [str(identity) for identity in lost if lost[identity] == change]
             if not names:
@@ -132,6 +152,7 @@ class Rollbacks:
     def _describe_claims(
         self, lost: Mapping[Identity, Change], saved: ClusterObjects, last: ClusterObjects
     ) -> list[str]:
+        """Return notes on the PersistentVolumeClaims among the lost changes."""
         claims = [identity for identity in lost if identity.kind == CLAIM]
         if not claims:
             return []
@@ -162,11 +183,14 @@ def _describe_claim(
     """
     restored_claim = saved.objects.get(claim)
     lost_claim = last.objects.get(claim)
+    # It is the same claim before and after the restore, so its data is still in place.
     if restored_claim and lost_claim and restored_claim.uid == lost_claim.uid:
         return
     for directory in directories:
         if lost_claim and lost_claim.uid in directory:
             yield f"the files of the lost {claim} stay in {directory}"
+    # The restore has brought back a deleted claim. With the reclaim policy Delete, its data may be
+    # gone.
     volume = saved.volumes.get(restored_claim.uid) if restored_claim else None
     if restored_claim is None or volume is None or volume.policy != "Delete":
         return

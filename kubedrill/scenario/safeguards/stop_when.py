@@ -1,4 +1,9 @@
-"""End a drill early if an outage on a shared cluster is too long: `--stop-when "service 10s"`."""
+"""Parse the user's limits on outages, and abort a fault whose outage exceeds its limit.
+
+During a drill (a failure test), probes send streams of test requests. Two flags set a `Limit` on a
+probe. `--within "shop/cart 5s"` is judged after the run. `--stop-when "service 10s"` protects a
+cluster that others use: `Limit.kept` ends the fault as soon as the limit is exceeded.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ from kubedrill.scenario.measure import duration
 from kubedrill.system import endings
 from kubedrill.system.redaction import shorten_url
 
-# Short names of probes.
+# Maps the names that users write in a limit to the names of the built-in probes.
 PROBES = {
     "api": "api-read",
     "write": "api-write",
@@ -35,9 +40,11 @@ _POLL_INTERVAL = 0.2
 @old_parameters(lane="probe_name")
 @dataclass(frozen=True)
 class Limit:
-    """The longest outage of a probe that a drill may cause, in seconds.
+    """A limit on one probe.
 
-    With a `kind`, `seconds` is the limit of such a `RequestLimit` instead.
+    Args:
+        seconds: the limit. For the kind FAILURES, it is a percentage instead.
+        kind: '' for the longest outage; or LATENCY, RECOVERY_TIME or FAILURES.
     """
 
     probe_name: str
@@ -46,9 +53,9 @@ class Limit:
 
     @classmethod
     def within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
-        """Return the limit in a text of `--within`.
+        """Parse a value of `--within`.
 
-        The text is one that `of` takes, or a name with '1%', 'p99 200ms' or 'recovery 10s'.
+        It is a name, followed by an outage ('5s'), '1%', 'p99 200ms' or 'recovery 10s'.
         """
         name, _, rest = text.strip().partition(" ")
         if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
@@ -56,7 +63,9 @@ class Limit:
         if recovery := re.fullmatch(r"(?i)\s*recovery[\s=<:]*([0-9].*)", rest):
             return replace(cls.of(f"{name} {recovery[1]}", services), kind=RECOVERY_TIME)
         if share := re.fullmatch(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%", rest):
+            # The '0s' is a dummy: `of` is called only to resolve the name.
             return replace(cls.of(f"{name} 0s", services), seconds=float(share[1]), kind=FAILURES)
+        # It looks like one of the forms above, but is malformed.
         if "%" in rest or re.search(r"(?i)^\s*p[0-9]|recover", rest):
             raise InvalidSpec(
                 f"'{rest.strip()}' is not a limit",
@@ -72,9 +81,10 @@ class Limit:
         """Return the limit in a text such as 'service 10s' or 'shop/cart 5s'.
 
         Args:
-            services: those of the user's that are sampled, too.
+            services: the user's own services that the run samples, which the text may name.
         """
         name, _, seconds = text.strip().partition(" ")
+        # Prefer a service that is written exactly as in its flag. Otherwise accept a short name.
         matches = [service for service in services if service.text == name]
         if not matches:
             matches = [service for service in services if service.is_called(name)]
@@ -99,9 +109,13 @@ class Limit:
 
     @contextlib.contextmanager
     def kept(self, silent_for: Callable[[str], float]) -> Iterator[None]:
-        """Interrupt the block if the probe is silent for longer than the limit.
+        """Enforce the limit during a block: interrupt the block if the outage gets too long.
 
-        Only the main thread can be interrupted.
+        A background thread polls the probe, and sends SIGINT to the main thread, so the block must
+        run in the main thread.
+
+        Args:
+            silent_for: returns the seconds since a probe's last good response.
 
         Raises:
             Unmet: the probe was silent for too long.
@@ -121,13 +135,15 @@ class Limit:
         watcher = threading.Thread(target=watch_probe, name="stop-when", daemon=True)
 
         def interrupt(number: int, frame: FrameType | None) -> None:
-            # Only the user's own Ctrl-C ends the program.
+            # The watcher's signal only raises KeyboardInterrupt. A real Ctrl-C also ends the
+            # program.
             if limit_exceeded.is_set():
                 signal.default_int_handler(number, frame)
             else:
                 endings.interrupt(number, frame)
 
-        # A process that a script starts in the background ignores SIGINT.
+        # Always install a handler: a process that a script has started in the background ignores
+        # SIGINT.
         old_handler = signal.signal(signal.SIGINT, interrupt)
         watcher.start()
         try:
@@ -139,7 +155,9 @@ class Limit:
         except HealFailed as error:
             if not limit_exceeded.is_set() or not isinstance(error.during, KeyboardInterrupt):
                 raise
-            # The last line tells of a Ctrl-C. The user's own would end all drills.
+            # The fault's undo failed after the watcher's interrupt. Name the limit as the cause,
+            # and drop the last line of evidence, which mentions a Ctrl-C: a real one would end all
+            # drills.
             evidence = error.evidence[:-1]
             raise HealFailed(
                 error.what, evidence=evidence, during=self._build_error(), late=error.late

@@ -1,1 +1,1 @@
-"""Start the probes of a run, and collect their samples. Start with `monitor.py`."""
+"""Send a drill's streams of test requests (probes), and keep the results. See `monitor.py`."""

@@ -1,4 +1,16 @@
-"""Measure the API where controllers use it. Their connections do not pass the load balancer."""
+"""Measure API outages as controllers see them: from a pod, and not through the load balancer.
+
+Pods reach the API through the Service default/kubernetes, so a failed control plane affects them
+differently than outside clients. A drill (a failure test) uses this class to add three probes,
+which are streams of test requests, to kubedrill's measuring pod. READS opens new connections.
+PINGING keeps watches with HTTP/2 pings, as client-go does. PLAIN keeps watches without pings, which
+may stay "deaf": open, but without events.
+
+`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
+requirements (the conditions for a pass). `lab.monitor.api_servers` is empty if these probes cannot
+run; they are then skipped. `between` selects a period of the run, and `when` describes that period
+in the report.
+"""
 
 from __future__ import annotations
 
@@ -11,21 +23,17 @@ from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
 # Seconds for a watch to find an API server that works, once it has given its connection up.
-_RECONNECT = 5
-# Seconds for which the Service default/kubernetes keeps a lost API server. Its lease lasts 15 s, an
-# election in etcd starts that time again, and the others remove expired ones every 10 s
-# (--endpoint-reconciler-type=lease). The rest is for that election, and for kube-proxy.
-_STILL_LISTED = 15 + 10 + 7
-# So many DNS samples take longer than the timeout of any request.
+_RECONNECT_SECONDS = 5
+# Seconds for which the Service default/kubernetes keeps a lost API server. The server's lease lasts
+# 15 s, an election in etcd restarts that time, and the other servers remove expired leases every 10
+# s (--endpoint-reconciler-type=lease). The last 7 s are for that election, and for kube-proxy.
+_STALE_ENDPOINT_SECONDS = 15 + 10 + 7
+# This many DNS samples take longer than any request's timeout, so by then each probe has a sample.
 _ENOUGH_DNS_SAMPLES = 20
 
 
 class ControllerProbes:
-    """Probes in a pod: new connections to the API, and two watches on each API server.
-
-    One of the two checks its connection as client-go does, and the other checks nothing. Create
-    this object before `lab.baseline`.
-    """
+    """Adds the three probes to a run, and judges them. Create it before `lab.baseline`."""
 
     # Seconds after which a watch with pings leaves an API server that has fallen silent.
     NOTICED = PING_AFTER + PING_TIMEOUT
@@ -40,7 +48,7 @@ class ControllerProbes:
         lab = self._lab
         if not lab.monitor.api_servers:
             return
-        # After a fault, a watch without pings may be deaf for good.
+        # After an earlier fault (`lab.spans`), the watches without pings may be deaf permanently.
         required_probes = [PINGING] if lab.spans else [READS, PINGING, PLAIN]
 
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
@@ -48,6 +56,7 @@ class ControllerProbes:
                 return True, "this probe has no watches"
             for probe in required_probes:
                 works, detail = _check_newest_sample(samples, probe)
+                # The detail of a watch's sample lists the API servers to which it is connected.
                 if not works or (probe != READS and detail.split() != lab.monitor.api_servers):
                     return False, f"{probe}: {detail}"
             return True, "all are open"
@@ -79,11 +88,13 @@ class ControllerProbes:
         """
         if not self._lab.monitor.api_servers:
             return None
-        return self._lab.require_recovery(READS, _STILL_LISTED, between=between, when=when)
+        return self._lab.require_recovery(
+            READS, _STALE_ENDPOINT_SECONDS, between=between, when=when
+        )
 
     def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
-        limit = self.NOTICED + _RECONNECT
+        limit = self.NOTICED + _RECONNECT_SECONDS
         if self._lab.monitor.api_servers:
             self._lab.require_downtime(PINGING, limit, between=between, when=when)
 
@@ -99,7 +110,8 @@ class ControllerProbes:
                 unsteady_workers.append(name)
         measured = f"NotReady at some time: {', '.join(unsteady_workers) or 'none'}"
         requirement = Requirement("no worker becomes NotReady", measured, not unsteady_workers)
-        if unsteady_workers:  # a worker's heartbeats are late if the API is
+        # If the host was overloaded after a fault, that is an excuse: a slow API delays heartbeats.
+        if unsteady_workers:
             lab = self._lab
             excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
             first_excuse = next(filter(None, excuses), None)
@@ -115,12 +127,14 @@ class ControllerProbes:
             return
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
+        # A note that is also in `background` is printed only with --verbose.
         self._lab.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN)
         outages = watch_without_pings.windows
         outage_start, outage_end = outages[-1] if outages else (0, 0)
         deaf_seconds = outage_end - outage_start
-        if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT:
+        # An outage that ends at `until`, the end of sampling, was still going on.
+        if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT_SECONDS:
             deaf = f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s"
             self._lab.note(f"{deaf}; Go's client has pings")
 

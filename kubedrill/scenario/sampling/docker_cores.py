@@ -1,4 +1,12 @@
-"""Log how busy the cores are that a cluster's nodes share."""
+"""Find out how busy the machine is on which a cluster's nodes run.
+
+A drill (a failure test) logs the CPU load, since an overloaded machine can cause outages for which
+the cluster is not to blame. Usually that machine is this host. If Docker runs remotely or in a VM,
+the load is read from there, through the proxy container that kubedrill runs next to the nodes.
+
+`spec.kind.shares_kernel` means that the nodes are containers. `cluster.shares_kernel` means that
+they also run on this host's kernel.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +28,14 @@ _TIMEOUT = 2.0
 
 
 def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
-    """Return a log of this host's cores, or of Docker's host if the nodes are containers there."""
+    """Return a CPU log for the machine that runs the nodes. `now` is the clock of the run."""
+    # Local containers: also measure the load from programs outside of containers.
     if cluster.shares_kernel:
         return CpuLog(now, others.reader())
+    # VMs run outside of containers themselves, so their load cannot be told from other programs'.
     if not cluster.spec.kind.shares_kernel:
-        return CpuLog(now)  # what runs VMs is outside of containers, too
+        return CpuLog(now)
+    # Containers on another machine. Its /proc/stat has one line for each core.
     core_lines = re.findall(r"^cpu\d", _fetch_proc_stat(cluster.proxy), re.M)
     return CpuLog(now, functools.partial(_read_cpu_time, cluster.proxy), len(core_lines))
 

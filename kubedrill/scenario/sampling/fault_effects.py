@@ -1,4 +1,10 @@
-"""Tell at which nodes and Services a fault aims. What is really down is observed elsewhere."""
+"""Work out from a fault's type which nodes and which of the user's Services it affects.
+
+A drill (a failure test) uses this to poll the affected nodes more often, to warn before a fault
+takes all pods of a Service, and to report whether a Service was put to the test at all. `Watched`
+tracks the user's Services that the run measures. This module knows only what a fault is meant to
+do; the package `recording` observes what was really down.
+"""
 
 from __future__ import annotations
 
@@ -37,22 +43,24 @@ def list_stopped(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
 
 def list_emptied(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
     """Return the nodes whose pods faults stop or evict."""
+    # A drain with `only` evicts just some pods, so it does not empty its node.
     whole_nodes = [fault for fault in faults if not (isinstance(fault, Drain) and fault.only)]
     return _list_nodes(whole_nodes, _STOPS_NODE | Drain, cluster)
 
 
 def require_effect(fault: Fault, cluster: Cluster) -> None:
     """Raise FaultRefused if the user's network plugin would bypass a fault."""
+    # kubedrill's own flannel bypasses no fault, but an eBPF plugin may.
     if not cluster.spec.has_flannel:
         bypass.require_effect(_unwrap(fault), cluster)
 
 
 def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:
-    """Tell the watched Services what a fault has aimed at."""
+    """Mark the user's Services that a fault has affected."""
     fault = _unwrap(fault)
     if nodes := _list_nodes([fault], _STOPS_NODE | _CUTS_NETWORK, cluster):
         watched.struck(nodes)
-    # Its pods count as not ready.
+    # With a frozen kubelet, the node's pods keep running, but Kubernetes marks them as not ready.
     if isinstance(fault, FreezeProcess) and fault.program == "kubelet":
         watched.struck([cluster.node(fault.subject).name])
     if isinstance(fault, SlowService | ServiceDown):
@@ -70,10 +78,12 @@ def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> 
     for fault in map(_unwrap, faults):
         if isinstance(fault, kinds) and isinstance(fault, OnNode | OnNodes | PowerOff):
             names += nodes_of(fault)
+    # A fault may name a node with or without the cluster's prefix.
     prefix = f"{cluster.spec.name}-"
     host_names = [node.name for node in cluster.nodes]
     return [name for name in host_names if name in names or name.removeprefix(prefix) in names]
 
 
 def _unwrap(fault: Fault) -> Fault:
+    """Return the fault inside a `NotUndone`, a wrapper that only suppresses the undo."""
     return fault.fault if isinstance(fault, NotUndone) else fault

@@ -1,6 +1,15 @@
-"""Start and stop all samplers of a run.
+"""`Monitor`, which measures downtime during a drill by sending streams of test requests.
 
-Each sampler fills one probe: the samples of one kind of request, such as reads of the API.
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A probe is a named
+stream of test requests, such as `api-read`, and a sample is the result of one request. A sampler
+sends the requests of one probe from this process. Other probes run in the "probe pod", inside the
+cluster, which writes its samples to its log. The probes call the API, DNS, the sample application
+`hello`, and the user's own services.
+
+A run calls `start`, then `stop`, and then `complete`, which collects the pod's samples and reads
+back what the probe `api-write` has written. A doubt is a reason not to trust a run, and keeps the
+run from passing. Times are in seconds since the start of the run. `cluster.limit(seconds)`
+lengthens a timeout if the nodes are slow.
 """
 
 from __future__ import annotations
@@ -47,14 +56,14 @@ from kubedrill.system.wait import until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
 INTERVAL = SHORTEST
-# Seconds in which the API must answer after the end of a drill, so that the writes can be read
-# back.
+# Seconds within which the API must respond after a drill, so that the test writes can be read back.
 READ_BACK = 60
-READ_ALL = 10  # for one attempt to read them; both limits are longer on slow nodes
+# Seconds for one attempt to read all test writes. Both limits are longer on slow nodes.
+READ_ALL = 10
 POD = "probe"
 # The name of the pod that takes over after `move_pod`.
 SECOND_POD = f"{POD}-2"
-# Seconds for which sampling goes on at most, to show a recovery.
+# The most seconds for which sampling is extended at the end, to show a recovery.
 _LONGEST_ENDING = 15
 
 
@@ -66,6 +75,7 @@ class Monitor:
         now: returns seconds since the start of the run.
         started: start of the run, in seconds since 1970.
         clock: the clock behind `now`, if it notices sleeps and steps of the wall clock.
+        folder: the directory of the run, in which the samples are saved.
 
     Attributes:
         namespace: holds the Service `hello`, which pods call.
@@ -74,15 +84,15 @@ class Monitor:
         own: services of the user's to sample, too.
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not
             use the API.
-        dense: whether `hello` is requested as often as the drill wants, even on a busy host. That
-            costs little.
-        comfort: the tuning of the pod that samples from inside.
-        pod_node: the node of that pod; '' if there is no such pod.
-        standby_node: the node of a second pod, which counts while the first does not sample; '' for
-            none.
+        dense: whether `hello` is sampled at the drill's full rate even on a busy host. Its requests
+            are cheap.
+        comfort: tuning options for the probe pod.
+        pod_node: the node of the probe pod; '' if there is no such pod.
+        standby_node: the node of a second probe pod, whose samples fill the first one's gaps; ''
+            for none.
         recorder: records what is up and down, while sampling goes on.
         doubted_probes: for each of `doubts` that concerns only some probes, their names.
-        waits: for how long the nodes waited for a core. Its log goes on until the run ends.
+        waits: a log of how long the nodes waited for a CPU core. It goes on until the run ends.
     """
 
     namespace = workload.NAMESPACE
@@ -116,6 +126,8 @@ class Monitor:
         self._dense_interval = self._interval
         self.comfort = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
+        # The finished samples of each probe. Empty until `stop`, so it also tells whether sampling
+        # has ended.
         self._recordings: dict[str, Recording] = {}
         # Probes that ended before the others: when, and what they recorded.
         self._ended_at: dict[str, float] = {}
@@ -123,12 +135,13 @@ class Monitor:
         self.pod_node = ""
         self._pod = POD
         self.standby_node = ""
-        # When the present pod took over, and what the one before it had sampled by then.
+        # After `move_pod`: when the second pod took over, and the samples of the first pod.
         self._handover = 0.0
         self._first_pod_samples: list[in_pod.PodSamples] = []
         self._end = 0.0
         self._writer: ApiWrite | None = None
-        # All reads and writes of the lists of numbers, for the linearizability checker.
+        # The probe `api-write` appends numbers to lists in the API, which other probes read. This
+        # is the log of all these operations, for the linearizability checker.
         self._history = Operations(now)
         self._stored_writes: dict[str, tuple[int, ...]] | None = None
         self._doubts: list[str] = []
@@ -218,14 +231,17 @@ class Monitor:
         slow nodes.
         """
         slow = self._cluster.slow
+        # The trial requests need the probes' objects, but no pod yet.
         self._create_objects()
         idle_cpu = come_to_rest(self.cores, self._now)
         cost, probe_count = self._run_trial(api_access)
-        # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear
-        # that.
+        # Limits on outages do not grow on slow nodes, so keep the dense interval as short as these
+        # nodes can bear.
         self._dense_interval = every * (slow / speed.patience(slow))
-        bearable = interval(self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores)
-        self._interval = max(bearable, every * slow)
+        affordable_interval = interval(
+            self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores
+        )
+        self._interval = max(affordable_interval, every * slow)
 
         probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
         service_note = ""
@@ -266,7 +282,7 @@ class Monitor:
         return took
 
     def add(self, name: str, title: str, server: str) -> None:
-        """Start to sample one more way to the API: reads, each over a new connection."""
+        """Start a further probe that reads from the API server at the URL `server`."""
         probe = ProbeInfo(name, title, self._interval, "read", "new")
         api_access = access(self._cluster.admin_conf())
         lists = self._writer.lists() if self._writer else ()
@@ -274,7 +290,7 @@ class Monitor:
         self._add_sampler(reader).start()
 
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
-        """Start to sample whether an API server responds: at these URLs in turn, or as usual."""
+        """Start a probe that pings these API server URLs in turn, or else the usual endpoint."""
         api_access = access(self._cluster.admin_conf())
         endpoints = [api_access.endpoint(server) for server in servers] or [api_access.endpoint()]
         probe = ProbeInfo(name, title, self._interval, "read", "new")
@@ -296,9 +312,10 @@ class Monitor:
         return sampler
 
     def await_clear_endings(self) -> None:
-        """Go on sampling while a probe has begun to recover, so that its recovery can be seen."""
+        """Keep sampling for a little while if a probe has only just begun to recover."""
         if self._recordings or not self._samplers:
             return
+        # CALM successes in a row prove a recovery. Add time for the requests that are still open.
         needed = (CALM + 1) * self._interval + 2 * self._timeout
         seconds = min(needed, _LONGEST_ENDING * self._cluster.slow)
         with suppress(KubedrillError), live_line.running("enough requests to show each recovery"):
@@ -378,12 +395,12 @@ class Monitor:
         return []
 
     def works(self, name: str) -> bool:
-        """Return whether any of the newest samples of a probe succeeded."""
+        """Return whether any of the five newest samples of a probe succeeded."""
         newest = self._samplers[name].samples()[-5:]
         return any(sample.outcome == "ok" for sample in newest)
 
     def is_calm(self, name: str) -> bool:
-        """Return whether so many of a probe's newest requests succeeded that it has recovered."""
+        """Return whether a probe has recovered: its newest requests have all succeeded."""
         return self._ends_calmly(name, self._samplers[name].samples())
 
     def list_own_failing(self) -> list[str]:
@@ -405,6 +422,7 @@ class Monitor:
         return failing_probes
 
     def _ends_calmly(self, name: str, samples: Sequence[Sample]) -> bool:
+        """Return whether the samples end with enough successes in a row to prove a recovery."""
         # Requests that were sent between the newest good ones may still time out.
         count = CALM + 1 + round(2 * self._timeout / self.find_probe(name).interval)
         return all(sample.outcome == "ok" for sample in samples[-count:])
@@ -436,7 +454,7 @@ class Monitor:
     def was_down(self, nodes: str, start: float, end: float) -> None:
         """Record that nodes were down in a way that `recorder` cannot see.
 
-        The probe's pod may have been on one.
+        This matters only if the probe pod ran on one of them, since its samples then have a gap.
 
         Args:
             nodes: their names, separated by commas or spaces, with or without the name of the
@@ -463,6 +481,7 @@ class Monitor:
                 times += [logged_at for logged_at, _ in in_pod.moments(lines)]
             return max(times, default=0) - min(times, default=0)
 
+        # Wait until the new pod has run for so long that network policies are sure to admit it.
         self._create_objects(self._build_pod(SECOND_POD, node))
         limit = self._cluster.limit(90)
         until(
@@ -487,9 +506,9 @@ class Monitor:
         self._kubectl("delete", "pod", namespace, POD, "--ignore-not-found", "--wait=false")
 
     def unasked(self, name: str) -> str:
-        """Return why a probe has no samples for a part of the run.
+        """Return why a probe sent no requests for a while: the probe pod's node was down.
 
-        The result is '' if nothing but a busy host explains that.
+        Return '' if that was not the case.
         """
         if name not in self.inside_names() or self.standby_node:
             return ""
@@ -546,6 +565,8 @@ class Monitor:
         write = ProbeInfo("api-write", NAMES["api-write"], self._interval, "write", "new")
         watch = ProbeInfo("watch", NAMES["watch"], self._interval, "watch", "kept")
         endpoint = api_access.endpoint()
+        # The watch is compared with the newest acknowledged write, if that is at most this many
+        # seconds old.
         recent = self._interval + 4 * INTERVAL * self._cluster.slow
 
         self._history = Operations(self._now)
@@ -582,6 +603,7 @@ class Monitor:
         urls = []
         for node in nodes:
             ipv6_host = f"[{ipv6.address(node.address)}]"
+            # Use the address of the cluster's primary IP family.
             host = self._cluster.spec.in_families(node.address, ipv6_host)[0]
             urls.append(f"http://{host}:{self.node_port}/")
         probe = ProbeInfo("service", NAMES["service"], self._hello_interval(), "service", "new")
@@ -642,9 +664,9 @@ class Monitor:
         return in_pod.process_logs(log_files, self._pod)
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
-        """Return the last few samples of the pod by probe, but for the user's.
+        """Return the probe pod's last few samples by probe, except those of the user's services.
 
-        Times are those of its node.
+        Their times are timestamps of the pod's node.
         """
         tail = self._cluster.node(self.pod_node).run(
             in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
@@ -652,11 +674,14 @@ class Monitor:
         return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).probes)
 
     def heard(self) -> list[in_pod.PodSamples]:
-        """Return what pods have sampled so far. Times are those of their nodes."""
+        """Return the samples of each process of the probe pod so far, timed by its node's clock."""
         return [in_pod.parse(lines, 0.0) for lines in self._read_pod_logs()]
 
     def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
-        """Keep the samples of pods that were sent while the run was sampled."""
+        """Keep the samples of pods that were sent while the run was sampled.
+
+        Any other output of a pod (`noise`) becomes a doubt, whose message names `source`.
+        """
         noise = []
         for pod in (*self._first_pod_samples, *pods):
             noise += [f"{source} logged: {line}" for line in pod.noise[:3]]
@@ -667,7 +692,8 @@ class Monitor:
             self._recordings[name] = Recording(samples, overhead, ())
             write_samples(samples, self._directory, name)
         if not any(pod.probes for pod in pods):
-            # This doubt must also hold for the next call, which reads nothing.
+            # Store this doubt instead of returning it: a second `complete` fetches nothing, and
+            # would lose it.
             reason = f"no pod has sampled{self._explain_no_pod()}"
             self._doubts += self._assign_doubts([reason], self.inside_names())
 

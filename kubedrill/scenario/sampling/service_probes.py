@@ -1,4 +1,10 @@
-"""Probes that call a Service: the drill's from pods, and the user's own."""
+"""Define the probes that call Services and DNS, and the pod that runs them inside the cluster.
+
+During a drill (a failure test), a probe sends a stream of test requests, and each result is a
+sample. The targets are the sample application `hello`, and the user's own services (`OwnService`).
+A service that is `inside` the cluster is called from the probe pod, and any other from this host.
+This module also merges and filters the samples that probe pods return.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +67,12 @@ def pod(
     timeout: float,
     comfort: ProbePodTuning | None = None,
 ) -> str:
-    """Return the manifests of the objects that the probe pod needs, and then of the pod itself."""
+    """Return the manifests of the objects that the probe pod needs, and then of the pod itself.
+
+    Args:
+        timeout: the seconds that each request may take.
+        comfort: tuning options for the pod.
+    """
     secret = in_pod.secret(probes)
     prerequisites = [secret] if secret else []
     if any(probe.uses_api or probe.reads_endpoints for probe in probes):
@@ -71,7 +82,7 @@ def pod(
 
 
 def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
-    """Return the manifests of `pod`, with a DaemonSet on some nodes in place of the pod.
+    """Replace the pod in the manifests from `pod` with a DaemonSet on the given nodes.
 
     A pod without a controller would block a drain.
     """
@@ -103,11 +114,13 @@ def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
 def fill_gaps(
     main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSamples]
 ) -> list[in_pod.PodSamples]:
-    """Return the samples of a pod's processes, and those of a standby for the times in between.
+    """Return the main pod's samples, plus a standby pod's samples for the gaps between them.
 
-    A process counts from its first success. Before that, its own node may still have been booting.
+    Each item holds the samples of one process; a pod gets a new process after a reboot. Samples
+    before a process's first success are dropped, since its node may still have been booting.
     """
     processes = []
+    # By probe: the periods that earlier processes in this loop already cover.
     covered_windows: dict[str, list[Window]] = {}
     for process in (*main, *standby):
         new_samples = {}
@@ -130,6 +143,7 @@ def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
     user's Service.
     """
     samples = pod_samples.probes.get(probe, ())
+    # Only the probes of the user's services have the prefix OWN.
     if not probe.startswith(OWN):
         return samples
     for index, sample in enumerate(samples):
@@ -140,20 +154,23 @@ def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
 
 
 def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
-    holds_port = service.held_port is not None
     return PodProbe(
         _describe_probe(service, interval),
-        service.question(),
-        True,
-        service.confidential,
-        holds_port,
+        target=service.question(),
+        own=True,
+        confidential=service.confidential,
+        reads_endpoints=service.held_port is not None,
     )
 
 
 def _describe_probe(service: OwnService, interval: float) -> ProbeInfo:
-    if service.mode == KEPT:  # these requests come on top of those with new connections
+    """Return the description of a service's probe, with an interval that suits its mode."""
+    # Requests over a kept-alive connection come on top of those over new connections. So send them
+    # half as often, but do not stretch the interval beyond 1 s.
+    if service.mode == KEPT:
         kept_interval = max(interval, min(2 * interval, 1))
         return ProbeInfo(service.probe_name, service.title, kept_interval, "service", "kept")
+    # A request that takes long is sent at most once a second.
     if service.mode == SLOW:
         interval = max(interval, 1)
     return ProbeInfo(service.probe_name, service.title, interval, "service", "new")

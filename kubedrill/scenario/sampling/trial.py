@@ -1,4 +1,9 @@
-"""Send a few requests on each probe before the run, to decide how often to sample."""
+"""Choose how often to send test requests, so that measuring does not overload the host.
+
+A drill (a failure test) measures downtime with probes, which are streams of test requests. Before
+it starts, `come_to_rest` waits for the host's CPU load to settle, and a `Trial` measures the CPU
+cost of a request. From these two results, `interval` calculates the time between requests.
+"""
 
 from __future__ import annotations
 
@@ -14,19 +19,18 @@ from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Probe
 from kubedrill.system.wait import Clock, until
 
-# Seconds between two requests of a probe, at least and at most. An outage may have been longer than
-# measured by twice the interval, and drills have limits of 2 and 3 s: less frequent requests could
-# not decide them.
+# The shortest and the longest interval, in seconds. An outage can be up to two intervals longer
+# than measured, and drills have limits of 2 and 3 s, which rarer requests could not decide.
 SHORTEST = 0.1
 LONGEST = 0.5
 # Share of the free cores that sampling may take. The rest is for the work that a drill causes in
 # the cluster.
 SHARE = 0.5
-# Seconds after which a drill goes on, even if the cores are still getting calmer.
+# The most seconds to wait for the CPU load to settle.
 REST = 30
 # Seconds in which each probe must answer for the first time.
 ANSWERED = 60
-# Further requests on each probe after that.
+# The number of further requests on each probe after its first response.
 _TRIES = 3
 
 
@@ -38,21 +42,23 @@ def interval(cost: float, probes: int, free: float) -> float:
 
     Args:
         cost: seconds of one core that a request takes.
+        probes: the number of probes.
         free: number of cores that nothing else uses.
     """
     if cost * probes >= LONGEST * SHARE * free:  # also if no core is free
         return LONGEST
+    # Round up to a multiple of 0.05 s.
     twentieths_of_a_second = math.ceil(20 * cost * probes / (SHARE * free))
     return max(SHORTEST, twentieths_of_a_second / 20)
 
 
 @dataclass(frozen=True)
 class Free:
-    """The cores that nothing uses.
+    """The host's idle CPU capacity.
 
     Args:
-        settled: whether that number will last: the work that follows the start of a cluster is
-            over.
+        cores: the number of idle cores.
+        settled: whether that number is stable, because the load from starting the cluster is over.
     """
 
     cores: float
@@ -61,7 +67,7 @@ class Free:
 
 @old_parameters(diary="cpu_log")
 def come_to_rest(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
-    """Wait until this host's cores are at rest, or get no calmer."""
+    """Wait until the host's CPU load is low or has stopped falling. Return the idle cores."""
     began_at = now()
 
     def is_at_rest(state: tuple[bool, float]) -> tuple[bool, str]:

@@ -1,6 +1,8 @@
-"""Measure for how long the containers of a cluster wait for a core, whoever has taken it.
+"""Log how long a cluster's nodes wait for a CPU core, from the kernel's cgroup statistics.
 
-https://docs.kernel.org/accounting/psi.html
+A drill (a failure test) uses this log to tell whether an outage may be due to an overloaded host,
+and not to the cluster. The nodes are Docker containers. Their waits come from cpu.pressure
+(https://docs.kernel.org/accounting/psi.html), and the time lost to CPU limits from cpu.stat.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.providers.docker.docker_client import Docker
 
 CGROUPS = Path("/sys/fs/cgroup")
-# Where Docker has the cgroup of a container: with cgroup v2, and beside v1.
+# Where Docker puts a container's cgroup: with cgroup v2 alone, and in hybrid mode ("unified").
 _CGROUP_PATTERNS = (
     "system.slice/docker-{}.scope",
     "docker/{}",
@@ -23,21 +25,22 @@ _CGROUP_PATTERNS = (
     "unified/docker/{}",
 )
 # The cgroups above Docker's containers, which may have a CPU limit.
-_OF_DOCKER = ("docker", "system.slice")
-# Keys of cpu.stat in cgroup v2 and v1, each with its units in a second.
-_THROTTLED = {"throttled_usec": 1e6, "throttled_time": 1e9}
-_EVERY = 0.25
+_DOCKER_PARENT_CGROUPS = ("docker", "system.slice")
+# The counters of throttled time in cpu.stat, for cgroup v2 and v1.
+_THROTTLE_UNITS_PER_SECOND = {"throttled_usec": 1e6, "throttled_time": 1e9}
+_POLL_INTERVAL = 0.25
 
 
 class WaitLog:
-    """The seconds in which the most starved node has waited, added up.
+    """A running total of CPU waits. Each poll adds the wait of the node that waited longest.
 
     Args:
         files: the cpu.pressure of each node.
         limit_files: the cpu.stat of each cgroup whose CPU limit would slow the run.
 
     Attributes:
-        totals: times, each with the seconds until then. Empty if the kernel does not tell.
+        totals: pairs of a time of the run, and the seconds waited until then. Empty if the kernel
+            has no such statistics.
         throttled: the same for the seconds in which a CPU limit has stopped processes.
     """
 
@@ -56,18 +59,18 @@ class WaitLog:
         """Log several times a second how long the nodes have waited for a core, until `stop`."""
 
         def follow() -> None:
-            while not self._stop.wait(_EVERY):
+            while not self._stop.wait(_POLL_INTERVAL):
                 self.note()
 
         if self._files or self._limit_files:
             threading.Thread(target=follow, name="core-waits", daemon=True).start()
 
     def stop(self) -> None:
-        """Note no more waits. A second call is harmless."""
+        """Stop the polling. A second call is harmless."""
         self._stop.set()
 
     def note(self) -> None:
-        """Add the waits since the last call."""
+        """Poll once: add the waits since the last call to the totals."""
         self._add_longest_wait(self.totals, self._files, _parse_pressure)
         self._add_longest_wait(self.throttled, self._limit_files, _parse_throttled)
 
@@ -87,7 +90,7 @@ class WaitLog:
                 self._last_seconds[file] = seconds
                 increases.append(0.0 if previous_seconds is None else seconds - previous_seconds)
         if increases:
-            total = totals[-1][1] if totals else 0.0
+            _, total = totals[-1] if totals else (0.0, 0.0)
             total += max(0, *increases)
             totals.append((round(self._now(), 3), round(total, 3)))
 
@@ -100,11 +103,11 @@ def _parse_pressure(text: str) -> float:
 
 def _parse_throttled(text: str) -> float:
     counters = dict(line.split() for line in text.splitlines())
-    return sum(int(counters.get(key, 0)) / unit for key, unit in _THROTTLED.items())
+    return sum(int(counters.get(key, 0)) / unit for key, unit in _THROTTLE_UNITS_PER_SECOND.items())
 
 
 def read_load(cores: CpuLog, waits: WaitLog, slowdown: float) -> HostLoad:
-    """Return the load of the host in a run, up to now."""
+    """Return the host's load so far. `slowdown` is how many times slower the nodes are."""
     return HostLoad(LoadLog(cores.notes(), tuple(waits.totals), tuple(waits.throttled), slowdown))
 
 
@@ -112,8 +115,11 @@ def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
     """Return the cpu.stat of Docker's cgroups, and of this process's and those above it.
 
     The limit of a single node is a setting of its cluster, and no part of the host's load.
+
+    Args:
+        own_cgroups: the content of /proc/self/cgroup, with lines ID:CONTROLLERS:PATH.
     """
-    groups = {Path(name) for name in _OF_DOCKER}
+    groups = {Path(name) for name in _DOCKER_PARENT_CGROUPS}
     for line in own_cgroups.splitlines():
         own_group = Path(line.split(":", 2)[2].lstrip("/"))
         groups |= {own_group, *own_group.parents}

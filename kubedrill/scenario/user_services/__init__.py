@@ -1,1 +1,1 @@
-"""The user's own services in a drill: `--url`, `--service` and `--within`."""
+"""Measure the user's own services during a drill: `--url`, `--service` and `--within`."""

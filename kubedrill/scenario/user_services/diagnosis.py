@@ -1,4 +1,9 @@
-"""Find out from the API why the probe in a pod has never had a good response from a Service."""
+"""Diagnose why kubedrill's measuring pods never get a good response from a user's Service.
+
+With `--service`, a drill (a failure test) sends requests to the user's Service from "probe pods".
+If these all fail, this module looks for the cause in the API: missing endpoints, a wrong port, or a
+NetworkPolicy. Where it can, the diagnosis includes a command that fixes the problem.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +18,7 @@ from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 
+# The probe pods as a network client: their namespace and labels, for matching NetworkPolicies.
 PROBES = Client(manifest.NAMESPACE, {"app": PROBE_LABEL})
 
 
@@ -21,8 +27,8 @@ class Diagnosis:
     """Why a Service does not respond, and what helps.
 
     Args:
-        down: whether the Service has no ready pod. Then it serves nobody; otherwise it may serve
-            all but the probe.
+        down: whether the Service has no ready pod, and so serves nobody. If False, it may work for
+            all clients except the probe pods.
     """
 
     why: str
@@ -41,7 +47,7 @@ def pods_of(api: Kube, service: Object) -> list[Object]:
 
 
 class Diagnoser:
-    """The search for the reason, as far as the user's permissions allow it.
+    """Searches for the cause, as far as the user's permissions allow.
 
     Args:
         context: name of the cluster's context, for commands that the user may run.
@@ -50,7 +56,8 @@ class Diagnoser:
     def __init__(self, api: Kube, context: str) -> None:
         self._api = api
         self._context = context
-        # What the API did not let this search read.
+        # The objects that could not be read. The diagnosis names them, since they may hold the
+        # cause.
         self._unread: list[str] = []
 
     def of_service(self, service: Object | None, port: int, detail: str) -> Diagnosis:
@@ -61,6 +68,7 @@ class Diagnoser:
             port: a port of the Service.
             detail: the error of the newest request.
         """
+        # The Service did respond, but with an HTTP status that does not count as good.
         if detail.startswith("returned "):
             status = detail.removeprefix("returned ")
             return Diagnosis(
@@ -73,6 +81,7 @@ class Diagnoser:
             return diagnosis
         if egress := self.of_egress():
             return Diagnosis(egress)
+        # The API shows no cause, so guess from the error.
         if "no such host" in detail:
             reason = (
                 "its name does not resolve: "
@@ -89,7 +98,7 @@ class Diagnoser:
         return Diagnosis(f"{reason}{unread}")
 
     def of_egress(self) -> str:
-        """Return which policies keep the probe pods from opening connections; '' for none."""
+        """Return a diagnosis if NetworkPolicies limit the probe pods' egress; otherwise ''."""
         policies = unreachable.limiting_egress(self._list_policies(PROBES.namespace), PROBES)
         if not policies:
             return ""
@@ -99,7 +108,9 @@ class Diagnoser:
         names = _name_policies(policies)
         return f"egress of the probe pods is limited by {names}; to allow it: {command}"
 
-    def _diagnose_endpoints(self, service: Object, number: int, detail: str) -> Diagnosis | None:
+    def _diagnose_endpoints(
+        self, service: Object, port_number: int, detail: str
+    ) -> Diagnosis | None:
         """Return a reason that lies in the Service or its pods; None if there is none."""
         spec = service["spec"]
         namespace = service["metadata"]["namespace"]
@@ -118,7 +129,9 @@ class Diagnoser:
             return Diagnosis(reason, down=True)
 
         pod = (unreachable.serving(pods) or pods)[0]
-        port = _find_port(spec, number)
+        port = _find_port(spec, port_number)
+        # With 'lookup' in the error, the DNS server has refused the connection, and not the
+        # Service.
         is_refused = detail.endswith(REFUSED) and "lookup " not in detail
         port_problem = unreachable.explain_wrong_port(port, pod, refused=is_refused)
         policy_problem = self._explain_ingress(service, port, pod)
@@ -150,6 +163,7 @@ class Diagnoser:
         )
 
     def _diagnose_without_selector(self, service: Object) -> Diagnosis | None:
+        """Return a diagnosis if a Service without a selector has no endpoints; otherwise None."""
         namespace = service["metadata"]["namespace"]
         name = service["metadata"]["name"]
         path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"

@@ -1,4 +1,14 @@
-"""The user's own services in a run: sample them, and explain why they do not respond."""
+"""Measure the user's own services during a drill, and explain why they do not respond.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. The user adds
+services with `--url` and `--service`, and limits with `--within`. Each service gets a probe: a
+stream of test requests, whose results are samples. A service `inside` the cluster is called from a
+probe pod.
+
+`Services` is a part of `Lab`, the drill's handle on the cluster. `Watched` tracks the pods behind
+the Services. A Service was "hit" if a fault affected one of its pods, and otherwise "spared".
+`hello` is the small sample application that drills deploy.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +37,8 @@ from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
 from kubedrill.scenario.user_services.watched import Watched
 from kubedrill.system import live_line
 
-# The probe of older images says so about services of the user's.
-_OLD_PROBE = "is neither http nor dns"
+# The probe program of older images logs this error when it is given a service of the user's.
+_OLD_PROBE_ERROR = "is neither http nor dns"
 # Seconds in which the probe in a pod must send its first requests.
 _FIRST_REQUESTS_TIMEOUT = 30
 # Seconds for which all requests must fail before a Service counts as silent: a policy may admit a
@@ -71,11 +81,12 @@ class Services:
     """The services of the user's that a run samples.
 
     Attributes:
-        untested: probes whose limit the run has not put to the test, each with the reason.
+        untested: the probes whose limit the run could not test, each with the reason.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
-        has_table: whether a table will show which Services were not hit, so that no note has to.
-        is_rehearsal: whether all data on the workers is that of an application which a rehearsal
-            has installed.
+        has_table: whether the report has a table that shows spared Services, so that no notes are
+            needed.
+        is_rehearsal: whether this is `invoke rehearse`, which has itself installed the application
+            on the workers. Their data may then be deleted.
     """
 
     def __init__(self, lab: RunRecorder) -> None:
@@ -88,7 +99,11 @@ class Services:
         self.is_rehearsal = False
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
-        """Do what `Lab.aim` says. Raise Inconclusive if none of the nodes is of `target`."""
+        """Choose the node for a fault: the one with pods of the most watched Services.
+
+        With `target`, only nodes of that zone or label qualify, and Inconclusive is raised if there
+        is none. Without it, return None if no node has such a pod.
+        """
         if not self.target:
             return self.watched.aim(self._lab.api, nodes)
         key, equals, value = self.target.partition("=")
@@ -110,12 +125,15 @@ class Services:
 
     def add(self, service: OwnService, found: Object | None = None) -> str:
         """Sample a service, and return the name of its probe. `found` is its object, if known."""
+        # Number the service if another one already has a probe of the same name.
         service = own_service.beside(service, self._lab.monitor.own)
         if service.inside:
+            # `place` gives the Service's namespace and name, and `located` adds its URL.
             found = found or self._read_service(*own_service.place(service))
             service = own_service.located(service, found)
             self.watched.add(service, found)
         else:
+            # Send one request now, and raise if the URL does not respond well.
             own_service.require_good(service)
         self._lab.monitor.own.append(service)
         return service.probe_name
@@ -159,9 +177,9 @@ class Services:
             )
 
     def conclude(self) -> None:
-        """Note what a verdict alone would hide.
+        """Add the final notes: spared Services, and why a probe never got a good response.
 
-        These are the Services whose pods were not hit, and the reasons why a probe had no response.
+        A Service that never had a ready pod also fails the run.
         """
         monitor = self._lab.monitor
         self.watched.look(self._lab.api)
@@ -169,6 +187,7 @@ class Services:
         if monitor.names():
             self._note_spared_services()
         for probe, samples in monitor.samples().items():
+            # Diagnose only probes that have enough samples, and no success among them.
             if len(samples) < FEWEST or any(sample.outcome == "ok" for sample in samples):
                 continue
             if probe in monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
@@ -176,6 +195,8 @@ class Services:
                 self._lab.add_requirement(Requirement(text, "never", False))
 
     def _note_spared_services(self) -> None:
+        # A Service was not spared if one of its ready pods was seen to terminate, whatever the
+        # cause.
         disturbed_probes: set[str] = set()
         for pod in self._lab.monitor.recorder.read().pods:
             if pod.stopping and pod.ready:
@@ -184,9 +205,10 @@ class Services:
             self._lab.note(text)
 
     def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
-        """Require what `--within` says, after `conclude`.
+        """Record the requirement for a limit of `--within`. Call this after `conclude`.
 
-        It is undecided if the run has not put it to the test.
+        The requirement is undecided if the probe never got through, or if no fault affected the
+        Service.
 
         Args:
             kind: that of a `RequestLimit`; '' for the longest outage.
@@ -231,9 +253,9 @@ class Services:
                 self._lab.say(f"warning: the next fault hits {pods} of {service}, on {places}")
 
     def _warn_of_crowding(self) -> None:
-        """Warn of each watched Service that a drain has left on one node.
+        """Warn of each watched Service whose pods are all on one node after a drain.
 
-        Its pods will stay there.
+        Kubernetes does not spread them again by itself.
         """
         if self.has_table or not self.watched.has_drained:
             return
@@ -276,7 +298,7 @@ class Services:
         """Return the samples of each of these Services' probes that has had no success yet."""
         pods = self._lab.monitor.heard()
         for pod in pods:
-            if any(_OLD_PROBE in line for line in pod.noise):
+            if any(_OLD_PROBE_ERROR in line for line in pod.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
                     todo=[
@@ -312,6 +334,8 @@ class Services:
                 service_object = self.watched.found(probe)
                 port = own_service.port(service, service_object)
                 return service.name, diagnoser.of_service(service_object, port, detail)
+        # The built-in probes of the pod: `pod-service` calls `hello`, and the other one queries
+        # DNS.
         if probe == "pod-service":
             name = f"{lab.namespace}/hello"
             try:
@@ -319,7 +343,8 @@ class Services:
                 diagnosis = diagnoser.of_service(hello, 80, detail)
             except KubedrillError as error:
                 return name, Diagnosis(error.what)
-            # The drill's own Service says nothing about the user's.
+            # `down` would fail the run, but a problem of `hello` says nothing about the user's
+            # Services.
             return name, replace(diagnosis, down=False)
         reason = diagnoser.of_egress() or "the cluster's domain may not be cluster.local"
         return "DNS", Diagnosis(reason)

@@ -1,4 +1,11 @@
-"""Track the pods behind the user's Services: where they are, and whether a fault hit them."""
+"""Track the pods behind the user's Services during a drill.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. With `--service`, it
+also measures the user's own Services, each with a probe (a named stream of test requests). A
+Service was "hit" if a fault stopped, evicted or cut off one of its pods, and otherwise "spared". A
+spared Service had no downtime, but that proves nothing, so the report says so. This module also
+chooses the node on which a fault hurts the Services most.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +33,7 @@ class _ServicePods:
     Args:
         service_object: the Service in the API; None if the user may not read it.
         pods: the ready pods before the first fault; None if they are unknown.
-        is_compared: whether the newest attempt to compare these pods with the present ones worked.
+        is_compared: whether the last attempt to compare `pods` with the present pods succeeded.
     """
 
     service: OwnService
@@ -34,7 +41,6 @@ class _ServicePods:
     pods: list[Object] | None = None
     is_hit: bool = False
     is_compared: bool = False
-    compared: bool = False
 
     @property
     def name(self) -> str:
@@ -64,12 +70,13 @@ class _ServicePods:
 
 
 class Watched:
-    """The user's Services that pods sample.
+    """The user's Services that a run measures, by the name of their probe.
 
     Attributes:
         aimed: whether the drill has tried to choose the node of its fault by their pods.
         has_drained: whether the drill has drained a node.
-        placement: as in `Run.placement`. A Service is missing if its pods are unknown.
+        placement: for each Service, its number of ready pods on each node before the first fault. A
+            Service is missing if its pods are unknown.
     """
 
     def __init__(self) -> None:
@@ -87,7 +94,7 @@ class Watched:
         return self._services[probe].service_object
 
     def begin(self, api: Kube) -> None:
-        """Note the ready pods before anything is broken."""
+        """Record the ready pods of each Service. Call this before any fault."""
         for service in self._services.values():
             service.pods = service.read(api)
             if service.pods is not None:
@@ -95,9 +102,10 @@ class Watched:
                 self.placement.setdefault(service.name, dict(nodes))
 
     def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
-        """Return the node that runs pods of the most Services.
+        """Choose the node for a fault: the one that runs pods of the most Services.
 
-        Of several such nodes, return the one whose loss leaves a Service the fewest pods.
+        In a tie, choose the node whose loss leaves a Service with the fewest pods. Return None if
+        no node has such a pod.
         """
         self.aimed = True
         self.begin(api)
@@ -122,19 +130,19 @@ class Watched:
         return any(node in service.nodes for service in self._services.values())
 
     def struck(self, nodes: Collection[str]) -> None:
-        """Record a fault that concerns all pods of some nodes."""
+        """Mark the Services that had a pod on one of these nodes as hit."""
         for service in self._services.values():
             if not service.nodes.isdisjoint(nodes):
                 service.is_hit = True
 
     def slowed(self, service: str) -> None:
-        """Record a fault that concerns the Service NAMESPACE/NAME as a whole."""
+        """Mark the Service NAMESPACE/NAME as hit, by a fault that slows or blocks it as a whole."""
         for service_pods in self._services.values():
             if service_pods.name == service:
                 service_pods.is_hit = True
 
     def look(self, api: Kube) -> None:
-        """Record which Services have a pod that is gone, has restarted, or was ever not ready."""
+        """Mark a Service as hit if one of its pods is gone, has restarted, or was ever unready."""
         for service in self._services.values():
             if not service.pods or service.is_hit:
                 continue
@@ -145,7 +153,7 @@ class Watched:
                 service.is_hit = any(_fingerprint(pod) not in unchanged for pod in service.pods)
 
     def back(self, api: Kube) -> CheckResult:
-        """Return whether each Service has as many ready pods as before the first fault."""
+        """Return whether all Services have their ready pods back, and which ones do not."""
         incomplete_services = []
         for service in self._services.values():
             if service.pods and len(service.read(api) or ()) < len(service.pods):
@@ -182,8 +190,9 @@ class Watched:
         """Return a sentence for each Service whose pods no fault is known to have hit.
 
         Args:
-            disturbed: the probes of Services of which a pod was seen to stop, also before any
-                fault.
+            only_unknown: describe only the Services for which it is unknown whether they were hit.
+            disturbed: probes to skip, because a pod of their Service was seen to stop, even if that
+                was before any fault.
         """
         sentences = []
         for probe, service in self._services.items():

@@ -1,4 +1,10 @@
-"""What a user adds to a drill: `--url`, `--service`, `--within`, `--target`."""
+"""Parse the flags that add the user's own services to a drill.
+
+A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `--url` names a
+service that this host calls, and `--service` a Kubernetes Service that a pod calls. Each gets a
+probe, which is a stream of test requests. `--within` limits their downtime, and `--target` chooses
+the nodes for the fault.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +21,7 @@ from kubedrill.scenario.safeguards.stop_when import Limit
 
 @dataclass(frozen=True)
 class Watching:
-    """Services of the user's, and how long they may be down.
+    """The user's services that a drill measures, and their limits.
 
     Args:
         limits: such as 'shop/cart 5s', 'shop/cart 1%' or 'shop/cart p99 200ms'.
@@ -38,7 +44,12 @@ class Watching:
         host: str = "",
         target: str = "",
     ) -> Watching:
-        """Return what the flags of a command mean."""
+        """Parse and validate the flags.
+
+        Args:
+            good: the HTTP statuses that count as success, such as '200-299,401'.
+            headers: each as 'NAME: VALUE'.
+        """
         named_services = [own_service.of_url(text, good, headers, host) for text in urls]
         named_services += [own_service.of_service(text, good, headers, host) for text in services]
         if not named_services and (good or headers or host):
@@ -48,6 +59,7 @@ class Watching:
             )
         if len({service.text for service in named_services}) < len(named_services):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
+        # `beside` numbers a service if an earlier one has the same probe name.
         distinct: list[OwnService] = []
         for service in named_services:
             distinct.append(own_service.beside(service, distinct))
@@ -56,25 +68,25 @@ class Watching:
         return watching
 
     def judged(self) -> list[Limit]:
-        """Return the limits with the probes that they mean."""
+        """Return the parsed limits, each with the name of its probe."""
         return [Limit.within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
-        """Raise if a URL has no good response now.
+        """Send one request to each URL, and raise if the response is not good.
 
-        Pods send requests to the Services of the cluster later.
+        Services inside the cluster are checked later, once a pod can call them.
         """
         for service in self.services:
             if not service.inside:
                 own_service.require_good(service)
 
     def dumps(self) -> str:
-        """Return everything as text for `loads`."""
+        """Serialize this object as JSON."""
         return _ADAPTER.dump_json(self).decode()
 
     @classmethod
     def loads(cls, text: str) -> Watching:
-        """Return what `dumps` has written; nothing for an empty text."""
+        """Parse the JSON that `dumps` has written. An empty text gives an empty object."""
         return _ADAPTER.validate_json(text) if text else cls()
 
 

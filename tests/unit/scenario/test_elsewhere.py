@@ -40,9 +40,9 @@ def test_a_drill_runs_with_the_users_image_and_limit(monkeypatch: pytest.MonkeyP
     login, ran = FakeLogin(), list[Any]()
     monkeypatch.setattr(elsewhere.Login, "of", lambda *_: login)
     monkeypatch.setattr(
-        elsewhere.foreign, "attach", lambda _, image, secret: foreign(login, image=image)
+        elsewhere.foreign_cluster, "attach", lambda _, image, secret: foreign(login, image=image)
     )
-    monkeypatch.setattr(elsewhere.foreign, "remember", lambda *_: None)
+    monkeypatch.setattr(elsewhere.foreign_cluster, "remember", lambda *_: None)
     monkeypatch.setattr(elsewhere.rights, "require", lambda _, name: ran.append(name))
     monkeypatch.setattr(elsewhere.obstacles, "require_none", lambda _, name: ran.append(name))
     monkeypatch.setattr(
@@ -98,7 +98,7 @@ def test_heal_undoes_what_a_killed_drill_left(
     kubeconfig: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     login = elsewhere.Login.of("shop", kubeconfig)
-    elsewhere.foreign.remember(login, "r/x")
+    elsewhere.foreign_cluster.remember(login, "r/x")
     healed: list[object] = []
     monkeypatch.setattr(drills.foreign, "attach", lambda found, *_: foreign(found))
     monkeypatch.setattr(
@@ -106,5 +106,5 @@ def test_heal_undoes_what_a_killed_drill_left(
         "heal",
         lambda there, notes: healed.append(there.nodes[0].name) or ["healed"],
     )
-    drills.heal(Console(), elsewhere.foreign.short_name(login))
+    drills.heal(Console(), elsewhere.foreign_cluster.short_name(login))
     assert healed == ["your machine"]

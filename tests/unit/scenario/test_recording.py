@@ -105,7 +105,7 @@ def test_only_the_pods_of_watched_services_are_recorded() -> None:
 
 
 def test_a_time_without_the_api_is_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pod_watch, "_PAUSE", 0)
+    monkeypatch.setattr(pod_watch, "_RETRY_PAUSE", 0)
     watch, stop, clock = PodWatch(), threading.Event(), [0.0]
     has_resumed = threading.Event()
 
