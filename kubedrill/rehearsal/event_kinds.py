@@ -1,4 +1,10 @@
-"""What judging needs to know of an event. The events are declared in `play/events.py`."""
+"""Describe the events of a rehearsal as plain values, for the code that judges them.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The functions
+that carry out ("play") the events are in `play/events.py`. This module has only what is saved with
+a run: an event's name, category and default downtime limit.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +17,16 @@ from kubedrill.checkup.findings import Disruption
 class EventCategory(StrEnum):
     """How an event is judged."""
 
-    # Pods get time to end, so a single failed request counts.
+    # A rollout, a drain or a release. Pods stop gracefully, so no request may fail.
     PLANNED = "planned"
-    # Requests go to dead pods until their node is NotReady, whatever the manifests say.
+    # A node or a zone is lost. Some requests must fail, whatever the manifests say: Services send
+    # them to the dead pods until the node is NotReady.
     CRASH = "crash"
     # A Service fails on purpose. Each fault is judged alone, by its effect on the other Services.
     DEPENDENCY = "dependency"
     # All pods of a Service are killed on purpose. They must come back.
     OUTAGE = "outage"
-    # A drill that `--event` names. It has requirements of its own.
+    # A drill (a standalone failure scenario) that `--event` names. It has its own checks.
     DRILL = "drill"
 
 
@@ -29,7 +36,7 @@ class EventKind:
 
     Args:
         default_limit: the longest outage that passes, in seconds. With 0, no request may fail.
-        disruption: selects the findings of a check-up that may explain a failed cell.
+        disruption: selects the findings of the `checkup` command that may explain a failure.
     """
 
     name: str
@@ -46,5 +53,5 @@ class EventKind:
 
     @classmethod
     def of_drill(cls, name: str) -> EventKind:
-        """Return the event that a whole drill counts as."""
+        """Return the EventKind under which a whole drill appears in the results."""
         return cls(name, EventCategory.DRILL, None, Disruption.OTHER)

@@ -1,6 +1,13 @@
-"""The values from which a rehearsal is judged, besides its run and samples.
+"""The facts that a rehearsal records, so that it can be judged and later judged again.
 
-They are saved as rehearsal.json beside report.json. Times are seconds of the run.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
+table with a row for each measured Service, route or workload, and a column for each event. A cell
+is the result of one row during one event.
+
+`Evidence` holds everything that judging needs, except the results of the single requests (the
+samples) and the `Run` record. It is saved as rehearsal.json beside report.json, so the field names
+are a stored format. All times are seconds since the start of the run.
 """
 
 from __future__ import annotations
@@ -23,12 +30,13 @@ from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
 
 FILE = "rehearsal.json"
+# A time span: its start and its end.
 Window = tuple[float, float]
 # An application must recover within this many seconds after a node became NotReady.
 RECOVERY_SECONDS = 5
 # Seconds after which an operation of the user's own client has failed, whatever its result.
 CLIENT_PATIENCE = 5.0
-# The same for a request of `--slow` (cmd/probe/own.go).
+# Seconds after which a request of `--slow` has failed. The probe (cmd/probe/own.go) enforces it.
 SLOW_PATIENCE = 60.0
 
 
@@ -37,11 +45,13 @@ class RowKind(StrEnum):
 
     # A rule of an Ingress or HTTPRoute, through a controller.
     ROUTE = "route"
-    # A request that users send, too.
+    # A real request, such as the application's users send.
     REQUEST = "request"
     # A request that takes seconds, and must not be cut off.
     SLOW = "slow"
+    # A health check, such as the request of the readiness probe.
     HEALTH = "health"
+    # Only a TCP connection, without a request.
     CONNECTION = "connection"
     # The operations of the user's own client.
     CLIENT = "client"
@@ -51,14 +61,15 @@ class RowKind(StrEnum):
 
 @dataclass(frozen=True)
 class TableRow:
-    """A row of the table.
+    """One line of the result table: a Service, route or workload, and how it is measured.
 
     Args:
         service: NAMESPACE/NAME of the Service that responds in the end, or of the workload.
-        lane: the name of its samples.
+        lane: the name of the probe that measures the row. The samples are stored under this name.
         request: what is sent, in words.
         controller: the application's own Service through which a route is called.
-        kept_lane: the name of the samples of the same request over kept connections.
+        kept_lane: the name of a second probe, which sends the same request over keep-alive
+            connections; '' if there is none.
     """
 
     name: str
@@ -71,22 +82,23 @@ class TableRow:
 
     @property
     def is_shallow(self) -> bool:
-        """Whether the row calls a Service, but sends nothing that its users send."""
+        """Whether the row only connects or checks health, and so sends no real request."""
         return self.kind in (RowKind.HEALTH, RowKind.CONNECTION)
 
     @property
     def may_keep_connections(self) -> bool:
-        """Whether an event can end a connection that a client of this row keeps."""
+        """Whether the row is also worth measuring over keep-alive connections."""
         return self.kind in (RowKind.REQUEST, RowKind.HEALTH) or bool(self.controller)
 
 
 @dataclass(frozen=True)
 class Advice:
-    """A finding of the check-up, as a cell cites it.
+    """A finding of the `checkup` rules, which a failed cell may cite as its cause.
 
     Args:
         text: the problem, its place in the files, and the fix.
         services: the finding's workload, and the Services that send requests to it.
+        explains: the kinds of disruption during which the finding can cause failures.
         is_for_outages: whether it explains only a time in which nothing was served.
     """
 
@@ -99,10 +111,11 @@ class Advice:
 
 @dataclass(frozen=True)
 class Eviction:
-    """The early eviction of the pods of lost nodes.
+    """The eviction of the pods of lost nodes, which kubedrill does early to save minutes.
 
     Args:
-        nodes_returned: when the nodes were given back.
+        time: when the pods were evicted.
+        nodes_returned: when the fault was undone, so that the nodes could come back.
         default_delays: by row, how much later Kubernetes' defaults would have evicted its pods.
         stuck: the rows that can get no pod until the nodes return.
         not_ready: when the nodes became NotReady; 0 if that is unknown.
@@ -129,17 +142,20 @@ class Dependency:
 
 @dataclass
 class EventPart:
-    """One fault of an event, with the recovery from it. The event fills it in as it goes.
+    """One fault of an event and the recovery from it, such as the drain of one node.
+
+    The event fills in the fields while it runs.
 
     Args:
         situation: words that can follow 'while', such as 'worker-1 is dead'.
-        hit: the rows whose pods the fault reached.
-        wiped: the rows that lost all their pods.
-        held: the time in which the fault of a dependency was in place on all nodes.
-        blocked: why a drain could not be carried out.
-        lost_nodes: those that were dead or cut off.
+        hit: the names of the rows whose pods the fault affected. If the fault is in a `dependency`,
+            the rows that might depend on that Service.
+        wiped: the names of the rows that lost all their pods.
+        held: the time span in which the fault of a dependency was in place on all nodes.
+        blocked: why a drain could not be carried out; '' if nothing blocked it.
         evidence: by row, what its pods logged when its requests failed.
-        acted: when the fault began, if `start` is a moment earlier; else 0.
+        lost_nodes: the nodes that were dead or partitioned.
+        acted: when the fault began, if `start` was moved to a moment before it; otherwise 0.
         budgets: the PodDisruptionBudgets that allowed no eviction when the drain was blocked.
     """
 
@@ -174,7 +190,7 @@ class EventFailure(StrEnum):
     NOT_STARTED = "not-started"
     # The time ran out, and not all pods were ready.
     NOT_READY = "not-ready"
-    # The same, since the cluster has no node or no image for one of them.
+    # The time ran out, because the cluster has no node or no image for a pod.
     NO_ROOM = "no-room"
     # All pods were ready, but requests went on failing.
     STILL_FAILING = "still-failing"
@@ -190,12 +206,12 @@ class PlayedEvent:
 
     Args:
         parts: None if the event was not played.
-        problem: the `setback` in words, or why the cluster is not fit for the event.
-        setback: how the event failed. It counts only if there is a `problem`.
-        failing_rows: those that went on failing.
+        problem: why the event did not complete or could not be played; '' if it completed.
+        setback: the kind of that failure. Ignore it if `problem` is empty.
+        failing_rows: the rows whose requests were still failing when the event gave up.
         verify_problem: why `--verify` failed; '' if it passed; None if it gave no result.
         verify_failure: the kind of that failure: 'status 1', or 'timeout'.
-        harms: each object of the setback, with what happened to it: 'Secret a/b: key changed'.
+        harms: each affected object with what happened to it, as in 'Secret a/b: key changed'.
     """
 
     kind: EventKind
@@ -235,13 +251,14 @@ class PodLife:
 
     Args:
         name: NAMESPACE/NAME.
-        rows: those that measure the pod.
+        rows: the names of the rows that measure the pod.
         ready: the times in which Services sent it requests.
         stopping: from its deletion until it was gone; None if it was not deleted.
         is_gone: False if it was still stopping at the end of the run.
-        pre_stop: the longest of `sleeps`, in older runs that lack those.
+        pre_stop: the longest preStop sleep. Only older saved runs have it, instead of `sleeps`.
         sleeps: by container, the seconds that its preStop hook sleeps, as far as is known.
         grace: its terminationGracePeriodSeconds.
+        ends: its containers that were killed or crashed.
     """
 
     name: str
@@ -258,19 +275,22 @@ class PodLife:
 
 @dataclass(frozen=True)
 class Conditions:
-    """What the host and the nodes went through. This decides who is to blame for a missed limit.
+    """The conditions of the measurement, such as the load of the host.
+
+    They decide whether a missed limit is the application's fault, or leaves the cell undecided.
 
     Args:
         slowdown: how many times slower than real hardware the nodes were.
         cpu: the host's CPU time, each second.
-        waits: times, each with the seconds that nodes had waited for a core until then. Empty if
-            the kernel does not tell.
+        waits: pairs of a time and the total seconds that the nodes had waited for a CPU core until
+            then. Empty if the kernel does not report this.
         unsampled: by row, why a part of the run has no samples.
-        nodes_down: by row, the times in which a drill had the nodes of all its pods down.
-        kept_connections: False if the cluster's probe is too old to keep any.
+        nodes_down: by row, the time spans in which all nodes with its pods were down during a drill
+            (a standalone failure scenario that `--event` adds).
+        kept_connections: False if the cluster's probe is too old for keep-alive connections.
         interval: seconds between two requests that the user wanted; 0 in older runs.
         unwatched: the times in which changes of pods went unseen.
-        throttled: as `waits`, for the seconds in which a CPU limit stopped the nodes.
+        throttled: like `waits`, but with the seconds in which a CPU limit throttled the nodes.
     """
 
     slowdown: float = 1
@@ -295,8 +315,9 @@ class GivenLimit:
 
     Args:
         event: '' if the user named none.
+        kind: what is limited, such as the downtime or the latency (see `kubedrill.judge.limits`).
         value: seconds, or percent of failed requests.
-        name: the user's name for the row, or for several.
+        name: the name as the user wrote it. One name, such as 'all', may cover several rows.
     """
 
     event: str
@@ -311,8 +332,10 @@ class UserLimits:
     """What the user accepts.
 
     Args:
-        baseline: the cells of an earlier rehearsal.
-        accepted: each a kind of `ContainerEnd`, and a row for which it is only a warning.
+        given: the limits of `--within`.
+        baseline: the cells of an earlier rehearsal. Failures that they already had are excused.
+        accepted: from `--accept`: pairs of a `ContainerEnd.failure` and the row for which that
+            failure is only a warning.
         real_requests: whether a pass needs real requests to each Service and worker.
     """
 
@@ -324,10 +347,10 @@ class UserLimits:
 
 @dataclass(frozen=True)
 class Played:
-    """The events of a run. There are none if the run broke off.
+    """What was recorded while the events ran. Empty if the run was aborted.
 
     Args:
-        left_out: by name, why the cluster is not fit for an event that the user did not ask for.
+        left_out: by event name, why a default event was skipped on this cluster.
     """
 
     events: tuple[PlayedEvent, ...] = ()
@@ -338,7 +361,15 @@ class Played:
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """The verdict and the cells of one run. The other values are those of a `Run`."""
+    """The verdict and the cells of one run. The fields are copies of those of `Run`.
+
+    Args:
+        cause: the kind of reason for an inconclusive verdict, such as 'busy'.
+        by_cells: whether the cells decided the verdict.
+        left_out: by event name, why the event was skipped.
+        by_requirements: whether a drill's own checks decided the verdict.
+        controllers: by drill, the results of its checks of Kubernetes controllers.
+    """
 
     verdict: Verdict
     cause: Cause
@@ -356,6 +387,7 @@ class Evidence:
 
     Args:
         doubts: why the samples cannot be trusted.
+        ending: how the run ended, for example with an error.
         later_runs: the outcomes of the drills that `--event` added after this run.
     """
 

@@ -1,6 +1,13 @@
-"""A rehearsal in five steps: plan, install, play, judge, report.
+"""Run the `rehearse` command from start to finish.
 
-Each step has a package of its name, and hands values to the next.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. It has five
+steps, each in the subpackage of its name: plan, install, play (run the events), judge and report.
+
+Steps 2 to 5 are repeated for each "run": one for the upgrade from an old version (`--from`), one
+for the other events, and one for each drill. A drill is a standalone failure scenario with its own
+checks, which `--event` can add to a rehearsal. All runs use the same cluster, the "site". Their
+results are merged into one table, whose "cells" are the results of one Service during one event.
 """
 
 from __future__ import annotations
@@ -38,13 +45,17 @@ def rehearse(
     out: Path | None,
     show: Callable[[RehearsalResult], None] = lambda _: None,
 ) -> RehearsalResult:
-    """Rehearse on the cluster of that name, or on a new one, which `keep` leaves running.
+    """Run a rehearsal, and return its result.
 
     Args:
-        show: gets the result before the cluster is removed.
+        name: an existing cluster to use; '' to create one.
+        keep: whether to leave a new cluster running.
+        out: a directory that gets a copy of the report.
+        show: called with the result before the cluster is removed.
     """
     plan = rehearsal_plan.read(settings, drills)  # 1. plan
-    if dry_run.is_on():  # first, so that a machine without Docker shows it, too
+    # Print the plan before anything needs Docker. `prepare_site` ends a dry run.
+    if dry_run.is_on():
         _print_plan(plan, console)
     with result_files.reserve(out), prepare_site(plan, console, name=name, keep=keep) as site:
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
@@ -67,17 +78,23 @@ def _print_plan(plan: RehearsalPlan, console: Console) -> None:
 
 
 def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> RehearsalResult:
-    """Run the release, the other events, and each drill. Return the first, with all cells."""
+    """Do all runs of a plan. Return the first run's result, with the cells of all runs.
+
+    Args:
+        is_last: False if the plan is run again afterwards, with the `checkup` fixes applied.
+    """
     results = []
     remarks = []
     kept_installation = None
     for number, (run_plan, drill) in enumerate(plan.runs):
         remaining = [later for _, later in plan.runs[number:]]
         is_last_run = len(remaining) == 1
-        # Drills of controllers share one installation. With a restart of the API server between
-        # them, a drill would miss the first watches.
+        # Drills that test Kubernetes controllers share one installation. That needs an audit log
+        # that is on from the start: if the API server were restarted between the drills to enable
+        # it, a drill would miss the controllers' first watches.
         is_shared = site.is_audited and all(later and later.controllers for later in remaining)
-        # The application need not be removed if its cluster is ours, and no run installs it anew.
+        # Skip the removal of the application if the cluster is our own, and no later run reinstalls
+        # it.
         stays = is_last and not site.borrowed and (is_shared or is_last_run)
         result, installed = _run(
             run_plan, site, drill, kept_installation, stays=stays, is_last=is_last_run
@@ -85,7 +102,8 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         kept_installation = (
             installation.keep(installed, result.run) if stays and installed else None
         )
-        # A pull request that repairs the application must be able to pass.
+        # If the old version does not start, only note that, unless the user has chosen the events.
+        # A pull request that repairs a broken application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
             remarks.append(notes.bare(result.run))
             continue
@@ -110,7 +128,16 @@ def _run(
     stays: bool,
     is_last: bool,
 ) -> tuple[RehearsalResult, installation.Installed | None]:
-    """Run the events, or one drill. If `stays`, the application is not removed afterwards."""
+    """Install the application, play the events or one drill, and judge and save the result.
+
+    Args:
+        kept: the installation from the previous run, to use instead of a new one.
+        stays: whether to leave the application installed.
+        is_last: whether this is the plan's last run.
+
+    Returns:
+        The result, and the installation; None instead if the application did not start.
+    """
     played = Played()
     installed = None
     more_samples: player.MoreSamples = {}
@@ -133,6 +160,8 @@ def _run(
 
     scenario = player.as_drill(body, drill)
     parts = player.runner_parts(drill, cluster_goes=stays and is_last and not site.kept)
+    # `measure` calls `body`, which fills in the variables above. It records an error of `body` in
+    # `measured.ending`.
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
         measured = player.add_samples(measured, more_samples)
         evidence = Evidence(

@@ -1,1 +1,1 @@
-"""Step 2: get a cluster, and install the application. Start with `installation.py`."""
+"""Step 2 of a rehearsal: get a cluster and install the application. See `installation.py`."""

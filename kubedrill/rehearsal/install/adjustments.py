@@ -1,4 +1,16 @@
-"""Temporary changes of the cluster, so that the probes measure the application alone."""
+"""Adjust a rehearsal's cluster, so that the measurements show only the application's behavior.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. It measures
+with probes: requests that kubedrill's probe pod sends to the Services again and again. The helpers
+here run during the installation. They move CoreDNS out of the events' way, let the probe pod
+through NetworkPolicies, label nodes, and add helper objects.
+
+Most changes are context managers. They record their undo in a journal on disk, so that the `heal`
+command can undo them if the process is killed. `lab` is the current run's handle on the cluster: it
+calls the API, waits, and logs progress. A stub is an object reduced to its apiVersion, kind, name
+and namespace.
+"""
 
 from __future__ import annotations
 
@@ -38,12 +50,13 @@ from kubedrill.scenario.user_services.diagnosis import PROBES, pods_of
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
 
-_SYN_SENT = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent"
-_SAVED_SYN_SENT = "/run/kubedrill-syn-sent"
-# Twice the request of the API server, which shares its node.
+_SYN_SENT_SYSCTL = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent"
+_SYSCTL_BACKUP = "/run/kubedrill-syn-sent"
+# The probe pod's CPU request: twice that of the API server, which runs on the same node.
 _PROBE_MILLICORES = 500
-# A line for each Service that a webhook calls, between the UID and the name of its configuration.
-_CALLS = (
+# A Go template for kubectl. For each Service that an admission webhook calls, it prints a line "UID
+# NAMESPACE/SERVICE KIND/NAME", where UID and KIND/NAME identify the webhook configuration.
+_WEBHOOK_CALLS_TEMPLATE = (
     "{{range $item := .items}}{{range .webhooks}}{{with .clientConfig.service}}"
     "{{$item.metadata.uid}} {{.namespace}}/{{.name}} {{$item.kind}}/{{$item.metadata.name}}"
     '{{"\\n"}}{{end}}{{end}}{{end}}'
@@ -51,20 +64,27 @@ _CALLS = (
 
 
 def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
-    """Make a change for the time of a block. After `kill -9`, `invoke heal` undoes it."""
+    """Apply a change, and undo it when the `with` block ends. After `kill -9`, `heal` undoes it."""
     return inject(change, lab.cluster, Journal.of(lab.cluster.spec.name), note=lab.note)
 
 
 @dataclass(frozen=True)
 class _Removal(Objects):
-    """Deletes objects when it is undone. The journal has only their names: they may be Secrets."""
+    """A change that creates nothing, but whose undo deletes objects.
+
+    It gets only stubs, because the journal must not store the content of Secrets.
+
+    Args:
+        unhook: the script from `build_unhook`; '' for none.
+    """
 
     sentence = "apply the application of a rehearsal"
     unhook: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         (plan,) = super().plans(cluster, mark)
-        # A controller may register its webhook anew until it has ended.
+        # Delete the webhooks both before and after the objects. As long as a controller runs, it
+        # may register its webhook again.
         unhook = [Command.shell(ANY_CONTROL_PLANE, self.unhook)] if self.unhook else []
         return (replace(plan, inject=(), undo=(*unhook, *plan.undo, *unhook)),)
 
@@ -72,14 +92,20 @@ class _Removal(Objects):
 def remove_afterwards(
     lab: Lab, stubs: Sequence[Object], unhook: str = ""
 ) -> AbstractContextManager[object]:
-    """Delete objects at the end of a block. The block is refused if one exists before it."""
+    """Delete objects when the `with` block ends. Raise at its start if one already exists.
+
+    Args:
+        unhook: the script from `build_unhook`, which runs before and after the deletion.
+    """
     return journalled(lab, _Removal(as_yaml(stubs), unhook))
 
 
 def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
-    """Return the script that deletes each new webhook configuration that calls these objects.
+    """Return a script that deletes the webhook configurations that the application registers.
 
-    No file names one that was registered at run time. Without its pods, it may block the cluster.
+    An application may register a webhook at run time, so that no manifest names it. If it outlived
+    its pods, it could block the cluster. The script deletes each configuration that does not exist
+    yet, and that calls one of the Services in `stubs`, or a Service in one of their Namespaces.
     """
     services = [shlex.quote(named(item)) for item in stubs if item["kind"] == "Service"]
     namespace_names = [item["metadata"]["name"] for item in stubs if item["kind"] == "Namespace"]
@@ -90,7 +116,7 @@ def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
             item["metadata"]["uid"] for item in lab.read(partial(lab.api.items, path))
         ]
     return f"""set -e
-calls=$(kubectl get {",".join(webhooks.RESOURCES)} --output=go-template='{_CALLS}')
+calls=$(kubectl get {",".join(webhooks.RESOURCES)} --output=go-template='{_WEBHOOK_CALLS_TEMPLATE}')
 echo "$calls" | while read -r uid service name; do
     case $uid in {"|".join(existing_uids) or "none"}) continue;; esac
     case $service in {"|".join(services) or "none"})
@@ -101,9 +127,10 @@ done"""
 
 @contextlib.contextmanager
 def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterator[None]:
-    """Add objects of kubedrill's own for the time of a block."""
+    """Apply kubedrill's own helper objects, and delete them when the `with` block ends."""
     with remove_afterwards(lab, [stub_of(item) for item in objects]):
-        with console.keeping_no_commands():  # one may be a Secret
+        # Keep the command out of the run's log, because an object may be a Secret.
+        with console.keeping_no_commands():
             lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
         yield
 
@@ -118,7 +145,8 @@ def let_probes_watch_endpoints(lab: Lab, console: Console) -> AbstractContextMan
 def begin_clean_up(lab: Lab) -> None:
     """Start to delete the probes' namespace, unless an administrator has created it.
 
-    That takes at least 5 s, which the removal of the application needs anyway.
+    The deletion takes at least 5 s. Starting it early lets it overlap with the removal of the
+    application.
     """
     owner_labels = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
     selectors = (
@@ -134,12 +162,20 @@ def as_yaml(objects: Sequence[Object]) -> str:
 
 
 def find_spared_node(lab: Lab) -> Node:
-    """Return a node that no fault hits. Events hit workers, and drills of controllers do not."""
+    """Return a node that the run does not disrupt, for kubedrill's own pods.
+
+    Normal events disrupt workers, so this is a control plane node. A drill of controllers
+    (`is_audited`) disrupts the control plane instead, so then it is a worker.
+    """
     return lab.workers()[-1] if lab.controllers.is_audited else lab.control_planes()[0]
 
 
 def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
-    """Return a pod for the spared node, which network policies admit as they do the probe pod."""
+    """Return the manifest of a helper pod on `node`, normally that of `find_spared_node`.
+
+    The pod has the probe pod's labels, so NetworkPolicies treat both alike. If `node` is '', the
+    scheduler picks one.
+    """
     labels = {**PROBES.labels, "kubedrill/pod": name}
     return {
         "apiVersion": "v1",
@@ -157,13 +193,13 @@ def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
 
 
 def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
-    """Keep the probe pod on time while the application's pods start and take the host's CPU.
+    """Tune the probe pod, so that it sends on time while starting pods compete for the CPU.
 
-    The pod gets a CPU request, and the addresses of Services. Otherwise each request would cost
-    four DNS queries, although no event tests DNS.
+    The pod gets a CPU request, and the cluster IPs of the Services. Without the IPs, each request
+    would cost four DNS queries, although no event tests DNS.
 
     Args:
-        services: those that keep their addresses during the run.
+        services: the Services whose cluster IPs do not change during the run.
     """
     addresses = {}
     for service in services:
@@ -172,12 +208,13 @@ def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
             metadata = service["metadata"]
             addresses[f"{metadata['name']}.{metadata['namespace']}"] = address
     free = find_free_millicores(lab, lab.control_planes()[0].name)
+    # Request as much as the node has free, between the pod's default and our maximum.
     millicores = max(ProbePodTuning.millicores, min(free, _PROBE_MILLICORES))
     lab.monitor.comfort = ProbePodTuning(millicores, addresses)
 
 
 def find_free_millicores(lab: Lab, name: str) -> int:
-    """Return what a node has left for requests. Its kubelet refuses a pod that wants more."""
+    """Return the CPU of a node that no pod has requested. The kubelet rejects a larger pod."""
     nodes = lab.read(lambda: lab.api.items("/api/v1/nodes"))
     (node,) = [node for node in nodes if node["metadata"]["name"] == name]
     free = parse_quantity(node["status"]["allocatable"]["cpu"])
@@ -189,7 +226,7 @@ def find_free_millicores(lab: Lab, name: str) -> int:
 
 
 def read_offer(lab: Lab) -> Offer:
-    """Return what the cluster has for pods."""
+    """Return the cluster's node labels, worker size, StorageClasses and PriorityClasses."""
 
     def list_items(path: str) -> list[dict[str, Any]]:
         return lab.read(lambda: lab.api.items(path))
@@ -213,7 +250,10 @@ def read_offer(lab: Lab) -> Offer:
 
 @contextlib.contextmanager
 def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
-    """Give all workers labels that no node has, for the time of a block unless they stay."""
+    """Add labels to all workers, and remove them when the `with` block ends unless `stays`.
+
+    No node may have these labels yet.
+    """
     command = ["kubectl", "label", "nodes", "--", *names(lab.workers())]
     add = [*command, *(f"{key}={value}" for key, value in labels.items())]
     node = lab.control_planes()[0]
@@ -223,7 +263,8 @@ def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
         return
     workers = f"{HOSTNAME} in ({','.join(names(lab.workers()))})"
     remove = []
-    for key, value in labels.items():  # a value that the user has set since stays
+    # Select by value, so that a label that the user has changed in the meantime is kept.
+    for key, value in labels.items():
         selector = f"--selector={key}={value},{workers}"
         remove.append(shlex.join(["kubectl", "label", "nodes", selector, "--", f"{key}-"]))
     with journalled(lab, Script(node.name, shlex.join(add), "\n".join(remove))):
@@ -232,11 +273,15 @@ def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
 
 @contextlib.contextmanager
 def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
-    """Move CoreDNS to the control plane. If events hit it, every probe would fail."""
+    """Move CoreDNS to the control plane. If an event disrupted DNS, every probe would fail.
+
+    Args:
+        move_back: whether to undo the move when the `with` block ends.
+    """
     control_planes = [node.name for node in lab.control_planes()]
     pods = lab.read(lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"))
     with contextlib.ExitStack() as undo:
-        if any(pod.node not in control_planes for pod in pods) and not _is_dns_tied(lab):
+        if any(pod.node not in control_planes for pod in pods) and not _is_dns_pinned(lab):
             node = control_planes[0]
             if move_back:
                 undo.enter_context(journalled(lab, Script(node, _patch_dns(""), _patch_dns(None))))
@@ -246,8 +291,8 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
         yield
 
 
-def _is_dns_tied(lab: Lab) -> bool:
-    """Return whether CoreDNS has the node selector already, so that no undo may remove it."""
+def _is_dns_pinned(lab: Lab) -> bool:
+    """Return whether CoreDNS already selects the control plane. No undo may remove that."""
     for deployment in lab.read(lambda: lab.api.items("/apis/apps/v1/deployments")):
         if named(deployment) == "kube-system/coredns":
             return CONTROL_PLANE in deployment["spec"]["template"]["spec"].get("nodeSelector", {})
@@ -290,7 +335,10 @@ def await_system_pods(lab: Lab) -> None:
 
 
 def _patch_dns(label_value: str | None) -> str:
-    """Return the command that ties CoreDNS to the control plane; with None, that frees it."""
+    """Return the command that sets CoreDNS's nodeSelector for the control plane label.
+
+    The value '' pins CoreDNS to the control plane. None removes the selector.
+    """
     patch = _select_dns_node(label_value)
     return f"kubectl --namespace kube-system patch deployment coredns --patch '{patch}'"
 
@@ -302,16 +350,16 @@ def _select_dns_node(label_value: str | None) -> str:
 
 
 def shorten_conntrack(lab: Lab) -> AbstractContextManager[object]:
-    """Lower conntrack's SYN_SENT timeout to 3 s on the probes' node.
+    """Lower conntrack's SYN_SENT timeout to 3 s on the probe pod's node, for a `with` block.
 
-    Otherwise each new connection from the same port would go to the same dead pod for two
-    minutes, and so fail in later events.
+    By default, conntrack remembers an unanswered connection for two minutes. A new connection from
+    the same source port would go to the same dead pod, and so fail during a later event.
     """
-    lower = f"cat {_SYN_SENT} >{_SAVED_SYN_SENT}; echo 3 >{_SYN_SENT}"
-    is_ours = f'[ -s {_SAVED_SYN_SENT} ] && [ "$(cat {_SYN_SENT})" = 3 ]'
-    undo = f"if {is_ours}; then cat {_SAVED_SYN_SENT} >{_SYN_SENT}; fi"
+    lower = f"cat {_SYN_SENT_SYSCTL} >{_SYSCTL_BACKUP}; echo 3 >{_SYN_SENT_SYSCTL}"
+    is_still_lowered = f'[ -s {_SYSCTL_BACKUP} ] && [ "$(cat {_SYN_SENT_SYSCTL})" = 3 ]'
+    undo = f"if {is_still_lowered}; then cat {_SYSCTL_BACKUP} >{_SYN_SENT_SYSCTL}; fi"
     node = lab.control_planes()[0].name
-    return journalled(lab, Script(node, lower, f"{undo}; rm -f {_SAVED_SYN_SENT}"))
+    return journalled(lab, Script(node, lower, f"{undo}; rm -f {_SYSCTL_BACKUP}"))
 
 
 @contextlib.contextmanager
@@ -319,7 +367,7 @@ def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterat
     """Let the probe pod, and nobody else, through the user's network policies.
 
     Args:
-        called: NAMESPACE/NAME of each Service with a port; None stands for all its ports.
+        called: pairs of a Service's NAMESPACE/NAME and a port. The port None stands for all ports.
     """
     policies = lab.read(lambda: lab.api.items("/apis/networking.k8s.io/v1/networkpolicies"))
     services = lab.read(lambda: lab.api.items("/api/v1/services")) if policies else []
@@ -329,7 +377,7 @@ def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterat
             name = named(service)
             if (name, port["port"]) not in called and (name, None) not in called:
                 continue
-            for policy in _admissions(lab, service, port, policies):
+            for policy in _list_admitting_policies(lab, service, port, policies):
                 admissions[ObjectKey.of(policy)] = dict(policy)
     if not admissions:
         yield
@@ -339,10 +387,10 @@ def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterat
         yield
 
 
-def _admissions(
+def _list_admitting_policies(
     lab: Lab, service: Object, service_port: Object, policies: Sequence[Object]
 ) -> Iterator[Object]:
-    """Yield a policy for each pod of a Service that the probe pod may not reach."""
+    """Yield a NetworkPolicy that admits the probe pod, for each pod of a Service that denies it."""
     if not service["spec"].get("selector"):
         return
     namespace = service["metadata"]["namespace"]

@@ -1,5 +1,12 @@
-"""Adapt the pods of a chart as the API admits them. The chart's own objects stay as they are.
+"""Adapt a Helm chart's pods to the test cluster with a MutatingAdmissionPolicy.
 
+The `rehearse` command installs the user's application in a small test cluster. There its pods may
+need lower resource requests, other node selectors, or another image pull policy; `fitting.py` works
+out which. Plain manifests are simply edited. Helm renders a chart by itself, so the API server
+makes these changes instead, when it admits a pod or a StorageClass.
+
+Most functions here build expressions in CEL, the policy's language. In CEL, `a.?b` reads an
+optional field, and `list.map(x, condition, value)` filters and maps. See
 https://kubernetes.io/docs/reference/access-authn-authz/mutating-admission-policy/
 """
 
@@ -25,17 +32,21 @@ from kubedrill.rehearsal.install.fitting import UNITS, Fit
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.scenario.lab import Lab
 
+# The prefix of the policies' names, and the name of the dry-run pod that tests them.
 _NAME = "kubedrill-rehearsal"
-_MARK = "kubedrill.io/adapted"
+_ADAPTED_ANNOTATION = "kubedrill.io/adapted"
 _ANNOTATIONS = "/metadata/annotations"
-_CONTAINERS = ("containers", "initContainers")
+_CONTAINER_FIELDS = ("containers", "initContainers")
 _AFFINITY = "affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution"
 _OWNERS = "object.metadata.?ownerReferences.orValue([])"
-_STEM = 'o.name.substring(0, o.name.lastIndexOf("-"))'
+# The name of the owner `o` without its last suffix: that of its Deployment or CronJob.
+_PARENT = 'o.name.substring(0, o.name.lastIndexOf("-"))'
 _HAS_HASH = 'object.metadata.?labels[?"pod-template-hash"].hasValue()'
-# Lists in CEL, with KIND/NAME of each object that a pod may be, or belong to. A Deployment names
-# its ReplicaSets NAME-HASH, and a CronJob its Jobs NAME-MINUTE. `*` stands for the five characters
-# that the API adds to a generateName.
+# Each entry is a CEL list of KIND/NAME strings: the objects that the admitted pod may come from. In
+# order: the pod by its name, the pod by its generateName, its owner by name, its owner by
+# generateName, its Deployment (whose ReplicaSets are called NAME-HASH), and its CronJob (whose Jobs
+# are called NAME-MINUTE). `*` stands for the five random characters that the API server appends to
+# a generateName.
 _ORIGINS = (
     '["Pod/" + object.metadata.?name.orValue("")]',
     f'(size({_OWNERS}) == 0 ? ["Pod/" + object.metadata.?generateName.orValue("") + "*"] : [])',
@@ -43,8 +54,8 @@ _ORIGINS = (
     f"{_OWNERS}.map(o, size(o.name) > 5, "
     'o.kind + "/" + o.name.substring(0, size(o.name) - 5) + "*")',
     f'{_OWNERS}.map(o, o.kind == "ReplicaSet" && o.name.contains("-") && {_HAS_HASH}, '
-    f'"Deployment/" + {_STEM})',
-    f'{_OWNERS}.map(o, o.kind == "Job" && o.name.matches("-[0-9]{{8}}$"), "CronJob/" + {_STEM})',
+    f'"Deployment/" + {_PARENT})',
+    f'{_OWNERS}.map(o, o.kind == "Job" && o.name.matches("-[0-9]{{8}}$"), "CronJob/" + {_PARENT})',
 )
 
 
@@ -53,14 +64,15 @@ class Scope(NamedTuple):
 
     Args:
         written: the chart's objects. Their pods are the application's.
-        own_namespaces: those in which every pod is the application's, such as an operator's.
+        own_namespaces: the namespaces in which every pod belongs to the application, including pods
+            that an operator creates.
     """
 
     written: Sequence[Located]
     own_namespaces: Collection[str]
 
     def list_namespaces(self) -> list[str]:
-        """Return the namespaces of the chart, and that in which the policy is tried."""
+        """Return the namespaces of the chart, and the namespace of the dry-run test pod."""
         namespaces = {item["metadata"]["namespace"] for item in self.written}
         return sorted({*namespaces, manifest.NAMESPACE})
 
@@ -70,7 +82,7 @@ class Scope(NamedTuple):
         return f"object.metadata.name in {json.dumps(sorted(classes))}"
 
     def select_pods(self) -> str:
-        """Return the condition that a pod is the application's, or the one of the trial, in CEL."""
+        """Return the CEL condition that a pod belongs to the application or is the test pod."""
         whole_namespaces = set(self.own_namespaces).intersection(self.list_namespaces())
         keys = {f"{manifest.NAMESPACE}/Pod/{_NAME}"}
         for item in self.written:
@@ -86,13 +98,21 @@ class Scope(NamedTuple):
 def list_mutations(
     written: Sequence[Located], fitted: Fit, loaded: Collection[str]
 ) -> dict[str, list[Object]]:
-    """Return the mutations of pods and of StorageClasses that a chart's objects need. Pure.
+    """Return the mutations that a chart needs, under the keys 'pods' and 'storageclasses'.
 
     Args:
-        loaded: the full names of the images that nodes were given.
+        written: the chart's objects.
+        fitted: the adaptations that `fitting.fit` has chosen for these objects.
+        loaded: the full names of the images that were loaded onto the nodes.
     """
     pod_mutations: list[Object] = []
-    pulled = sorted({item["image"] for item in find_containers(written) if _pulls(item, loaded)})
+    pulled = sorted(
+        {
+            item["image"]
+            for item in find_containers(written)
+            if _would_pull_loaded_image(item, loaded)
+        }
+    )
     if pulled:
         condition = f"c.image in {json.dumps(pulled)}"
         pod_mutations += _change_containers(condition, "imagePullPolicy", '"IfNotPresent"')
@@ -100,6 +120,7 @@ def list_mutations(
         if factor < 1:
             pod_mutations += _lower_requests(resource, factor)
     pod_mutations += _move_to_workers(fitted.aliases, fitted.avoided)
+    # A StorageClass with a cloud's driver gets the cluster's local provisioner instead.
     class_mutations = []
     own_classes = {item.name for item in written if item["kind"] == "StorageClass"}
     if classes := sorted(own_classes.intersection(fitted.of_a_cloud)):
@@ -113,16 +134,19 @@ def list_mutations(
     return {resource: mutations for resource, mutations in by_resource.items() if mutations}
 
 
-def _pulls(container: Object, loaded: Collection[str]) -> bool:
-    """Return whether a kubelet would pull an image that its node has."""
+def _would_pull_loaded_image(container: Object, loaded: Collection[str]) -> bool:
+    """Return whether the kubelet would pull a container's image although the node has it."""
     name = archives.full_name(container["image"])
     default = "Always" if name.endswith(":latest") else ""
     return name in loaded and (container.get("imagePullPolicy") or default) == "Always"
 
 
 def _change_containers(condition: str, field: str, value: str) -> Iterator[Object]:
-    """Set a field in each container `c` that meets a condition."""
-    for key in _CONTAINERS:
+    """Yield mutations that set a field in each container that meets a CEL condition.
+
+    `condition` and `value` are CEL expressions, in which the container is called `c`.
+    """
+    for key in _CONTAINER_FIELDS:
         containers = f"object.spec.?{key}.orValue([])"
         index = f"{containers}.map(other, string(other.name)).indexOf(string(c.name))"
         path = f'"/spec/{key}/" + string({index}) + "/{field}"'
@@ -131,7 +155,11 @@ def _change_containers(condition: str, field: str, value: str) -> Iterator[Objec
 
 
 def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
-    """Return mutations that scale requests. The API has already turned bare limits into them."""
+    """Return mutations that multiply the requests of 'cpu' or 'memory' by a factor.
+
+    A container with only a limit is covered, too: the API server has already copied that limit to
+    the request.
+    """
     unit, size = UNITS[resource]
     requested = f"quantity(c.resources.requests.{resource}).asApproximateFloat()"
     amount = f"{requested} * {factor / size:e}"
@@ -143,7 +171,17 @@ def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
 def _move_to_workers(
     aliases: Mapping[str, Mapping[str, str]], avoided: Collection[str]
 ) -> Iterator[Object]:
+    """Yield mutations that let pods for other node pools run on this cluster's workers.
+
+    They replace values in the nodeSelector, and remove a required node affinity that uses one of
+    the labels.
+
+    Args:
+        aliases: by label key, a map from the value that a pod asks for to one that workers have.
+        avoided: the label keys that all workers have, although some pods avoid them.
+    """
     for key, by_value in aliases.items():
+        # A JSON pointer writes '~' as '~0', and '/' as '~1'.
         path = f"/spec/nodeSelector/{key.replace('~', '~0').replace('/', '~1')}"
         for value, alias in by_value.items():
             selects = f'object.spec.?nodeSelector[?{json.dumps(key)}].orValue("")'
@@ -153,12 +191,13 @@ def _move_to_workers(
     if keys := sorted({*aliases, *avoided}):
         terms = f"object.spec.?{_AFFINITY}.?nodeSelectorTerms.orValue([])"
         names_key = f"t.?matchExpressions.orValue([]).exists(e, e.key in {json.dumps(keys)})"
-        # The affinity of a DaemonSet's pod also names its node.
+        # Leave a DaemonSet's pod alone: its affinity also names its node, in matchFields.
         condition = f"{terms}.exists(t, !has(t.matchFields) && {names_key})"
         yield _patch_if(condition, _patch("remove", f"/spec/{_AFFINITY.replace('.?', '/')}"))
 
 
 def _patch(operation: str, path: str, value: str = "") -> str:
+    """Return one JSON patch operation in CEL. `value` is a CEL expression; '' for none."""
     fields = f'op: "{operation}", path: {json.dumps(path)}'
     return f"JSONPatch{{{fields}, value: {value}}}" if value else f"JSONPatch{{{fields}}}"
 
@@ -179,13 +218,22 @@ def _mutate(expression: str) -> Object:
 def build_policies(
     version: str, mutations: Mapping[str, Sequence[Object]], scope: Scope
 ) -> list[dict[str, Any]]:
-    """Return a policy and its binding for each resource. Each marks what it has seen. Pure."""
+    """Return a MutatingAdmissionPolicy and its binding for each resource in `mutations`.
+
+    Each policy also annotates the objects that it handles, which shows that it is in effect.
+
+    Args:
+        version: the version of the policy API, such as 'v1beta1'.
+    """
     marks = [
         _patch_if(
             "!has(object.metadata.annotations)",
-            _patch("add", _ANNOTATIONS, f'{{"{_MARK}": "true"}}'),
+            _patch("add", _ANNOTATIONS, f'{{"{_ADAPTED_ANNOTATION}": "true"}}'),
         ),
-        _patch_if("true", _patch("add", f"{_ANNOTATIONS}/{_MARK.replace('/', '~1')}", '"true"')),
+        _patch_if(
+            "true",
+            _patch("add", f"{_ANNOTATIONS}/{_ADAPTED_ANNOTATION.replace('/', '~1')}", '"true"'),
+        ),
     ]
     namespaces = scope.list_namespaces()
     in_namespaces = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
@@ -224,13 +272,19 @@ def adapting(
     *,
     stays: bool,
 ) -> Iterator[None]:
-    """Mutate objects for the time of a block, unless the application `stays`."""
+    """Install the admission policies, and remove them when the `with` block ends unless `stays`.
+
+    Args:
+        lab: the current run's handle on the cluster.
+        site: the rehearsal's cluster. It is `borrowed` if it is an existing one of the user's.
+    """
     version = admission_api.choose_version(lab.cluster.spec)
     with contextlib.ExitStack() as undo:
         resources = lab.kubectl_retrying("api-resources", f"--api-group={GROUP}").stdout
         if KIND not in resources.split():
-            _switch_on(lab, undo if site.borrowed else None)
-        # The policy of pods comes last, and `_await_effect` tries it.
+            _enable_policy_api(lab, undo if site.borrowed else None)
+        # Create the policy for pods last, even if it is empty. `_await_effect` tests only that
+        # policy, which then shows that the earlier ones work, too.
         ordered = {key: mutations[key] for key in mutations if key != "pods"}
         ordered["pods"] = mutations.get("pods", ())
         policies = build_policies(version, ordered, scope)
@@ -242,7 +296,12 @@ def adapting(
         yield
 
 
-def _switch_on(lab: Lab, undo: contextlib.ExitStack | None) -> None:
+def _enable_policy_api(lab: Lab, undo: contextlib.ExitStack | None) -> None:
+    """Restart the API servers with the flags that enable the policy API.
+
+    Args:
+        undo: gets the removal of the flags; None to keep them.
+    """
     nodes = tuple(names(lab.control_planes()))
     flags = admission_api.list_flags(lab.cluster.spec)
     change = api_server.ApiServerFlags(nodes, "admission", flags)
@@ -250,20 +309,23 @@ def _switch_on(lab: Lab, undo: contextlib.ExitStack | None) -> None:
     if undo is not None:
         undo.enter_context(adjustments.journalled(lab, change))
     else:
-        for action in change.plans(lab.cluster, "")[0].inject:
+        # Carry out the change directly, without recording an undo.
+        plan = change.plans(lab.cluster, "")[0]
+        for action in plan.inject:
             perform.perform(lab.cluster, action)
     for node in nodes:
         for step in api_server.list_restart_steps(node):
+            # `mend` repeats a step until it succeeds.
             perform.mend(lab.cluster, step)
 
 
 def _await_effect(lab: Lab) -> None:
-    """The API server learns of a policy a moment after it has stored it."""
+    """Wait until a dry-run pod gets the annotation. A new policy takes a moment to apply."""
     namespace = f"--namespace={manifest.NAMESPACE}"
     arguments = ("run", _NAME, "--image=none", namespace, "--dry-run=server")
     lab.expect_quietly(
         lambda: lab.kubectl(*arguments, "--output=json").stdout,
-        lambda pod: (_MARK in pod, "it has no effect yet"),
+        lambda pod: (_ADAPTED_ANNOTATION in pod, "it has no effect yet"),
         within=60,
         what="the admission policy",
     )

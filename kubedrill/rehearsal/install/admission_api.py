@@ -1,4 +1,8 @@
-"""The API of mutating admission policies, in each version of Kubernetes. Pure."""
+"""Choose the API version and the flags for MutatingAdmissionPolicy in a given Kubernetes.
+
+The `rehearse` command uses such a policy to adapt a Helm chart's pods to its test cluster (see
+`admission.py`). Before the API is stable, the API server needs flags to serve it.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,7 @@ from kubedrill.config.spec import ClusterSpec
 
 GROUP = "admissionregistration.k8s.io"
 KIND = "MutatingAdmissionPolicy"
-# The first Kubernetes with the policy, with its beta version, and with it switched on.
+# The Kubernetes versions in which the API became alpha, beta, and stable (enabled by default).
 _ALPHA = (1, 32)
 _BETA = (1, 34)
 _STABLE = (1, 36)
@@ -22,7 +26,7 @@ def choose_version(spec: ClusterSpec) -> str:
 
 
 def is_off_by_default(spec: ClusterSpec) -> bool:
-    """Return whether a new cluster needs `list_flags`, and knows them."""
+    """Return whether the cluster's Kubernetes has the API, but only with `list_flags`."""
     return _ALPHA <= versions.number(versions.minor_of(spec.version())) < _STABLE
 
 

@@ -1,4 +1,14 @@
-"""Prepare a rehearsal's cluster for manifests, install them, and register their removal."""
+"""Prepare a rehearsal's cluster for the user's manifests, install them, and arrange removal.
+
+The `rehearse` command installs the user's application in a test cluster before it disrupts it. The
+`Applier` first installs the prerequisites that `--needs` names, then the application. For each it
+adapts ("fits") the objects to the small cluster, checks that they replace nothing of the user's,
+and lets a `Deployer` run Helm or kubectl.
+
+A stub is an object reduced to its apiVersion, kind, name and namespace. `lab` is the current run's
+handle on the cluster: it calls the API, waits, and logs progress. Raising `Unmet` fails the run;
+raising `Inconclusive` ends it without blaming the application.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +48,17 @@ _NEEDS_FAILED = "this belongs to --needs, so your application was not installed"
 
 
 class Applier:
-    """Installs sets of manifests one after another. The ExitStack `undo` gets their removal."""
+    """Installs sets of manifests one after another.
+
+    Args:
+        site: the rehearsal's cluster. It is `borrowed` if it is an existing one of the user's.
+        undo: gets the removal of everything that is installed or changed.
+        stays: whether to leave the application installed.
+
+    Attributes:
+        timeout: seconds in which the pods must get ready.
+        secrets: strings, such as tokens, that must be hidden in quoted logs.
+    """
 
     def __init__(
         self, lab: Lab, site: Site, undo: contextlib.ExitStack, plan: RehearsalPlan, *, stays: bool
@@ -48,22 +68,33 @@ class Applier:
         self._undo = undo
         self.timeout = duration(plan.settings.timeout)
         self.secrets = list_secrets(plan.settings)
-        self._frees_dns = site.borrowed or plan.tests_controllers
+        self._moves_dns_back = site.borrowed or plan.tests_controllers
         self._stays = stays
-        self._is_first = True
-        self._unhook = ""
+        self._is_first_installation = True
+        self._webhook_removal_script = ""
 
     def delete_webhooks(self) -> None:
-        """Delete the webhooks of an application that is to be removed. They may block any undo."""
-        if self._unhook:
+        """Delete the application's admission webhooks, which could otherwise block the clean-up."""
+        if self._webhook_removal_script:
             with contextlib.suppress(KubedrillError):  # the removal tries again
-                self._lab.control_planes()[0].run(["sh", "-c", self._unhook], timeout=30)
+                self._lab.control_planes()[0].run(
+                    ["sh", "-c", self._webhook_removal_script], timeout=30
+                )
 
     def install(self, manifests: Manifests, *, is_judged: bool) -> tuple[Application, Startup]:
-        """Install manifests, and wait until their workloads are ready."""
+        """Install manifests, and wait until their workloads are ready.
+
+        Args:
+            is_judged: True for the application under test, False for the prerequisites of
+                `--needs`.
+        """
         application = Application(self._lab, self.timeout, self.secrets)
         objects, left_out = self.select(manifests)
+        # With an excuse, a failure to start is inconclusive instead of the application's fault.
         excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED
+        # Run prerequisites on the control plane, where no event disrupts them. A drill of
+        # controllers (`is_audited`) disrupts the control plane itself, so there they stay on the
+        # workers.
         if not is_judged and not self._lab.controllers.is_audited:
             objects = fitting.spare_from_events(objects)
         fitted = fitting.fit(objects, manifests.inventory, adjustments.read_offer(self._lab))
@@ -77,22 +108,33 @@ class Applier:
     def install_first(
         self, start: Startup, versions: Sequence[FittedVersion], fitted: fitting.Fit, name: str
     ) -> Deployer:
-        """Prepare the cluster for all versions of an application, and install the first."""
+        """Prepare the cluster for all versions of an application, and install the first version.
+
+        Args:
+            start: watches the pods while Helm runs.
+            versions: one version, or the old and the new one if a release is rehearsed.
+            fitted: the adaptations of all these versions to the cluster.
+            name: the name of the Helm release, unless a chart has its own.
+        """
         with_chart = [version.manifests for version in versions if version.manifests.chart]
         chart_objects: list[Located] = []
         for manifests in with_chart:
             chart_objects += [
                 item for item in manifests.with_later_hooks().placed if item.is_of_chart
             ]
-        without_crd = guards.lacking_crds(chart_objects, self._list_groups())
+        # Helm cannot skip single objects, so a chart gets placeholder CRDs for unknown kinds.
+        without_crd = guards.lacking_crds(chart_objects, self._list_api_groups())
         fake_crds = guards.list_fake_crds(without_crd)
         helm = self._prepare_helm(versions, name)
+        # These objects are not applied here, but will appear and must be removed, too.
         created_later = [claim for version in versions for claim in version.manifests.claims()]
         created_later += helm.list_records() if helm else []
-        # A chart's own StorageClass is not among the fitted objects if a cloud has its driver.
+        # Fitting drops a chart's StorageClass that has a cloud's driver, but Helm still creates it.
         created_later += [stub_of(item) for item in chart_objects if item["kind"] == "StorageClass"]
         objects = [item for version in versions for item in version.objects]
-        everything = self._reserve([*fake_crds, *objects], created_later, chart_objects, helm)
+        everything = self._register_removal(
+            [*fake_crds, *objects], created_later, chart_objects, helm
+        )
         self._prepare_cluster(fitted)
         mutations = admission.list_mutations(chart_objects, fitted, self._site.images)
         if chart_objects and mutations:
@@ -104,6 +146,7 @@ class Applier:
             )
         if helm and with_chart and not self._stays:
             self._undo.callback(helm.uninstall)
+        # Foundations are the Namespaces and the generated classes, which are applied first.
         foundations = guards.list_foundations(
             filter(is_foundation, everything), chart_objects, versions[0].objects
         )
@@ -112,6 +155,7 @@ class Applier:
         return deployer
 
     def _prepare_helm(self, versions: Sequence[FittedVersion], name: str) -> Helm | None:
+        """Return the Helm runner for these versions; None if kubectl alone installs them."""
         if not any(version.manifests.uses_helm for version in versions):
             return None
         for manifests, _ in versions:
@@ -119,37 +163,44 @@ class Applier:
         lab = self._lab
         directory = self._undo.enter_context(cache.workplace(paths.cache()))
         namespace = versions[0].manifests.namespace or "default"
-        # The rehearsal's own limit comes first, since it can say what it was waiting for.
+        # Give Helm twice the time, so that the rehearsal's own timeout expires first: its message
+        # says what was not ready. `limit` scales seconds for slow nodes.
         timeout = lab.cluster.limit(2 * self.timeout)
         return Helm(name, namespace, lab.cluster.admin_conf(), directory, timeout)
 
     def select(self, manifests: Manifests) -> tuple[list[Located], list[Located]]:
-        """Return the objects that have a CRD if they need one, and the others."""
+        """Return the objects to apply, and the custom resources skipped for lack of a CRD."""
         objects = manifests.to_apply(self._site.images)
-        left_out = guards.lacking_crds(objects, self._list_groups())
+        left_out = guards.lacking_crds(objects, self._list_api_groups())
         if left_out:
             self._lab.note(guards.describe_left_out(left_out))
             guards.require_no_pods(left_out)
         return [item for item in objects if item not in left_out], left_out
 
-    def _list_groups(self) -> set[str]:
+    def _list_api_groups(self) -> set[str]:
         versions = self._lab.kubectl_retrying("api-versions").stdout.split()
         return {version.rpartition("/")[0] for version in versions}
 
-    def _reserve(
+    def _register_removal(
         self,
         objects: Sequence[Located],
         created: Sequence[Object],
         of_charts: Sequence[Located],
         helm: Helm | None,
     ) -> list[Located]:
-        """Return the objects with their namespaces, and journal the removal of those that are new.
+        """Arrange that the new objects are deleted afterwards. Return the objects to apply.
+
+        The result includes missing Namespaces. In a user's cluster, it omits existing objects.
 
         Args:
-            created: stubs of what controllers and tools will create for them.
+            created: stubs of the objects that controllers and Helm will create later.
+            of_charts: the objects that come from Helm charts.
+
+        Raises:
+            Inconclusive: the user's cluster already has one of the objects.
         """
         objects = guards.with_namespaces(objects, *([helm.namespace] if helm else []))
-        everything = [*guards.stubs_of(objects, self._list_groups()), *created]
+        everything = [*guards.stubs_of(objects, self._list_api_groups()), *created]
         stubs = list({ObjectKey.of(item): item for item in everything}.values())
         existing = _find_existing(self._lab, stubs)
         if self._site.borrowed:
@@ -158,14 +209,17 @@ class Applier:
             objects = [item for item in objects if not guards.exists(item, existing)]
         new = [item for item in stubs if not guards.exists(item, existing)]
         if new and not self._stays:
-            self._unhook = adjustments.build_unhook(self._lab, new)
-            self._undo.enter_context(adjustments.remove_afterwards(self._lab, new, self._unhook))
+            self._webhook_removal_script = adjustments.build_unhook(self._lab, new)
+            self._undo.enter_context(
+                adjustments.remove_afterwards(self._lab, new, self._webhook_removal_script)
+            )
         return objects
 
     def _list_releases(self, helm: Helm) -> set[ObjectKey]:
         """Return the key of a Helm release of the same name, if the cluster has one.
 
-        Such a release may have lost its first records, and have other objects than ours.
+        Comparing object names would miss such a release: Helm may have pruned the Secrets of its
+        first revisions, and its objects may differ from ours.
         """
         path = f"/api/v1/namespaces/{helm.namespace}/secrets"
         selector = f"owner=helm,name={helm.name}"
@@ -175,11 +229,11 @@ class Applier:
     def _prepare_cluster(self, fitted: fitting.Fit) -> None:
         """Give the cluster what the probes and some adapted objects need."""
         lab = self._lab
-        if self._is_first:
-            self._is_first = False
+        if self._is_first_installation:
+            self._is_first_installation = False
             self._undo.enter_context(kube_proxy.request_cpu(lab, stays=not self._site.borrowed))
             if not lab.controllers.is_audited:
-                self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._frees_dns))
+                self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._moves_dns_back))
             self._undo.enter_context(adjustments.shorten_conntrack(lab))
         for line in fitted.lines:
             note = f"adapted: {line}"
@@ -205,6 +259,7 @@ class Applier:
 
 
 def _find_existing(lab: Lab, stubs: Sequence[Object]) -> set[ObjectKey]:
+    """Return the keys of those objects in `stubs` that the cluster already has."""
     arguments = ("get", "--ignore-not-found", "--output=json", "--filename=-")
     result = lab.kubectl(*arguments, stdin=adjustments.as_yaml(stubs), check=False)
     if result.status:

@@ -1,4 +1,14 @@
-"""Bring a version of an application into the cluster with the user's own tool: Helm, or kubectl."""
+"""Install, upgrade or roll back an application with the user's own tool: Helm or kubectl.
+
+The `rehearse` command uses this to install the application in its test cluster, and to switch
+between the old and the new version in the `release` and `rollback` events. One application may need
+both tools: Helm for a chart, and kubectl for manifests beside it. Manifests with Helm hooks but
+without a chart are installed by Helm, too.
+
+"Foundations" are the objects that all versions need, and that are applied first: Namespaces, and
+the PriorityClasses and StorageClasses that kubedrill generates. A `Located` is a Kubernetes object
+that knows its source file.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +28,15 @@ from kubedrill.scenario.lab import Lab
 
 _CRD = "CustomResourceDefinition"
 _KINDS_APPLIED_FIRST = ("Namespace", _CRD, "PriorityClass", "StorageClass")
+# The API server's message when a PersistentVolumeClaim would get smaller.
 _CANNOT_SHRINK = "field can not be less than"
 
 
 class FittedVersion(NamedTuple):
-    """A version, and its objects as this cluster can run them. Helm renders a chart's anew."""
+    """One version of the application, with its objects adapted to the test cluster.
+
+    Helm does not use the adapted objects of a chart: it renders the chart again.
+    """
 
     manifests: Manifests
     objects: Sequence[Located]
@@ -33,8 +47,9 @@ class Deployer:
 
     Args:
         apply: applies objects with kubectl.
+        lab: the current run's handle on the cluster.
         helm: None unless a version has a chart or a hook.
-        versions: all that will be deployed.
+        versions: all versions that will be deployed.
     """
 
     def __init__(
@@ -47,6 +62,8 @@ class Deployer:
         self._lab = lab
         self._apply = apply
         self._helm = helm
+        # The keys of the plain manifests that accompany a chart. kubectl manages them in all
+        # versions.
         self._beside_charts: set[tuple[str, ...]] = set()
         for manifests, objects in versions:
             if manifests.chart:
@@ -59,30 +76,33 @@ class Deployer:
     ) -> None:
         """Install the first version.
 
-        `foundations` are the namespaces and classes of all versions.
+        Args:
+            start: watches the pods while Helm runs, and raises if one cannot start.
+            foundations: the Namespaces and generated classes of all versions.
         """
         first = list(foundations)
         if self._helm and version.manifests.chart:
             first = self._leave_namespaces_to_chart(self._helm, version, foundations)
-        early, late = self._list_for_kubectl(version)
-        self._apply_crds_first([*first, *early])
+        before_helm, after_helm = self._list_for_kubectl(version)
+        self._apply_crds_first([*first, *before_helm])
         if self._helm:
             self._lab.note(self._helm.describe())
             self._run_helm(start, "install", self._list_helm_arguments(self._helm, version))
-        self._apply(late)
+        self._apply(after_helm)
 
     def _leave_namespaces_to_chart(
         self, helm: Helm, version: FittedVersion, foundations: Sequence[Located]
     ) -> list[Located]:
-        """Return the foundations to apply before Helm, without the namespaces that it creates.
+        """Return the foundations to apply before Helm, without the Namespaces that it creates.
 
-        Helm needs the namespace of its release first, even if the chart has it.
+        A Namespace of the chart is still applied first if the Helm release or an earlier object
+        lives in it. It then gets Helm's ownership marks, so that Helm accepts it.
         """
         chart_namespaces = {
             item.name for item in version.objects if _is_namespace(item) and _belongs_to_chart(item)
         }
-        early, _ = self._list_for_kubectl(version)
-        needed_namespaces = {item["metadata"]["namespace"] for item in early}
+        before_helm, _ = self._list_for_kubectl(version)
+        needed_namespaces = {item["metadata"]["namespace"] for item in before_helm}
         first = []
         for item in foundations:
             if not _is_namespace(item) or item.name not in chart_namespaces:
@@ -100,46 +120,54 @@ class Deployer:
         is_back: bool,
         meanwhile: Callable[[], None],
     ) -> None:
-        """Go to another version. `meanwhile` is called at each poll while Helm runs."""
+        """Replace the version `present` with `wanted`, and delete the objects that `wanted` lacks.
+
+        Args:
+            is_back: whether this is a rollback to the first version.
+            meanwhile: called at each poll while Helm runs.
+        """
         self._delete([item for item in present.objects if _is_short_lived(item)], wait=True)
-        early, late = self._list_for_kubectl(wanted)
+        before_helm, after_helm = self._list_for_kubectl(wanted)
         if not self._helm:
             self._lab.change("applying the objects of this version, and deleting the others")
-        self._apply_crds_first([item for item in early if not item.is_never_upgraded])
+        # `is_never_upgraded` marks the files in a chart's crds/, which Helm only installs once.
+        self._apply_crds_first([item for item in before_helm if not item.is_never_upgraded])
         if self._helm and is_back:
             self._run_helm(start, "rollback", ["--", self._helm.name, "1"], meanwhile)
         elif self._helm:
             self._run_helm(
                 start, "upgrade", self._list_helm_arguments(self._helm, wanted), meanwhile
             )
-        self._apply(late)
-        staying = set(map(key_of, wanted.objects))
-        applied = [item for part in self._list_for_kubectl(present) for item in part]
-        gone = [item for item in applied if key_of(item) not in staying]
-        self._delete([item for item in gone if not item.is_never_upgraded], wait=False)
+        self._apply(after_helm)
+        wanted_keys = set(map(key_of, wanted.objects))
+        applied = [item for group in self._list_for_kubectl(present) for item in group]
+        obsolete = [item for item in applied if key_of(item) not in wanted_keys]
+        self._delete([item for item in obsolete if not item.is_never_upgraded], wait=False)
 
     def _is_for_helm(self, item: Located, version: FittedVersion) -> bool:
+        """Return whether Helm creates an object. Otherwise kubectl applies it."""
         if self._helm is None or item.is_derived or item.file == OF_KUBEDRILL:
             return False
         if version.manifests.chart:
             return _belongs_to_chart(item)
-        # Helm takes only the CRDs of templates for a part of a release.
-        is_beside = item["kind"] == _CRD and "/templates/" not in item.template
-        return not (is_beside or is_foundation(item) or key_of(item) in self._beside_charts)
+        # Without a chart, Helm gets all objects but those excluded here. A CRD belongs to a Helm
+        # release only if it was rendered from templates/.
+        is_standalone_crd = item["kind"] == _CRD and "/templates/" not in item.template
+        return not (is_standalone_crd or is_foundation(item) or key_of(item) in self._beside_charts)
 
     def _list_for_kubectl(self, version: FittedVersion) -> tuple[list[Located], list[Located]]:
         """Return the objects to apply before Helm, and those that need a CRD from Helm."""
         helm_objects = [item for item in version.objects if self._is_for_helm(item, version)]
         later_kinds = charts.list_custom_versions(helm_objects)
-        early: list[Located] = []
-        late: list[Located] = []
+        before_helm: list[Located] = []
+        after_helm: list[Located] = []
         for item in version.objects:
             if not is_foundation(item) and not self._is_for_helm(item, version):
                 if f"{item['apiVersion']}/{item['kind']}" in later_kinds:
-                    late.append(item)
+                    after_helm.append(item)
                 else:
-                    early.append(item)
-        return early, late
+                    before_helm.append(item)
+        return before_helm, after_helm
 
     def _list_helm_arguments(self, helm: Helm, version: FittedVersion) -> list[str]:
         manifests = version.manifests
@@ -189,7 +217,7 @@ class Deployer:
 
 
 def is_foundation(item: Located) -> bool:
-    """Return whether all versions stand on an object: a namespace, or a class of an adaptation."""
+    """Return whether an object is a Namespace, or a class that kubedrill has generated."""
     return _is_namespace(item) or item.is_derived
 
 
@@ -199,11 +227,12 @@ def _is_namespace(item: Located) -> bool:
 
 def _belongs_to_chart(item: Located) -> bool:
     """Return whether Helm creates an object when it gets the chart."""
+    # FILE_OF_NEW marks objects that the `checkup` fixes add, through Helm's post-renderer.
     return (item.is_of_chart or item.file == component.FILE_OF_NEW) and not item.is_derived
 
 
 def _is_short_lived(item: Located) -> bool:
-    """Return whether production no longer has a Job at the next release."""
+    """Return whether an object is a Job that would be gone by the next release in production."""
     if item["kind"] != "Job" or list_hooks(item):
         return False
     has_ttl = "ttlSecondsAfterFinished" in (item.written.get("spec") or {})

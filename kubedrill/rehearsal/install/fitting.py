@@ -1,6 +1,11 @@
-"""Give manifests what production has and a rehearsal's cluster lacks. Pure.
+"""Adapt ("fit") production manifests to the small test cluster of the `rehearse` command.
 
-These are the labels of node pools, priority classes, storage classes, and room for large requests.
+Manifests often ask for things that the test cluster lacks. Before they are installed, `fit` plans
+node labels for their node selectors, adds missing PriorityClasses and StorageClasses, and lowers
+resource requests that are too large. This module does no I/O.
+
+A `Located` is a Kubernetes object that knows its source file; `item.like(content)` makes a new one
+with the same source. An `Inventory` lists the application's workloads.
 """
 
 from __future__ import annotations
@@ -20,11 +25,11 @@ from kubedrill.kube.selectors import Labels
 from kubedrill.rehearsal.plan.manifests import copy_objects
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_LABEL = re.compile(r"([a-z0-9.-]{1,253}/)?[a-zA-Z0-9][\w.-]{0,62}=[\w.-]{0,63}", re.ASCII)
+_VALID_LABEL = re.compile(r"([a-z0-9.-]{1,253}/)?[a-zA-Z0-9][\w.-]{0,62}=[\w.-]{0,63}", re.ASCII)
 _LOCAL_PROVISIONERS = (storage.PROVISIONER, "kubernetes.io/no-provisioner")
-# Only objects of these kinds have keys such as nodeSelector that are no settings of pods.
-_DEFINITIONS = ("CustomResourceDefinition", "ConfigMap", "Secret")
-# The share of a worker that Kubernetes' own pods leave.
+# In objects of these kinds, a key such as nodeSelector is schema or data, not a pod's setting.
+_KINDS_NOT_SEARCHED = ("CustomResourceDefinition", "ConfigMap", "Secret")
+# The share of a worker's capacity that remains beside Kubernetes' own pods.
 _USABLE_SHARE = 0.8
 # The unit in which a lowered request is written, and its size.
 UNITS = {"cpu": ("m", 1e-3), "memory": ("Mi", 2.0**20)}
@@ -33,10 +38,11 @@ _Fields = dict[str, Any]
 
 @dataclass(frozen=True)
 class Offer:
-    """What a cluster has for pods.
+    """What a cluster offers to pods: node labels, capacity, and the names of its classes.
 
     Args:
         workers: the labels of each worker.
+        control_planes: the labels of each control plane node.
         room: the cores ('cpu') and bytes ('memory') of the smallest worker.
     """
 
@@ -49,13 +55,15 @@ class Offer:
 
 @dataclass
 class Fit:
-    """Objects that can run in a cluster, once all its workers have `labels`.
+    """The adapted objects, and a record of the adaptations.
 
     Args:
-        lines: one for each adaptation.
-        factors: by which the requests of each resource were lowered; 1 if they were not.
-        aliases: by label, the value of the workers that stands for each wanted one.
-        avoided: the labels that all workers get, although some pods avoid them.
+        labels: the labels that the caller must add to all workers.
+        lines: a description of each adaptation, for the user.
+        factors: by resource, the factor by which requests were lowered; 1 if they were not.
+        aliases: by label key, a map from each value that pods ask for to the nodes' value that
+            replaces it.
+        avoided: the keys of `labels` that some pods tried to avoid.
         of_a_cloud: the names of the StorageClasses whose driver the cluster lacks.
     """
 
@@ -69,9 +77,9 @@ class Fit:
 
 
 def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
-    """Return changed copies of the objects, after the classes that they name.
+    """Return adapted copies of the objects, preceded by any classes that had to be added.
 
-    For the objects of a chart, admission.py makes the same changes to their pods instead.
+    Helm renders a chart by itself, so `admission.py` repeats these changes on a chart's pods.
     """
     fitted = Fit(copy_objects(objects))
     _fit_labels(fitted, inventory, offer)
@@ -86,7 +94,7 @@ def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
 
 
 def spare_from_events(objects: Sequence[Located]) -> list[Located]:
-    """Return copies whose pods run on the control plane, which no event hits."""
+    """Return copies whose pods run on the control plane, which a rehearsal does not disrupt."""
     spared = copy_objects(objects)
     for item in spared:
         match item:
@@ -106,7 +114,7 @@ def _find_values(value: object, key: str, kind: type) -> Iterator[Any]:
     if isinstance(value, list):
         for entry in value:
             yield from _find_values(entry, key, kind)
-    elif isinstance(value, dict) and value.get("kind") not in _DEFINITIONS:
+    elif isinstance(value, dict) and value.get("kind") not in _KINDS_NOT_SEARCHED:
         for name, inner in value.items():
             if name == key and isinstance(inner, kind):
                 yield inner
@@ -115,9 +123,11 @@ def _find_values(value: object, key: str, kind: type) -> Iterator[Any]:
 
 
 def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
+    """Make every node selector and required node affinity match some node."""
     labels = _NodeLabels(fitted, offer)
     serving = {key_of(workload.item) for workload in inventory.serving}
-    # An agent for special nodes, such as those with a GPU, rightly has no pod here.
+    # Skip DaemonSets that no Service uses. An agent for special nodes, such as those with a GPU, is
+    # right to have no pod here.
     items = [
         item for item in fitted.objects if item["kind"] != "DaemonSet" or key_of(item) in serving
     ]
@@ -125,20 +135,20 @@ def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
         for selector in _find_values(item, "nodeSelector", dict):
             for key, value in selector.items():
                 if isinstance(value, str):
-                    (selector[key],) = labels.provide(key, [value])
+                    (selector[key],) = labels.resolve_values(key, [value])
         for terms in _find_values(item, "nodeSelectorTerms", list):
-            labels.provide_one_of(terms)
+            labels.satisfy_affinity(terms)
     for item in items:
         for terms in _find_values(item, "nodeSelectorTerms", list):
             _drop_exclusions(fitted, item, terms)
 
 
 def _drop_exclusions(fitted: Fit, item: Located, terms: Sequence[object]) -> None:
-    """Let pods that avoid a node pool run on the workers, although all have its label now."""
+    """Remove node affinity rules that exclude a label which all workers are about to get."""
     for expressions in _find_values(terms, "matchExpressions", list):
         for expression in expressions:
             if _excludes(expression, fitted.labels):
-                # A term without any expression would match no node.
+                # Invert the expression instead of deleting it: an empty term matches no node.
                 expression.pop("values", None)
                 expression["operator"] = "Exists"
                 key = expression["key"]
@@ -156,14 +166,18 @@ def _excludes(expression: object, labels: Labels) -> bool:
 
 
 class _NodeLabels:
-    """Gives all workers a label that no node has. Another value of a label becomes an alias."""
+    """Decides which labels the workers need, and records that in a `Fit`.
+
+    If no node has a label key that pods ask for, all workers get the label. If nodes have the key
+    with other values, the pods are changed to ask for one of those values (an alias).
+    """
 
     def __init__(self, fitted: Fit, offer: Offer) -> None:
         self._fitted = fitted
         self._offer = offer
 
-    def provide_one_of(self, terms: Sequence[object]) -> None:
-        """Make the first term of a node affinity match, unless one of them does."""
+    def satisfy_affinity(self, terms: Sequence[object]) -> None:
+        """Make the first of the nodeSelectorTerms match, unless any term already matches."""
         alternatives = [list(_list_demands(term)) for term in terms]
         if not alternatives:
             return
@@ -172,24 +186,26 @@ class _NodeLabels:
                 return
         for demand in alternatives[0]:
             if demand["operator"] == "In":
-                demand["values"] = self.provide(demand["key"], demand["values"])
+                demand["values"] = self.resolve_values(demand["key"], demand["values"])
             elif not self._is_met(demand):
-                self.provide(demand["key"], ["true"])
+                self.resolve_values(demand["key"], ["true"])
 
-    def provide(self, key: str, wanted: Sequence[str]) -> list[str]:
-        """Return the values that stand for the wanted ones of a label."""
+    def resolve_values(self, key: str, wanted: Sequence[str]) -> list[str]:
+        """Return the label values that a pod should ask for. Plan a new label if necessary."""
         present = self._list_values(key)
         if set(present).intersection(wanted):
             return list(wanted)
         if present:
             return [self._alias(key, value, present) for value in wanted]
         label = f"{key}={wanted[0]}"
-        if _LABEL.fullmatch(label):  # else the API refuses the object, and names it
+        # Skip an invalid label. The API server will reject the object with a clearer message.
+        if _VALID_LABEL.fullmatch(label):
             self._fitted.labels[key] = wanted[0]
             self._fitted.lines.append(f"all workers get the label {label}")
         return list(wanted)
 
     def _alias(self, key: str, value: str, present: Sequence[str]) -> str:
+        """Return the existing value that replaces `value`. Aliases are assigned round-robin."""
         aliases = self._fitted.aliases.setdefault(key, {})
         if value not in aliases:
             aliases[value] = present[len(aliases) % len(present)]
@@ -209,7 +225,7 @@ class _NodeLabels:
 
 
 def _list_demands(term: object) -> Iterator[_Fields]:
-    """Yield the expressions of a term that need a label. The others hold without one."""
+    """Yield the expressions of a node selector term that only a label can satisfy: Exists, In."""
     for expressions in _find_values(term, "matchExpressions", list):
         for expression in expressions:
             match expression:
@@ -236,13 +252,14 @@ def _names_of(fitted: Fit, kind: str) -> list[str]:
 
 def _add_priority_classes(fitted: Fit, offer: Offer) -> None:
     known_names = [*offer.priority_classes, *_names_of(fitted, "PriorityClass")]
-    for name, user in _find_missing(fitted, "priorityClassName", known_names).items():
+    for name, referrer in _find_missing(fitted, "priorityClassName", known_names).items():
         header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
-        fitted.objects.insert(0, user.like({**header, "metadata": _metadata(name), "value": 0}))
+        fitted.objects.insert(0, referrer.like({**header, "metadata": _metadata(name), "value": 0}))
         fitted.lines.append(f"the PriorityClass {name} is created, with the usual priority")
 
 
 def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
+    """Replace the StorageClasses that are missing or need a cloud's driver with local ones."""
     own_drivers = [*_LOCAL_PROVISIONERS, *_names_of(fitted, "CSIDriver")]
     cloud_classes = {}
     for item in fitted.objects:
@@ -252,12 +269,13 @@ def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
     fitted.objects = [item for item in fitted.objects if item not in cloud_classes.values()]
     known_names = [*offer.storage_classes, *_names_of(fitted, "StorageClass")]
     for volume in fitted.objects:
-        if volume["kind"] == "PersistentVolume":  # its claims need no class
+        # Claims bind to a static PersistentVolume even if its StorageClass does not exist.
+        if volume["kind"] == "PersistentVolume":
             known_names += _find_values(volume, "storageClassName", str)
-    for name, user in _find_missing(fitted, "storageClassName", known_names).items():
+    for name, referrer in _find_missing(fitted, "storageClassName", known_names).items():
         local_class: _Fields = storage.storage_class(name, default=False)
         local_class["metadata"] |= _metadata(name)
-        fitted.objects.insert(0, user.like(local_class))
+        fitted.objects.insert(0, referrer.like(local_class))
         fitted.lines.append(f"the StorageClass {name} gives directories of nodes")
         cloud_classes.pop(name, None)
     for name, item in cloud_classes.items():
@@ -266,12 +284,15 @@ def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
 
 
 def _metadata(name: str) -> _Fields:
-    """Return a class's metadata. The API ignores its namespace, but all placed objects have one."""
+    """Return a class's metadata. The API ignores the namespace, but our code expects one."""
     return {"name": name, "namespace": "default"}
 
 
 def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str) -> float:
-    """Return the share of the requests with which old and new pods fit without one worker."""
+    """Return the factor, at most 1, by which the requests of a resource must be lowered.
+
+    The pods must fit even during a rollout, and while one worker is down.
+    """
     total = 0.0
     largest = 0.0
     for item in fitted.objects:
@@ -316,5 +337,6 @@ def _count_pods(item: Located, inventory: Inventory, workers: int) -> int:
         return workers
     for workload in inventory.workloads:
         if key_of(workload.item) == key_of(item):
+            # `fewest` is the minimum of the workload's autoscaler, if it has one.
             return max(workload.replicas, workload.fewest)
     return max(_find_values(item, "replicas", int), default=1)

@@ -1,6 +1,13 @@
-"""Try each route of an application, and start Traefik if it brings no controller.
+"""Check which Ingress and HTTPRoute rules work, before a rehearsal measures them.
 
-A "door" is a `PlannedRoute`: one rule of a route, with the controller through which it is called.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A "door"
+(`PlannedRoute`) is one rule of an Ingress or HTTPRoute, with the ingress controller that serves it.
+Each door that works becomes a row of the result table.
+
+If the application has no ingress controller, kubedrill runs Traefik for it. Each door is tested
+with two curl requests: one through the controller, and one directly to the backend Service. `lab`
+is the current run's handle on the cluster: it calls the API, waits, and logs progress.
 """
 
 from __future__ import annotations
@@ -26,11 +33,12 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-_PORT = 8000
-_ARGUMENTS = (
-    f"--entryPoints.web.address=:{_PORT}",
+_TRAEFIK_PORT = 8000
+_TRAEFIK_ARGUMENTS = (
+    f"--entryPoints.web.address=:{_TRAEFIK_PORT}",
     f"--providers.kubernetesIngress.ingressClass={TRAEFIK}",
-    # A Service without pods must give 503. Traefik's 404 could pass for the application's own.
+    # Respond with 503 for a Service without pods. The default 404 could be mistaken for the
+    # application's own response.
     "--providers.kubernetesIngress.allowEmptyServices",
     "--providers.providersThrottleDuration=200ms",
     "--serversTransport.insecureSkipVerify",
@@ -44,14 +52,19 @@ _SERVER_ERROR = 500
 
 
 class Statuses(NamedTuple):
-    """The status of a route's request through its controller, and at its Service; 0 for none."""
+    """The HTTP statuses of a door's two test requests; 0 if there was no response.
+
+    Args:
+        door: the status through the ingress controller.
+        direct: the status directly from the backend Service.
+    """
 
     door: int
     direct: int
 
     @property
     def is_redirected(self) -> bool:
-        """Whether the controller itself redirects. It would do so without any pod, too."""
+        """Whether the controller itself redirects, which shows nothing about the pods."""
         return 300 <= self.door < 400 and self.door != self.direct
 
 
@@ -59,19 +72,23 @@ class Statuses(NamedTuple):
 def open_doors(
     lab: Lab, site: Site, doors: Sequence[PlannedRoute], wanted: Settings, *, has_rules: bool
 ) -> Iterator[Rows]:
-    """Yield the rows of the doors that work, with a note for each other one.
+    """Yield the rows of the doors that work, with a note for each door that does not.
+
+    Traefik runs until the `with` block ends.
 
     Args:
-        has_rules: whether the cluster has the objects of `copy_rule` already.
+        wanted: the rehearsal's settings, with the headers to send and the statuses to accept.
+        has_rules: whether the Ingresses from `copy_rule` are already in the cluster.
 
     Raises:
-        Unmet: the application responds to a route with an error of its own.
+        Unmet: the application responds to a route with a server error. This fails the run.
     """
     node = adjustments.find_spared_node(lab)
     notes = []
     traefik_doors = [door for door in doors if door.needs_traefik]
     try:
         if traefik_doors:
+            # Download the Traefik binary, and copy it to the node.
             conda_tools.send("traefik", traefik.BINARY, [node], site.console)
             notes.append("Traefik serves your routes, without their annotations and filters")
     except BuildFailed as error:
@@ -86,6 +103,7 @@ def open_doors(
         objects = [item for item in objects if item["kind"] != "Ingress"]
     with adjustments.add_objects(lab, site.console, objects):
         statuses = _try_doors(lab, site, doors, wanted)
+        # If a controller redirects, it probably wants HTTPS. Try those doors again on port 443.
         pairs = zip(doors, statuses, strict=True)
         tls_doors = [door.over_tls() if codes.is_redirected else door for door, codes in pairs]
         if tls_doors != list(doors):
@@ -95,13 +113,17 @@ def open_doors(
 
 
 def objects_for(doors: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]]:
-    """Return the pod that tries the routes. If there are doors, it is their Traefik, too."""
+    """Return the pod from which curl tests the routes, and the objects that it needs.
+
+    If `doors` is not empty, the pod also runs Traefik for them. It uses the image of the sample
+    application `hello`, which has curl, and mounts the Traefik binary from the node.
+    """
     if not doors:
         return [adjustments.outside_events(TRAEFIK, node, {"name": "idle", "image": HELLO})]
     container = {
         "name": "traefik",
         "image": HELLO,
-        "command": ["/traefik", *_ARGUMENTS],
+        "command": ["/traefik", *_TRAEFIK_ARGUMENTS],
         "volumeMounts": [{"name": "binary", "mountPath": "/traefik", "readOnly": True}],
     }
     pod = adjustments.outside_events(TRAEFIK, node, container)
@@ -116,7 +138,7 @@ def objects_for(doors: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]
         "metadata": {"name": TRAEFIK, "namespace": manifest.NAMESPACE},
         "spec": {
             "selector": pod["metadata"]["labels"],
-            "ports": [{"port": 80, "targetPort": _PORT}],
+            "ports": [{"port": 80, "targetPort": _TRAEFIK_PORT}],
         },
     }
     identity = rbac.identity(f"kubedrill-{TRAEFIK}", manifest.NAMESPACE, traefik.FOR_INGRESSES)
@@ -125,7 +147,10 @@ def objects_for(doors: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]
 
 
 def copy_rule(door: PlannedRoute, number: int) -> dict[str, Any]:
-    """Return an Ingress with only this rule. The user's own is meant for another controller."""
+    """Return an Ingress for kubedrill's Traefik with only this door's rule.
+
+    The user's own Ingress or HTTPRoute is meant for another controller.
+    """
     backend = door.rule.backend
     service = {"name": backend.name, "port": {"number": door.backend_port}}
     path = {"path": door.rule.path, "pathType": "Prefix", "backend": {"service": service}}
@@ -144,7 +169,7 @@ def copy_rule(door: PlannedRoute, number: int) -> dict[str, Any]:
 def _try_doors(
     lab: Lab, site: Site, doors: Sequence[PlannedRoute], wanted: Settings
 ) -> list[Statuses]:
-    """Return the statuses of the doors once all work, or else the last ones."""
+    """Test the doors until all work or the time runs out. Return their latest statuses."""
     statuses = [Statuses(0, 0)] * len(doors)
     requests = []
     for door in doors:
@@ -154,7 +179,8 @@ def _try_doors(
     curl = (*kubectl_exec, "--", "curl", "-K", "-")
 
     def send() -> list[Statuses]:
-        with site.console.keeping_no_commands():  # a header may hold a token
+        # Keep the command out of the run's log, because a header may hold a token.
+        with site.console.keeping_no_commands():
             lines = lab.kubectl(*curl, stdin="next\n".join(requests), check=False).stdout.split()
         codes = [int(line) for line in lines if line.isdecimal()]
         if len(codes) == len(requests):
@@ -166,7 +192,8 @@ def _try_doors(
         pairs = zip(doors, newest, strict=True)
         return all(_is_final(door, status_pair, wanted) for door, status_pair in pairs), ""
 
-    with contextlib.suppress(TimedOut):  # `judge_doors` tells of each door that does not work
+    # A timeout is no error here: `judge_doors` reports each door that does not work.
+    with contextlib.suppress(TimedOut):
         lab.expect_quietly(send, all_work, within=_START_SECONDS, every=0.1)
     return statuses
 
@@ -191,6 +218,7 @@ def _request(door: PlannedRoute, service: str, port: int, wanted: Settings) -> s
 
 
 def _is_final(door: PlannedRoute, statuses: Statuses, wanted: Settings) -> bool:
+    """Return whether a door needs no further tries: it works, or its controller redirects."""
     return _works(door, statuses, wanted) or (statuses.is_redirected and bool(statuses.direct))
 
 
@@ -201,8 +229,8 @@ def _works(door: PlannedRoute, statuses: Statuses, wanted: Settings) -> bool:
 
 
 def _is_own_refusal(door: PlannedRoute, statuses: Statuses) -> bool:
-    """Return whether the application itself refuses the request, as it does without a login."""
-    # Other controllers may give 404 for a Service without pods, too.
+    """Return whether a 4xx status comes from the application, as it does without a login."""
+    # A controller other than our Traefik may itself give 404 for a Service without pods.
     is_ambiguous = statuses.door == _NOT_FOUND and not door.needs_traefik
     return statuses.door == statuses.direct and 400 <= statuses.door < 500 and not is_ambiguous
 
@@ -210,12 +238,13 @@ def _is_own_refusal(door: PlannedRoute, statuses: Statuses) -> bool:
 def judge_doors(
     doors: Sequence[PlannedRoute], statuses: Sequence[Statuses], wanted: Settings
 ) -> Rows:
-    """Return the rows of the doors that work, with a note for each other one.
+    """Return the rows of the doors that work, with a note for each door that does not.
 
     Raises:
-        Unmet: the application responds to a route with an error of its own.
+        Unmet: the application responds to a route with a server error. This fails the run.
     """
     working = []
+    # For each working door, a 4xx status that its probe must also accept; 0 for none.
     expected = []
     notes = []
     for door, codes in zip(doors, statuses, strict=True):
@@ -223,6 +252,7 @@ def judge_doors(
             working.append(door)
             is_good = routing.probe_of(door, wanted).is_good(codes.door)
             expected.append(0 if is_good else codes.door)
+        # Both requests got a server error.
         elif min(codes) >= _SERVER_ERROR:
             raise Unmet(
                 f"before any fault, {door.backend} responds to {door.name} with {codes.direct}"

@@ -1,4 +1,13 @@
-"""Decide what a rehearsal applies and later deletes, and which clusters it refuses. Pure."""
+"""Decide which objects a rehearsal may apply and delete, and refuse unsafe clusters.
+
+The `rehearse` command installs the user's application in a cluster, disrupts it, and removes it
+again. With `--name`, that is an existing cluster, whose objects and data must survive. The
+functions here run before the installation. They also deal with custom resources whose CRD is
+missing, which are "left out" of the installation.
+
+`Inconclusive` ends a rehearsal without blaming the application. A stub is an object reduced to its
+apiVersion, kind, name and namespace. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +22,11 @@ from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub, stub_of
 
-_NEW_CLUSTER = "without --name, a rehearsal has a cluster of its own"
-_NAMED_AT_MOST = 5
-_OPERATORS_FIRST = "to install their operators first: --needs PATH"
-# Endings of custom kinds that watch pods or lead requests to them. No pod needs them to start.
-_NEVER_NEEDED = ("Monitor", "PrometheusRule", "Dashboard", "Route", "Autoscaler")
+_NEW_CLUSTER_HINT = "without --name, a rehearsal has a cluster of its own"
+_MAX_NAMES_SHOWN = 5
+_OPERATORS_HINT = "to install their operators first: --needs PATH"
+# Custom kinds with these suffixes monitor, scale or route to pods. Pods can start without them.
+_OPTIONAL_KIND_SUFFIXES = ("Monitor", "PrometheusRule", "Dashboard", "Route", "Autoscaler")
 
 
 class ObjectKey(NamedTuple):
@@ -40,7 +49,7 @@ def lacking_crds(objects: Sequence[Located], served_groups: Collection[str]) -> 
     for item in objects:
         if item["kind"] == "CustomResourceDefinition":
             groups.add(str(item.get("spec", {}).get("group")))
-    # A group without a dot is one of Kubernetes. If it is wrong, the API has to refuse it.
+    # A group without a dot is built into Kubernetes. If it is misspelled, let the API reject it.
     return [item for item in objects if "." in api_group(item) and api_group(item) not in groups]
 
 
@@ -52,22 +61,29 @@ def describe_left_out(left_out: Sequence[Located]) -> str:
 
 
 def require_no_pods(left_out: Sequence[Located]) -> None:
-    """Raise Inconclusive if an object that is left out has pods: a part would be missing."""
+    """Raise Inconclusive if a left-out object defines pods: the application would be incomplete."""
     with_pods = [item for item in left_out if any(find_containers(item))]
     if with_pods:
-        names = ", ".join(f"{item['kind']} {item.name}" for item in with_pods[:_NAMED_AT_MOST])
-        raise Inconclusive(f"these objects have pods, but no CRD: {names}; {_OPERATORS_FIRST}")
+        names = ", ".join(f"{item['kind']} {item.name}" for item in with_pods[:_MAX_NAMES_SHOWN])
+        raise Inconclusive(f"these objects have pods, but no CRD: {names}; {_OPERATORS_HINT}")
 
 
 def find_excuse(left_out: Sequence[Located]) -> str:
-    """Return why the other objects are not to blame if they fail without these; '' if they are."""
-    if all(item["kind"].endswith(_NEVER_NEEDED) for item in left_out):
+    """Return a hint that the left-out objects may be why the application does not start.
+
+    Return '' if no pod can need them. A failure to start is then the application's fault.
+    """
+    if all(item["kind"].endswith(_OPTIONAL_KIND_SUFFIXES) for item in left_out):
         return ""
-    return f"it may need the objects that were left out; {_OPERATORS_FIRST}"
+    return f"it may need the objects that were left out; {_OPERATORS_HINT}"
 
 
 def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
-    """Return CRDs that accept any object of some kinds. Helm installs a chart whole, or not."""
+    """Return placeholder CRDs that accept any content, for the kinds of the left-out objects.
+
+    Helm cannot skip single objects, so a chart installs only if all its kinds exist.
+    """
+    # By API group and kind, the API versions. The inner dict serves as an ordered set.
     versions: dict[tuple[str, str], dict[str, None]] = {}
     for item in left_out:
         group, _, version = item["apiVersion"].partition("/")
@@ -82,11 +98,12 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
         ]
         scope = "Cluster" if kind.startswith("Cluster") or kind.endswith("Class") else "Namespaced"
         spec = {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}}
-        # The groups of k8s.io need this annotation.
+        # The API server requires this annotation for groups under k8s.io.
         annotations = {"api-approved.kubernetes.io": "unapproved, a fake of kubedrill's"}
         metadata = {"name": f"{plural}.{group}", "namespace": "default", "annotations": annotations}
         header = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
         content = {**header, "metadata": metadata, "spec": {**spec, "versions": served_versions}}
+        # `like` gives the CRD the source file of that object, for error messages.
         crds.append(left_out[0].like(content))
     return crds
 
@@ -94,10 +111,13 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
 def list_foundations(
     candidates: Iterable[Located], of_charts: Sequence[Located], first: Sequence[Located]
 ) -> list[Located]:
-    """Return the namespaces and classes to apply, each once, without those that Helm will create.
+    """Return the Namespaces and classes to apply first, each once, except those Helm creates.
 
     Args:
-        first: the objects of the first version. The deployer decides on their namespaces.
+        candidates: the Namespaces, PriorityClasses and StorageClasses that the versions need.
+        of_charts: the objects that come from Helm charts.
+        first: the objects of the version that is installed first. Its Namespaces stay in the
+            result, because the `Deployer` decides who creates them.
     """
     created_by_helm = {(item["kind"], item.name) for item in of_charts}
     created_by_helm -= {("Namespace", item.name) for item in first if item["kind"] == "Namespace"}
@@ -106,7 +126,10 @@ def list_foundations(
 
 
 def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:
-    """Return objects after the Namespaces that they need and do not include, and further ones."""
+    """Return the objects, preceded by the Namespaces that they use but do not define.
+
+    `further` names more Namespaces to add.
+    """
     included = {item["metadata"]["name"] for item in objects if item["kind"] == "Namespace"}
     missing = {}
     for name in (*(item["metadata"]["namespace"] for item in objects), *further):
@@ -116,9 +139,10 @@ def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:
 
 
 def stubs_of(objects: Sequence[Located], served_groups: Collection[str]) -> list[Object]:
-    """Return the names of the objects that the cluster may have already.
+    """Return stubs of the objects whose API group the cluster already serves.
 
-    The others are of the application's own CRDs, and are deleted with them.
+    The other objects belong to the application's own CRDs. They cannot exist yet, and they are
+    deleted with their CRDs.
     """
     return [stub_of(item) for item in objects if api_group(item) in served_groups]
 
@@ -126,6 +150,7 @@ def stubs_of(objects: Sequence[Located], served_groups: Collection[str]) -> list
 def exists(item: Object, existing: Collection[ObjectKey]) -> bool:
     """Return whether the cluster had an object before the rehearsal, which must not delete it."""
     key = ObjectKey.of(item)
+    # The second key, without a namespace, finds cluster-wide objects.
     return key in existing or ObjectKey(key.kind, key.name) in existing
 
 
@@ -142,10 +167,10 @@ def require_no_conflict(existing: Collection[ObjectKey], of_charts: Sequence[Loc
         key for key in existing if key.kind != "Namespace" or key.name in chart_namespaces
     )
     if conflicts:
-        names = ", ".join(f"{key.kind} {key.name}" for key in conflicts[:_NAMED_AT_MOST])
+        names = ", ".join(f"{key.kind} {key.name}" for key in conflicts[:_MAX_NAMES_SHOWN])
         raise Inconclusive(
             f"the cluster has {names} already, which a rehearsal would replace and delete; "
-            f"{_NEW_CLUSTER}"
+            f"{_NEW_CLUSTER_HINT}"
         )
 
 
@@ -157,4 +182,4 @@ def require_no_data_loss(lost_in_a_drain: Sequence[str]) -> None:
     """
     if lost_in_a_drain:
         data = "; ".join(lost_in_a_drain)
-        raise Inconclusive(f"a drain would delete data of other pods: {data}; {_NEW_CLUSTER}")
+        raise Inconclusive(f"a drain would delete data of other pods: {data}; {_NEW_CLUSTER_HINT}")

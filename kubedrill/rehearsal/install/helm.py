@@ -1,7 +1,10 @@
-"""Run Helm against a rehearsal's cluster.
+"""Run Helm against the test cluster of the `rehearse` command.
 
-Helm gets the user's own chart. Files that were rendered earlier have none, and Helm gets a chart
-that only holds their objects. Either way, hooks, merging and removal are Helm's own.
+If the user has given a chart, Helm installs that chart. Manifests that were rendered earlier but
+have Helm hooks are wrapped in a minimal chart. Either way, Helm itself runs the hooks, merges
+upgrades and removes objects, as it would in production.
+
+A stub is an object reduced to its apiVersion, kind, name and namespace.
 """
 
 from __future__ import annotations
@@ -27,16 +30,18 @@ from kubedrill.rehearsal.plan.manifests import stub
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 
-# An installation, an upgrade and a rollback.
+# The most revisions that a release gets here: an installation, an upgrade and a rollback.
 _REVISIONS = 3
-# After `kill -9` of this process, Helm would go on creating what `invoke heal` removes.
-_START = """\
+# A shell wrapper that writes its PID to the file $0, and then becomes Helm ("$@"). A background
+# loop kills Helm if kubedrill dies. After a `kill -9` of kubedrill, Helm would otherwise go on
+# creating the objects that `invoke heal` is removing.
+_WATCHDOG_SCRIPT = """\
 echo $$ >"$0"
 while kill -0 $$; do kill -0 $PPID || kill -9 $$; sleep 1; done </dev/null >/dev/null 2>&1 &
 exec "$@"
 """
 # Helm 4 takes a post-renderer only as a plugin.
-_PLUGIN = """\
+_PLUGIN_MANIFEST = """\
 {apiVersion: v1, type: postrenderer/v1, name: kubedrill-fixes, version: 1.0.0, runtime: subprocess,
  runtimeConfig: {platformCommand: [{command: "${HELM_PLUGIN_DIR}/run"}]}}
 """
@@ -46,7 +51,9 @@ class Helm:
     """Runs Helm for one release.
 
     Args:
-        directory: a private one, for the kubeconfig and other files of Helm.
+        name: the name of the release.
+        kubeconfig: the content of the kubeconfig, not its path.
+        directory: a private directory for the kubeconfig and Helm's other files.
         timeout: seconds for each hook.
     """
 
@@ -57,6 +64,7 @@ class Helm:
         self.namespace = namespace
         self._directory = directory
         self._timeout = timeout
+        # Blank the environment variables that would override Helm's settings.
         self._environment = dict.fromkeys(rendering.OVERRIDES, "")
         self._environment["KUBECACHEDIR"] = str(directory / "cache")
         (directory / "kubeconfig").write_text(kubeconfig)
@@ -68,9 +76,9 @@ class Helm:
         return text.strip().removeprefix("v").partition("+")[0]
 
     def describe(self) -> str:
-        """Return Helm's version and its way of applying. Each refuses what the other lets pass."""
-        way = "client-side merges" if self.version.startswith("3.") else "server-side apply"
-        return f"Helm {self.version} makes the release {self.name}, by {way}"
+        """Return a note on Helm's version and apply method, which affects what is rejected."""
+        method = "client-side merges" if self.version.startswith("3.") else "server-side apply"
+        return f"Helm {self.version} makes the release {self.name}, by {method}"
 
     def list_records(self) -> list[Object]:
         """Return the Secrets in which Helm will store the release, as stubs."""
@@ -97,6 +105,7 @@ class Helm:
         return [*flags, *rendering.list_arguments(replace(chart, release=self.name))]
 
     def _write_post_renderer(self, fixes: Mapping[str, str]) -> str:
+        """Write a post-renderer that applies `fixes`. Return the value for `--post-renderer`."""
         plugin = self._directory / "plugins" / "fixes"
         shutil.rmtree(plugin, ignore_errors=True)
         component.write(plugin / "fixes", fixes)
@@ -107,7 +116,7 @@ class Helm:
         (plugin / "run").chmod(0o700)
         if self.version.startswith("3."):
             return str(plugin / "run")
-        (plugin / "plugin.yaml").write_text(_PLUGIN)
+        (plugin / "plugin.yaml").write_text(_PLUGIN_MANIFEST)
         self._environment["HELM_PLUGINS"] = str(plugin.parent)
         return "kubedrill-fixes"
 
@@ -116,27 +125,27 @@ class Helm:
         chart = self._directory / "chart"
         (chart / "templates").mkdir(parents=True, exist_ok=True)
         (chart / "Chart.yaml").write_text("{apiVersion: v2, name: rehearsal, version: 1.0.0}")
-        # The text of a file is not taken for a template.
+        # Include the objects from a file, so that Helm does not expand '{{' in their content.
         (chart / "templates" / "objects.yaml").write_text('{{ .Files.Get "objects.txt" }}')
         documents = [f"---\n{json.dumps(item, ensure_ascii=False)}\n" for item in objects]
         (chart / "objects.txt").write_text("".join(documents), "utf-8", "replace")
         return ["--", self.name, str(chart)]
 
     def uninstall(self) -> None:
-        """Remove the release, also the objects that only this cluster has led its chart to."""
+        """Uninstall the release. That also removes objects which the chart renders only here."""
         with self.running(["uninstall", "--no-hooks", "--", self.name]) as running:
             running.result()
 
     @contextlib.contextmanager
     def running(self, arguments: Sequence[str]) -> Iterator[Future[shell.Result]]:
-        """Run Helm beside a block, and end it with the block."""
+        """Run Helm in the background during a `with` block. Kill it if it outlasts the block."""
         verb, *rest = arguments
         pid_file = self._directory / "pid"
         pid_file.write_text("")
         flags = [f"--namespace={self.namespace}", f"--timeout={self._timeout:g}s"]
         flags.append(f"--kubeconfig={self._directory / 'kubeconfig'}")
         helm = [rendering.find_helm(), verb, *flags, *rest]
-        command = ["sh", "-c", _START, str(pid_file), *helm]
+        command = ["sh", "-c", _WATCHDOG_SCRIPT, str(pid_file), *helm]
         with ThreadPoolExecutor(1) as pool:
             result = pool.submit(shell.run, command, env=self._environment, check=False)
             try:
@@ -147,6 +156,7 @@ class Helm:
 
 
 def _kill(pid_file: Path) -> None:
+    """Kill Helm, after waiting for the wrapper script to write its PID."""
     pid = until(pid_file.read_text, lambda text: (bool(text), ""), within=10, what="Helm's start")
     with contextlib.suppress(ProcessLookupError):
         os.kill(int(pid), signal.SIGKILL)

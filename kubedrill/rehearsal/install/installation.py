@@ -1,4 +1,17 @@
-"""Step 2, second half: install the user's objects for one run, and set up their probes."""
+"""Install the user's application for one run of a rehearsal, and start measuring it.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. `site.py` has
+already provided the cluster. A rehearsal has one run for its events, and one more for each drill. A
+drill is a standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
+
+A row is one line of the result table: a Service, route or workload that is measured. A probe sends
+one request again and again from kubedrill's probe pod; each result is a sample. A kept connection
+is a keep-alive connection that is reused for many requests. A "door" is a rule of an Ingress or
+HTTPRoute. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
+progress. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
+application.
+"""
 
 from __future__ import annotations
 
@@ -38,10 +51,14 @@ from kubedrill.scenario.lab import Lab
 
 @dataclass(frozen=True)
 class Installed:
-    """An application that is ready, and its plan with the rows that the cluster has shown.
+    """An application that is installed and ready.
 
     Args:
-        doubtful: the controllers that may no longer watch the API, after a drill that did not pass.
+        start: decides who is to blame if the application does not start or respond.
+        plan: the plan, updated with the rows that turned out to be measurable.
+        is_on_named_cluster: whether it runs in the user's existing cluster (`--name`).
+        doubtful: the names of its Kubernetes controllers that may have stopped watching the API,
+            because the previous drill did not pass.
     """
 
     application: Application
@@ -52,7 +69,11 @@ class Installed:
 
 
 def keep(installed: Installed, run: Run) -> Installed:
-    """Return an application for the next drill, which must not inherit the harm of this one."""
+    """Return the installation for reuse in the next drill.
+
+    If a controller failed or was undecided in this run, mark the user's controllers for a restart,
+    so that the next drill does not inherit the damage.
+    """
     verdicts = controllers.list_verdicts(run.requirements)
     if all(state not in ("failed", "undecided") for _, state in verdicts):
         return installed
@@ -61,7 +82,7 @@ def keep(installed: Installed, run: Run) -> Installed:
 
 
 def _resume(lab: Lab, kept: Installed) -> tuple[Application, Startup]:
-    """Take over an application from the last drill, with new pods for its doubtful controllers."""
+    """Reuse the application of the previous drill, after restarting its doubtful controllers."""
     owned_pods = [pod for pod in lab.read(lab.api.pods) if pod.owner]
     pods_by_namespace: dict[str, list[str]] = {}
     for pod, workload in name_workloads(owned_pods).items():
@@ -73,7 +94,8 @@ def _resume(lab: Lab, kept: Installed) -> tuple[Application, Startup]:
         flags = (f"--namespace={namespace}", "--ignore-not-found", "--now")
         lab.kubectl_retrying("delete", "pods", *flags, "--", *pods)
     application = kept.application.in_run(lab)
-    start = Startup(lab, application, (), "an earlier drill has run on this application")
+    excuse = "an earlier drill has run on this application"
+    start = Startup(lab, application, applied=(), excuse=excuse)
     start.await_workloads(needs_pods=True)
     return application, start
 
@@ -85,7 +107,8 @@ def install(
     """Yield the application once it is ready, and remove it afterwards unless it `stays`.
 
     Args:
-        kept: the application, if it has stayed from the last run.
+        site: the cluster. It is `borrowed` if it is an existing one of the user's.
+        kept: the application, if the previous run has left it installed.
 
     Raises:
         Inconclusive: the cluster is refused, lacks something, or the time ran out.
@@ -97,9 +120,11 @@ def install(
         raise Unmet("; ".join(plan.doors.broken))
     if site.borrowed:
         guards.require_no_data_loss(_list_data_lost_in_drain(lab))
+    # `first_undo` unwinds before `undo`, which holds the slow removal of the application.
     with contextlib.ExitStack() as undo, contextlib.ExitStack() as first_undo:
         first_undo.enter_context(_acknowledging_ctrl_c(lab, stays=stays))
-        if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
+        # This runs last of all, so that kube-proxy restarts while the application is removed.
+        if site.borrowed:
             undo.callback(kube_proxy.await_restart, lab)
         applier = Applier(lab, site, undo, plan, stays=stays)
         first_undo.callback(applier.delete_webhooks)
@@ -107,6 +132,7 @@ def install(
             applier.install(plan.needs, is_judged=False)
         if kept:
             application, startup = _resume(lab, kept)
+        # This run rehearses a release, so it begins with the old version.
         elif plan.upgrade:
             release = Release(lab, applier, plan)
             application, startup = release.install_old()
@@ -125,7 +151,7 @@ def install(
 
 @contextlib.contextmanager
 def _acknowledging_ctrl_c(lab: Lab, *, stays: bool) -> Iterator[None]:
-    """Respond to Ctrl-C at once. The removal takes long, and a user might resort to `kill -9`."""
+    """Acknowledge Ctrl-C immediately, so that the user does not kill the slow clean-up."""
     try:
         yield
     except KeyboardInterrupt:
@@ -152,10 +178,13 @@ def _start_measuring(
         lab.note(note)
     plan = replace(plan, rows=_add_probes(lab, site, plan.rows, services, undo))
 
+    # Two kinds of rows get their samples from elsewhere than the probe pod: those of the user's own
+    # client programs, and those that only count a workload's ready pods.
     workloads = {str(workload): workload for workload in inventory.workloads}
     sources_by_row = {}
     clients_with_rows = zip(plan.settings.clients, plan.rows.of_kind(RowKind.CLIENT), strict=True)
     for number, (client, row) in enumerate(clients_with_rows, 1):
+        # This client measures a Service, not a workload.
         if row.name not in plan.rows.clients:
             lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
         running = clients.run(lab, site, client, row, number, application.secrets)
@@ -172,7 +201,7 @@ def _start_measuring(
 def _add_probes(
     lab: Lab, site: Site, rows: Rows, services: Mapping[str, Object], undo: contextlib.ExitStack
 ) -> Rows:
-    """Give the probe pod its probes. Return the rows with those over kept connections."""
+    """Register the probes with the probe pod. Return the rows with their keep-alive probes."""
 
     def add_probe(probe: OwnService) -> str:
         return lab.services.add(probe, services.get(service_of(probe)))
@@ -181,6 +210,8 @@ def _add_probes(
         add_probe(probe)
     kept_probes = rows.list_kept_probes()
     request_rows = [row for row in rows.of_kind(RowKind.REQUEST) if row.service in services]
+    # The keep-alive probes also hold a request open on each stopping pod, for which they must watch
+    # the endpoints. Drills of controllers (`is_audited`) do without that.
     if request_rows and not lab.controllers.is_audited:
         undo.enter_context(adjustments.let_probes_watch_endpoints(lab, site.console))
         for row in request_rows:
@@ -191,6 +222,7 @@ def _add_probes(
 
 
 def _list_data_lost_in_drain(lab: Lab) -> list[str]:
+    """Return the data that draining the workers would delete, such as emptyDir volumes."""
     lost: list[str] = []
     for node in lab.workers():
         lost += user_data.evicted(lab.cluster, node.name)

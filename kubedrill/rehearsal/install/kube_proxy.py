@@ -1,4 +1,11 @@
-"""Keep kube-proxy as prompt as it is in production, where nodes do not share their cores."""
+"""Keep kube-proxy as responsive in a rehearsal's cluster as it is in production.
+
+The `rehearse` command measures an application's downtime in a cluster whose nodes all share the
+cores of one host. A kube-proxy that updates its rules late would add downtime that is not the
+application's fault. So kube-proxy gets a CPU request, and is restarted after a network partition.
+
+`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +22,7 @@ from kubedrill.providers.base import Node, names
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.scenario.lab import Lab
 
-# What the clouds' clusters request for kube-proxy. kubeadm requests nothing.
+# The CPU request of kube-proxy in managed cloud clusters. kubeadm sets none.
 _MILLICORES = 100
 _REQUESTS = {"cpu": f"{_MILLICORES}m"}
 _KUBECTL = "kubectl --namespace kube-system"
@@ -27,10 +34,10 @@ systemctl restart kubelet
 
 @contextlib.contextmanager
 def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
-    """Give kube-proxy a CPU request, for the time of a block unless it `stays`.
+    """Give kube-proxy a CPU request, and remove it when the `with` block ends unless `stays`.
 
-    Without one, it gets no CPU while the application's pods start. It then sends requests to pods
-    that ended seconds ago, and a sound application fails.
+    Without a request, kube-proxy gets no CPU while the application's pods start. It then routes
+    traffic to pods that ended seconds ago, and a correct application fails the rehearsal.
     """
     with contextlib.ExitStack() as undo:
         if _lacks_request(lab) and _has_room(lab):
@@ -41,14 +48,17 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
             else:
                 remove = _remove_request()
                 undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
-                await_restart(lab)  # a webhook may block the very pods that lead to it
+                # Wait before the application is installed. Its admission webhook could reject the
+                # new kube-proxy pods, without which the webhook itself is unreachable.
+                await_restart(lab)
         yield
 
 
 def await_restart(lab: Lab) -> None:
     """Wait until kube-proxy runs again after `request_cpu`, so that the next command can start."""
     wait = f"{_KUBECTL} rollout status daemonset kube-proxy --timeout=30s"
-    with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
+    # Ignore a timeout: a check of the cluster's health follows anyway.
+    with contextlib.suppress(KubedrillError):
         lab.control_planes()[0].run(["sh", "-c", wait])
 
 
@@ -71,13 +81,16 @@ def _lacks_request(lab: Lab) -> bool:
 
 
 def _has_room(lab: Lab) -> bool:
-    """On a full node, kube-proxy's priority would evict a pod of the user's."""
+    """Return whether all nodes have CPU to spare, so that kube-proxy preempts no user's pod."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     return all(adjustments.find_free_millicores(lab, node) >= 2 * _MILLICORES for node in nodes)
 
 
 def _set_requests(requests: Object) -> str:
-    """Return a script that replaces all pods at once. Their rules stay in the kernel meanwhile."""
+    """Return a script that sets kube-proxy's requests, and restarts all its pods together.
+
+    Traffic still flows meanwhile, because kube-proxy's rules stay in the kernel.
+    """
     container = {"name": "kube-proxy", "resources": {"requests": requests}}
     patch = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}})
     return (

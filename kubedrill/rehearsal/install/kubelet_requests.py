@@ -1,6 +1,10 @@
-"""Find the requests of readiness probes that work only for the kubelet.
+"""Detect readiness requests that work for the kubelet, but not through a Service.
 
-A kubelet calls a pod by its own address, which a server may demand in the header Host.
+The `rehearse` command measures each Service by sending it one request again and again (a probe). By
+default, it copies the request of the pods' readinessProbe. But the kubelet calls a pod by its IP,
+and some servers reject any other Host header. So each copied request is tried once with curl before
+the measurement. If it is rejected, the Service's row in the result table falls back to plain TCP
+connections.
 """
 
 from __future__ import annotations
@@ -21,18 +25,25 @@ from kubedrill.scenario.lab import Lab
 
 
 def keep_working(lab: Lab, site: Site, plan: RehearsalPlan, services: Mapping[str, Object]) -> Rows:
-    """Return the rows of a plan. One whose derived request is rejected only connects."""
-    given = {probe.text for probe in service_probes.read_given(plan.settings)}
+    """Return the plan's rows, with a TCP connection in place of each rejected request.
+
+    Args:
+        lab: the current run's handle on the cluster.
+        services: the application's Services, by NAMESPACE/NAME.
+    """
+    user_requests = {probe.text for probe in service_probes.read_given(plan.settings)}
     requests = {}
     for name, probe in plan.rows.in_probe_pod.items():
         service = services.get(service_probes.service_of(probe))
-        if probe.as_kubelet and probe.text not in given and service:
-            requests[name] = _write_request(own_service.located(probe, service), service)
+        # Try only requests that were copied from a readinessProbe, not those of `--service`.
+        if probe.as_kubelet and probe.text not in user_requests and service:
+            requests[name] = _build_curl_config(own_service.located(probe, service), service)
     requests = {name: request for name, request in requests.items() if request}
     rows = plan.rows
     if not requests:
         return rows
-    with site.console.keeping_no_commands():  # a header may hold a token
+    # Keep the command out of the run's log, because a header may hold a token.
+    with site.console.keeping_no_commands():
         configuration = "next\n".join(requests.values())
         result = lab.control_planes()[0].run(["curl", "-K", "-"], stdin=configuration, check=False)
     for name, status in zip(requests, result.stdout.split(), strict=False):
@@ -45,7 +56,7 @@ def keep_working(lab: Lab, site: Site, plan: RehearsalPlan, services: Mapping[st
     return rows
 
 
-def _write_request(probe: OwnService, service: Object) -> str:
+def _build_curl_config(probe: OwnService, service: Object) -> str:
     """Return curl's configuration for a request; '' if a node cannot send it."""
     address = service["spec"].get("clusterIP")
     if not address or ports.is_headless(service) or not probe.url.startswith("http"):
@@ -59,7 +70,7 @@ def _write_request(probe: OwnService, service: Object) -> str:
         *([("header", f"Host: {probe.host}")] if probe.host else []),
         ("output", "/dev/null"),
         ("noproxy", "*"),
-        # A network policy may keep the node out. The probe then tells what is wrong.
+        # Give up soon: a NetworkPolicy may block the node. The probe will report real problems.
         ("max-time", "1"),
         ("write-out", "%{http_code}\n"),
     ]

@@ -1,24 +1,32 @@
-"""Shorten what kubectl and Helm print when the API refuses objects. Pure."""
+"""Extract the reasons from the errors that kubectl and Helm print when the API rejects objects.
+
+The `rehearse` command shows the result when it cannot install or upgrade the user's application.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
 
-# Both tools quote the whole patch before the reason. It may be that of a Secret.
+# Matches only the reason. Both tools first quote the whole patch, which may contain a Secret.
 _REASON = re.compile(r'[\w.]+ "[^" ]+" is (invalid|forbidden): .*?(?= && |$)')
-_VALUE = re.compile(r"Invalid value: (\{.*\}|[\w.]+\{.*\}): ")
-_NOISE = ("Warning:", "WARNING:", "level=", "{", "to:", "Resource:", "Name:")
-_LONGEST = 400
+# Matches the dump of a rejected struct, which is long and explains nothing.
+_VALUE_DUMP = re.compile(r"Invalid value: (\{.*\}|[\w.]+\{.*\}): ")
+_IGNORED_PREFIXES = ("Warning:", "WARNING:", "level=", "{", "to:", "Resource:", "Name:")
+_MAX_REASON_LENGTH = 400
 
 
 def describe(lines: Sequence[str]) -> str:
     """Return the reasons in an error's lines, each once."""
     reasons = []
     for line in lines:
-        if line.startswith(_NOISE) or line.endswith("error when applying patch:") or not line:
+        if (
+            line.startswith(_IGNORED_PREFIXES)
+            or line.endswith("error when applying patch:")
+            or not line
+        ):
             continue
         matches = [match[0] for match in _REASON.finditer(line)]
         for reason in matches or [line.removeprefix("Error: ")]:
-            reasons.append(_VALUE.sub("", reason)[:_LONGEST])
+            reasons.append(_VALUE_DUMP.sub("", reason)[:_MAX_REASON_LENGTH])
     return "; ".join(dict.fromkeys(reasons)) or "no reason was given"

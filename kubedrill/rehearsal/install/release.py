@@ -1,4 +1,15 @@
-"""Install the old version of an application, release the new one, and go back."""
+"""Carry out the `release` and `rollback` events of a rehearsal.
+
+With `--from`, the `rehearse` command installs the old version of the user's application, upgrades
+it to the new version, and rolls it back, while it measures the downtime. `Release` performs these
+three steps.
+
+A row is one line of the result table: a Service, route or workload that is measured. A "door" is a
+rule of an Ingress or HTTPRoute. If the application has no ingress controller, kubedrill's own
+Traefik serves copies of these rules. `lab` is the current run's handle on the cluster: it calls the
+API, waits, and logs progress. `Unmet` and its subclass `Unsettled` report that the application has
+failed.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +44,7 @@ from kubedrill.scenario.user_services.diagnosis import PROBES
 
 # Seconds in which requests must succeed once all pods are ready.
 _RESPOND_SECONDS = 10
-# Seconds for which the clients go on after a release has failed.
+# Seconds for which measuring continues after a release has failed.
 _SECONDS_AFTER_FAILURE = 4
 
 
@@ -42,7 +53,7 @@ class OldVersionFailed(Inconclusive):
 
 
 class Release:
-    """The two versions of a plan in a cluster."""
+    """Installs the old version of an application, and switches between the old and the new one."""
 
     def __init__(self, lab: Lab, installer: Applier, plan: RehearsalPlan) -> None:
         assert plan.upgrade, "this is the plan of a release"
@@ -51,11 +62,13 @@ class Release:
         self._plan = plan
         self._upgrade = plan.upgrade
         self._application = Application(lab, installer.timeout, installer.secrets)
+        # Why the new version is not to blame if it does not start; '' if it is. `_fit` sets this.
         self._excuse = ""
         self._fitted = self._fit()
         self._old = self._select(plan.manifests, is_old=True)
         self._new = self._select(plan.upgrade.manifests, is_old=False)
         self._deployer: Deployer | None = None
+        # The cluster's state before the first switch.
         self._original: release_damage.StoredState | None = None
 
     def install_old(self) -> tuple[Application, Startup]:
@@ -73,20 +86,31 @@ class Release:
         return self._application, start
 
     def forward(self) -> Iterator[EventPart]:
-        """Release the new version."""
+        """Release the new version. Yield the record of this event just before the change."""
         retired = self._upgrade.list_retired(self._application.rows, self._plan.manifests.inventory)
         yield from self._switch("the new version is released", is_back=False, retired=retired)
 
     def back(self) -> Iterator[EventPart]:
-        """Go back to the old version."""
+        """Roll back to the old version. Yield the record of this event just before the change."""
         yield from self._switch("the old version comes back", is_back=True, retired=())
 
     def _switch(
         self, situation: str, *, is_back: bool, retired: Sequence[str]
     ) -> Iterator[EventPart]:
+        """Change the version, and wait until the application serves again.
+
+        Args:
+            situation: describes the change in the report.
+            is_back: whether this is the rollback.
+            retired: the rows whose Service or port the target version lacks. They may keep failing.
+
+        Raises:
+            Unsettled: the version did not start, has destroyed data, or does not serve.
+        """
         lab = self._lab
         all_rows = tuple(row.name for row in self._application.rows.all)
-        part = EventPart(situation, lab.now(), all_rows)
+        part = EventPart(situation, lab.now(), hit=all_rows)
+        # Each `witness.look()` saves errors from the pods' logs, and returns the failing rows.
         witness = Witness(lab, self._application, part)
         before = release_damage.read(lab)
         self._original = self._original or before
@@ -128,36 +152,43 @@ class Release:
             raise Unsettled(problem, EventFailure.STILL_FAILING, failing)
 
     def _change(self, start: Startup, *, is_back: bool) -> None:
-        """Change the objects as the user's tool would, and the copies of routes along with them."""
+        """Deploy the other version, and update Traefik's copies of the routes to match.
+
+        The copies change as soon as the user's own routes have, even while Helm is still running.
+        """
         assert self._deployer, "the old version is installed"
         present, wanted = (self._new, self._old) if is_back else (self._old, self._new)
         routes = self._copy_routes(is_old=is_back)
-        is_pending = routes != self._copy_routes(is_old=not is_back)
-        before = self._read_routes(present) if is_pending else ""
+        copies_are_outdated = routes != self._copy_routes(is_old=not is_back)
+        routes_before = self._read_routes(present) if copies_are_outdated else ""
 
         def follow_routes(*, is_done: bool = False) -> None:
-            nonlocal is_pending
-            if is_pending and (is_done or self._read_routes(present) != before):
-                is_pending = False
+            nonlocal copies_are_outdated
+            if copies_are_outdated and (is_done or self._read_routes(present) != routes_before):
+                copies_are_outdated = False
                 self._installer.apply(routes)
 
         self._deployer.change(start, present, wanted, is_back=is_back, meanwhile=follow_routes)
         follow_routes(is_done=True)
 
     def _read_routes(self, version: FittedVersion) -> str:
-        """Return a text that changes with the user's own routes."""
+        """Return the specs of the user's routes in the cluster as text, to detect a change."""
         stubs = [stub_of(route) for route in version.manifests.inventory.routes]
         flags = ("--ignore-not-found", "--no-headers", "--output=custom-columns=:spec", "-f", "-")
         result = self._lab.kubectl("get", *flags, stdin=adjustments.as_yaml(stubs), check=False)
         return result.stdout
 
     def _fit(self) -> fitting.Fit:
-        """Adapt both versions alike. Any difference would restart pods that a release does not."""
+        """Adapt both versions to the test cluster together, so that they get the same changes.
+
+        A difference in the adaptations would restart pods that the real release does not restart.
+        """
         old = self._plan.manifests
         new = self._upgrade.manifests
         old_objects, old_left_out = self._installer.select(old.with_later_hooks())
         new_objects, new_left_out = self._installer.select(new.with_later_hooks())
-        # The old version has shown that the application runs without what both lack.
+        # Custom resources without a CRD are left out. If the old version runs without one, then its
+        # absence does not excuse a failure of the new version.
         dispensable = set(map(key_of, old_left_out))
         added = [item for item in new_left_out if key_of(item) not in dispensable]
         self._excuse = guards.find_excuse(added)
@@ -167,6 +198,7 @@ class Release:
         return fitting.fit([*old_objects, *new_objects], old.inventory, offer)
 
     def _select(self, manifests: Manifests, *, is_old: bool) -> FittedVersion:
+        """Return one version's adapted objects, plus NetworkPolicies that admit the probe pod."""
         version_objects = [item for item in self._fitted.objects if item.is_old == is_old]
         admissions = filter(None, map(_admit_probes, version_objects))
         return FittedVersion(manifests, [*version_objects, *admissions])
@@ -183,13 +215,18 @@ class Release:
 
 
 def _admit_probes(item: Located) -> Located | None:
-    """Return a copy of a NetworkPolicy that also admits the pods that measure. Policies add up."""
+    """Return a copy of a NetworkPolicy that also admits kubedrill's measuring pods.
+
+    NetworkPolicies are additive, so the original can stay. Return None for any other object, and
+    for a policy that does not restrict ingress.
+    """
     spec = item.get("spec")
     if item["kind"] != "NetworkPolicy" or not isinstance(spec, dict):
         return None
     if "Ingress" not in (spec.get("policyTypes") or ["Ingress"]):
         return None
     rules = [*(spec.get("ingress") or ()), {"from": [unreachable.peer_of(PROBES)]}]
+    # An object's name has at most 253 characters, and must end with a letter or a digit.
     name = f"kubedrill-{item.name}"[:253].rstrip("-.")
     policy = stub(item["apiVersion"], item["kind"], name, item["metadata"]["namespace"])
     selector = spec.get("podSelector") or {}

@@ -1,4 +1,12 @@
-"""Compare a cluster before and after a release: what was lost that no request would show."""
+"""Find damage from a release that no failed request would reveal.
+
+The `rehearse` command can upgrade an application and roll it back. It reads the cluster before and
+after each such step, and this module compares the two states. It reports deleted objects that held
+data, and Secrets that changed while a running pod kept the old value.
+
+The user can accept either kind of damage by listing the `checkup` rule `lost-data` or
+`new-password` in the object's `ACCEPT` annotation.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +20,13 @@ from kubedrill.checkup.findings import ACCEPT, listed_rules
 from kubedrill.kube.objects import Object
 from kubedrill.scenario.lab import Lab
 
-_LASTING = {
+# The kinds whose deletion loses data, with their API paths.
+_PATHS_OF_DATA_KINDS = {
     "CustomResourceDefinition": "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
     "PersistentVolumeClaim": "/api/v1/persistentvolumeclaims",
     "Namespace": "/api/v1/namespaces",
 }
+# What is lost with an object of each kind.
 _LOSSES = {
     "CustomResourceDefinition": "all objects of its kind",
     "PersistentVolumeClaim": "its data",
@@ -29,7 +39,7 @@ class StoredState:
     """The objects of a cluster at one moment, without those that are being deleted.
 
     Args:
-        lasting: by kind and name, those whose deletion loses data.
+        lasting: by kind and name, the metadata of the objects whose deletion loses data.
     """
 
     lasting: Mapping[tuple[str, str], Object]
@@ -42,7 +52,8 @@ class ReleaseDamage:
     """What a release did to one object.
 
     Args:
-        keys: the object and its harm, without anything that differs from run to run.
+        text: the description for the user.
+        keys: short descriptions that are the same in every run, for comparing two rehearsals.
     """
 
     text: str
@@ -50,14 +61,14 @@ class ReleaseDamage:
 
 
 def read(lab: Lab) -> StoredState:
-    """Return what a cluster has now."""
+    """Return the current state of the run's cluster."""
 
     def list_items(path: str, selector: str = "") -> list[Object]:
         items = lab.read(lambda: lab.api.items(path, patience=5, fieldSelector=selector))
         return [item for item in items if not is_deleting(item)]
 
     lasting = {}
-    for kind, path in _LASTING.items():
+    for kind, path in _PATHS_OF_DATA_KINDS.items():
         for item in list_items(path):
             metadata = item["metadata"]
             name = named(item) if "namespace" in metadata else metadata["name"]
@@ -69,10 +80,11 @@ def read(lab: Lab) -> StoredState:
 def list_harms(
     original: StoredState, before: StoredState, after: StoredState
 ) -> list[ReleaseDamage]:
-    """Return what a step has harmed. Pure.
+    """Return the damage that one upgrade or rollback has done.
 
     Args:
-        original: what the old version had. A rollback rightly removes what the release has added.
+        original: the state with the old version, before the upgrade. Only its objects count as
+            lost, because a rollback is right to remove what the upgrade has added.
     """
     return [*_list_losses(original, before, after), *_list_changed_secrets(before, after)]
 
@@ -81,9 +93,10 @@ def _list_losses(
     original: StoredState, before: StoredState, after: StoredState
 ) -> Iterator[ReleaseDamage]:
     for (kind, name), item in before.lasting.items():
-        is_fleeting = list_hooks(item) or is_owned_by("Pod", item)
+        # Helm hooks and the claims of ephemeral volumes are meant to be deleted.
+        is_temporary = list_hooks(item) or is_owned_by("Pod", item)
         is_accepted = "lost-data" in listed_rules(item, ACCEPT)
-        if is_fleeting or is_accepted or (kind, name) not in original.lasting:
+        if is_temporary or is_accepted or (kind, name) not in original.lasting:
             continue
         current = after.lasting.get((kind, name))
         if current is None or current["metadata"]["uid"] != item["metadata"]["uid"]:
@@ -117,9 +130,14 @@ def _list_changed_secrets(before: StoredState, after: StoredState) -> Iterator[R
 
 
 def _is_stale(key: str, uses: Mapping[str, bool]) -> bool:
-    """Return whether a pod keeps the old value of a Secret's key.
+    """Return whether a running pod keeps the old value of a Secret's key.
 
-    The kubelet renews mounted files, so those count only if they hold a password.
+    Environment variables and subPath mounts are fixed when the container starts. The kubelet
+    updates other mounted files, so those count only if they hold a password.
+
+    Args:
+        uses: for each key of the Secret that the pod uses, whether its value is fixed. The key ''
+            stands for all keys.
     """
     are_fixed = [is_fixed for used, is_fixed in uses.items() if used in ("", key)]
     return any(are_fixed) or (bool(are_fixed) and references.is_password(key))

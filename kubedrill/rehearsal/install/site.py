@@ -1,4 +1,14 @@
-"""Step 2, first half: get a cluster that has the application's images."""
+"""Provide the cluster for a rehearsal, and load the application's images into it.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The "site" is
+that cluster. It is either created for the rehearsal, or "borrowed": an existing cluster that the
+user names with `--name`.
+
+A drill is a standalone failure scenario with its own checks, which `--event` can add to a
+rehearsal. A drill of controllers disrupts the control plane, and reads the API server's audit log
+to check that the user's controllers resume their watches.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +38,9 @@ from kubedrill.terminal.console import Console
 MAX_ZONES = 3
 # Images that are read or loaded at the same time: Docker and tar use one core for each.
 _PARALLEL_IMAGES = 4
-# A kubelet renews its lease after a quarter of its duration, so it may stall for 6 s before its
-# node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
+# Settings that shorten a rehearsal's waits. A dead node is NotReady after 7 s. The kubelet renews
+# its lease every second (a quarter of the duration), so it may still stall for 6 s without harm. By
+# default, an autoscaler would need 15 s to scale a new workload to its minimum.
 TUNED = {
     "controllerManager": {
         "node-monitor-grace-period": "7s",
@@ -39,11 +50,13 @@ TUNED = {
     "kubeletConfig": {
         "nodeLeaseDurationSeconds": "4",
         "nodeStatusUpdateFrequency": "3s",
-        # The default, unless the frequency above is set. Each report wakes all nodes' daemons.
+        # Restore the default, which setting the frequency above would override. Each status report
+        # wakes the daemons of all nodes.
         "nodeStatusReportFrequency": "5m",
     },
 }
-# For a cluster that never gets a second control plane. Leaders would write four leases a second.
+# For a cluster that never gets a second control plane node. Leader election is useless there, and
+# would write four leases a second.
 _WITHOUT_ELECTIONS = {
     **TUNED,
     "controllerManager": {**TUNED["controllerManager"], "leader-elect": "false"},
@@ -57,7 +70,7 @@ class Site:
 
     Args:
         images: the full names of the images that the nodes were given.
-        borrowed: whether the user named the cluster. Nothing in it may be lost then.
+        borrowed: whether this is an existing cluster of the user's, in which nothing may be lost.
         kept: whether the new cluster stays after the rehearsal.
         adaptations: the notes on how the manifests were changed for this cluster.
         is_audited: whether it was created with the audit log for drills of controllers.
@@ -82,11 +95,14 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
     """
     borrowed = bool(name)
     needs = cluster_needs(plan, borrowed=borrowed, kept=keep)
+    # Build the programs that the drills use, before the cluster is created.
     for drill in plan.drills:
         runner.build(drill, console)
     instead = "to rehearse on a new cluster, leave out --name"
-    # Other drills, and the user of a kept cluster, may want an audit log of their own.
+    # Enable the audit log from the start only if all drills test controllers, and the cluster is
+    # disposable. Other drills, or the user of a kept cluster, may want their own audit settings.
     is_audited = {drill.controllers for drill in plan.drills} == {True} and not (borrowed or keep)
+    # The pool finds or creates the cluster, and deletes a new one when it is closed.
     pool = Pool(
         name=name,
         fresh=not borrowed,
@@ -106,14 +122,17 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
             ThreadPoolExecutor(_PARALLEL_IMAGES) as background,
         ):
             read_image = partial(_read_image, console, open_files)
-            # The images of `--image` come first, so that a missing one costs no cluster.
+            # Read the images of `--image` first, so that a missing one fails before a cluster
+            # exists.
             images = list(background.map(read_image, dict.fromkeys(plan.settings.image)))
+            # Export the other images from Docker in the background, while the cluster comes up.
             exports = [
                 background.submit(_try_to_read, read_image, console, name)
                 for name in _find_in_docker(plan, console, images)
             ]
             cluster = _get_cluster(pool, needs, plan)
             connections.enter_context(pool.kept_open())
+            # Lock the cluster against other kubedrill commands. A dry run ends here.
             with only_one(cluster.spec.name):
                 dry_run.stop_before_change(
                     f"apply the application to {runner.describe_cluster(cluster)}, drain and "
@@ -132,15 +151,17 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
 
 
 def _list_audit_files(spec: ClusterSpec) -> list[File]:
-    """Return the control plane's files for the audit log, with admission policies switched on.
+    """Return the control plane's files that enable the audit log and admission policies.
 
-    A chart may need those policies, and a later restart for them would be a fault of its own.
+    A Helm chart may need the policies. Enabling them later would restart the API server, which
+    would disturb a drill of controllers.
     """
     flags = admission_api.list_flags(spec) if admission_api.is_off_by_default(spec) else ()
     return audit_log.as_files(spec, flags)
 
 
 def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
+    """Return a cluster from the pool. If a kernel feature is missing, say which events need it."""
     needs_by_event = plan.kernel_needs()
     kernel = tuple(dict.fromkeys(chain.from_iterable(needs_by_event.values())))
     try:
@@ -157,7 +178,7 @@ def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
 
 
 def _list_places(plan: RehearsalPlan) -> str:
-    """Return where the user names events."""
+    """Return the flags in which the user has named events, for an error message."""
     keys = ["event"] if plan.settings.event else []
     if any(limit.event for limit in plan.limits.given):
         keys.append("within")
@@ -165,10 +186,10 @@ def _list_places(plan: RehearsalPlan) -> str:
 
 
 def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:
-    """Adjust a new cluster as soon as its API serves.
+    """Adjust a new cluster as soon as its API server responds.
 
-    CoreDNS and kube-proxy are spared a second start. If their changes fail or come too late, the
-    installation makes them.
+    Changing CoreDNS and kube-proxy this early saves restarting them. Errors are ignored, because
+    the installation makes the same changes later if they are still missing.
     """
     with contextlib.suppress(KubedrillError):
         if moves_dns:
@@ -179,13 +200,22 @@ def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:
 
 
 def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenario:
-    """Return the cluster requirements of all events, as a drill without a body."""
+    """Return the cluster requirements of all events and drills.
+
+    They are wrapped in a `Scenario` with an empty body, because the pool takes that type.
+
+    Raises:
+        InvalidSpec: a drill needs another cluster than the other events.
+    """
     workers = int(plan.settings.workers)
     arguments = TUNED if kept or plan.drills else _WITHOUT_ELECTIONS
-    if plan.tests_controllers:  # a node would be NotReady before its kubelet can find the API again
+    # Keep the default timings. With the short ones, a node would be NotReady before its kubelet has
+    # reconnected to the API server.
+    if plan.tests_controllers:
         arguments = {}
     settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
     needs = Scenario(NAME, "", "", lambda _: None, {"workers": 2} if borrowed else settings)
+    # Merge in each drill's requirements. `lenient` keeps only those that it cannot do without.
     for drill in plan.drills:
         wanted = drill.lenient() if borrowed or drill.controllers else drill
         needs = replace(needs, needs=wanted.within(needs.needs).needs)

@@ -1,4 +1,12 @@
-"""Find out why an application does not start, and who is to blame. Pure."""
+"""Diagnose why an application does not start, and whether that is its own fault.
+
+While the `rehearse` command installs the user's application in a test cluster, `startup.py` polls
+the application's objects and passes them to `find` and `find_crashes`. Each problem has a
+"patience": the seconds for which it may last before the rehearsal gives up.
+
+"The files" are the user's manifests or chart, and a "hook" is a Helm hook. A `Reference` is the
+kind, namespace and name of an object that a pod needs. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +21,17 @@ from kubedrill.application.references import Reference
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
-# Seconds for which a problem may last: a volume or a service account takes some to appear.
+# Seconds for which a problem may last. A volume or a ServiceAccount takes a few to appear.
 _SHORTEST_PATIENCE = 2
 _SHORT_PATIENCE = 5
 _MEDIUM_PATIENCE = 15
-# The same if a Job or an operator may still create what is missing.
+# The patience if a Job or an operator may still create what is missing.
 _LONG_PATIENCE = 60
 # Kubernetes' default for a Job.
 _DEFAULT_BACKOFF_LIMIT = 6
+# The hint for a missing prerequisite.
 NEEDS = "to install it first: --needs PATH"
+# The hint for each thing that a pod can lack.
 _ADVICE = {
     "image": "load an image of your own with --image NAME",
     "node": "if it needs more nodes: --workers N",
@@ -39,7 +49,7 @@ class StartProblem:
         subject: a key that stays the same as long as the problem lasts.
         patience: seconds after which it is final.
         is_own_fault: whether the application is to blame, and not the rehearsal's cluster.
-        pods: those whose logs tell more.
+        pods: the pods whose logs should be quoted.
     """
 
     subject: str
@@ -54,8 +64,9 @@ class StartupCrash:
     """A pod or a Job whose containers end with an error.
 
     Args:
-        count: how often that has happened.
-        pod: the one with the newest log.
+        subject: 'the pod NAMESPACE/NAME' or 'the Job NAMESPACE/NAME'.
+        count: how often it has crashed.
+        pod: the pod with the newest log.
     """
 
     subject: str
@@ -65,11 +76,11 @@ class StartupCrash:
 
 @dataclass(frozen=True)
 class StartOutlook:
-    """Whether an object that is missing may still appear.
+    """The facts that tell whether a missing object may still appear.
 
     Args:
-        in_files: the objects that the user's files have.
-        is_applying: whether Helm still runs.
+        in_files: the kind, namespace and name of each object in the user's files.
+        is_applying: whether Helm is still running.
         has_creator: whether a Job or an operator may create objects that the files lack.
     """
 
@@ -97,33 +108,39 @@ def find(
     """Yield what hinders the workloads, Jobs and pods of an application.
 
     Args:
-        events: the API's Events with the reason FailedCreate.
+        items: the application's workloads, Jobs and pods in the cluster.
+        events: the Kubernetes Events with the reason FailedCreate.
         missing: the objects that pods name, and the cluster lacks.
     """
     pods = [item for item in items if item["kind"] == "Pod" and not is_deleting(item)]
+    # By pod name, the hook that the pod is or belongs to.
     hooks: dict[str, Object] = {}
     for item in items:
         if item["kind"] == "Job":
             yield from _find_job_failure(item, pods)
         if list_hooks(item) and item.get("status", {}).get("phase") == "Failed":
             text = f"the hook Pod {named(item)} failed"
-            yield StartProblem(named(item), text, 0, is_own_fault=True, pods=(item,))
+            yield StartProblem(named(item), text, patience=0, is_own_fault=True, pods=(item,))
         if list_hooks(item):
             hooks |= {named(pod): item for pod in (item, *_pods_of(item, pods))}
     for pod in pods:
-        yield from _find_lacks(pod, hooks.get(named(pod), pod), missing, prospects)
+        yield from _find_missing_prerequisite(pod, hooks.get(named(pod), pod), missing, prospects)
     for item in items:
         if item["kind"] != "Pod" and not _has_pods(item, pods):
-            yield from _find_refusal(item, events, prospects)
+            yield from _find_rejected_pods(item, events, prospects)
 
 
-def _blame_order(
-    user: Object, lacking: Reference, prospects: StartOutlook
+def _blame_install_order(
+    dependent: Object, lacking: Reference, prospects: StartOutlook
 ) -> Iterator[StartProblem]:
-    """Yield the problem of a pod, a workload or a hook that lacks an object of the files."""
+    """Yield the problem that an object is in the files, but not in the cluster when needed.
+
+    Args:
+        dependent: the pod, workload or hook that needs the object.
+    """
     kind, _, name = lacking
-    is_hook = bool(list_hooks(user))
-    subject = f"the {'hook ' if is_hook else ''}{user['kind']} {named(user)}"
+    is_hook = bool(list_hooks(dependent))
+    subject = f"the {'hook ' if is_hook else ''}{dependent['kind']} {named(dependent)}"
     why = "Helm has deleted it as a hook, or never created it"
     if is_hook and prospects.is_applying:
         why = "Helm creates it only after that hook, or has deleted it"
@@ -137,29 +154,31 @@ def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProb
     failure = find_condition(job, "Failed") or find_condition(job, "FailureTarget")
     if failure:
         text = f"the Job {named(job)} failed: {failure.get('message') or failure.get('reason')}"
-        yield StartProblem(named(job), text, 0, is_own_fault=True, pods=_pods_of(job, pods)[-1:])
+        newest_pod = _pods_of(job, pods)[-1:]
+        yield StartProblem(named(job), text, patience=0, is_own_fault=True, pods=newest_pod)
         return
-    # Helm or a short time to live may delete a Job with its logs as soon as it has the condition.
+    # Count the failed pods, too, to notice the failure early. As soon as the Job has the condition,
+    # Helm or a short TTL may delete it with its logs.
     failed = [pod for pod in _pods_of(job, pods) if pod.get("status", {}).get("phase") == "Failed"]
     has_own_rules = not {"podFailurePolicy", "backoffLimitPerIndex"}.isdisjoint(job["spec"])
     if len(failed) > job["spec"].get("backoffLimit", _DEFAULT_BACKOFF_LIMIT) and not has_own_rules:
         text = f"the Job {named(job)} failed: it has no retry left"
-        yield StartProblem(named(job), text, 0, is_own_fault=True, pods=(failed[-1],))
+        yield StartProblem(named(job), text, patience=0, is_own_fault=True, pods=(failed[-1],))
 
 
-def _find_lacks(
-    pod: Object, user: Object, missing: Collection[Reference], prospects: StartOutlook
+def _find_missing_prerequisite(
+    pod: Object, dependent: Object, missing: Collection[Reference], prospects: StartOutlook
 ) -> Iterator[StartProblem]:
     """Yield a problem if a pod lacks an object, an image or a node.
 
     Args:
-        user: the hook that the pod belongs to, or else the pod.
+        dependent: the hook that the pod belongs to, or else the pod itself.
     """
     prefix = f"the pod {named(pod)} cannot start"
     for reference in list_references(pod):
         kind, _, name = reference
         if reference in missing and reference in prospects.in_files:
-            yield from _blame_order(user, reference, prospects)
+            yield from _blame_install_order(dependent, reference, prospects)
             return
         if reference in missing:
             text = f"{prefix}: your files have no {kind} {name}; {NEEDS}"
@@ -167,6 +186,7 @@ def _find_lacks(
             return
     obstacle = objects.find_obstacle(pod)
     if obstacle.lacks:
+        # Cut off the end of the scheduler's message, which is about claims and preemption.
         why = obstacle.why.partition(" no new claims")[0].partition(" preemption:")[0]
         text = f"{prefix}: {why.rstrip('.')}; {_ADVICE[obstacle.lacks]}"
         may_change = prospects.has_creator and obstacle.lacks != "image"
@@ -174,9 +194,10 @@ def _find_lacks(
         yield StartProblem(f"{named(pod)} {obstacle.lacks}", text, patience)
 
 
-def _find_refusal(
+def _find_rejected_pods(
     item: Object, events: Sequence[Object], prospects: StartOutlook
 ) -> Iterator[StartProblem]:
+    """Yield a problem if the API server rejects the pods of a workload or a Job."""
     kind, namespace, name = key_of(item)
     messages = []
     for event in sorted(events, key=objects.last_seen):
@@ -192,9 +213,10 @@ def _find_refusal(
     account = _NO_ACCOUNT.search(why)
     lacking = ("ServiceAccount", namespace, account[1] if account else "")
     if lacking in prospects.in_files and list_hooks(item):
-        yield from _blame_order(item, lacking, prospects)
-    elif lacking in prospects.in_files:  # the account may be there by now, and the event be old
-        for problem in _blame_order(item, lacking, prospects):
+        yield from _blame_install_order(item, lacking, prospects)
+    # Wait longer: the ServiceAccount may exist by now, and the Event be out of date.
+    elif lacking in prospects.in_files:
+        for problem in _blame_install_order(item, lacking, prospects):
             yield replace(problem, patience=_MEDIUM_PATIENCE)
     elif lacks_object:
         yield StartProblem(named(item), f"{text}; {NEEDS}", prospects.patience)
@@ -221,6 +243,7 @@ def _pods_of(item: Object, pods: Sequence[Object]) -> tuple[Object, ...]:
 
 
 def _has_pods(item: Object, pods: Sequence[Object]) -> bool:
+    """Return whether a workload or a Job has pods, or is meant to have none."""
     return bool(_pods_of(item, pods)) or item["spec"].get("replicas") == 0
 
 

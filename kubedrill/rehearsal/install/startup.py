@@ -1,4 +1,14 @@
-"""Wait for an application's first start. Give up early on what cannot start, and say why."""
+"""Wait for the application to start in a rehearsal, and explain why if it does not.
+
+The `rehearse` command installs the user's application in a test cluster, and may upgrade it. After
+each such change, a `Startup` polls the application's objects until they are ready. It gives up
+early if a pod can never start, or keeps crashing.
+
+It also assigns the blame. If the application is at fault, it raises `Unsettled`, a subclass of
+`Unmet`, and the run fails. If the cluster or a missing prerequisite is, it raises `Inconclusive`.
+`BrokenSource` means that kubedrill's own measurement broke, and is passed on unchanged. `lab` is
+the current run's handle on the cluster: it calls the API, waits, and logs progress.
+"""
 
 from __future__ import annotations
 
@@ -29,13 +39,14 @@ from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-# Crashes after which a pod is given up if nothing else runs that it could wait for.
+# Give up after this many crashes of a pod, if no other pod exists that it could be waiting for.
 _CRASHES_ALONE = 2
-# The same beside other pods, counted since one of those got ready. This takes over a minute.
+# The limit if there are other pods, counted from when one of them last became ready. With the
+# kubelet's back-off, this many crashes take over a minute.
 _CRASHES_BESIDE_OTHERS = 4
-# Seconds for which an operator must have created nothing new.
+# An operator counts as finished when it has created nothing for this many seconds.
 _SETTLE_SECONDS = 8
-# Seconds for which a Job that is no hook is awaited. It may never end, as a load generator.
+# Seconds to wait for a Job that is not a Helm hook. It may never end, like a load generator.
 _JOB_SECONDS = 30
 _Items = Sequence[Object]
 
@@ -52,10 +63,12 @@ class Startup:
     """Waits until applied objects run, and decides who is to blame if they do not.
 
     Args:
+        applied: the objects that were applied.
         excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
         excused: the class of the error to raise for an excused failure.
-        witness: given if the objects replace another version; gets them at each poll. The other
-            version has run here, so the objects are to blame if they do not get ready in time.
+        witness: a callback that gets the application's objects at each poll. It is given only if
+            the objects replace another version. That version has run in this cluster, so a timeout
+            is then the application's fault.
     """
 
     def __init__(
@@ -72,25 +85,32 @@ class Startup:
         self._application = application
         self._excuse = excuse
         self._excused = excused
-        self._custom = [item for item in applied if operators.may_create_pods(item)]
+        self._operator_objects = [item for item in applied if operators.may_create_pods(item)]
+        # A Job, or a pod with RBAC permissions, may create objects that the manifests lack.
         creators = ("Job", "Role", "ClusterRole")
         has_creator = any(item["kind"] in creators for item in applied)
-        has_creator = has_creator or any("." in item["apiVersion"] for item in self._custom)
+        has_creator = has_creator or any(
+            "." in item["apiVersion"] for item in self._operator_objects
+        )
         self._outlook = StartOutlook(set(map(key_of, applied)), has_creator=has_creator)
-        self._hindered_since: dict[str, float] = {}
-        # The pods and Jobs that have worked, and the count of each crash when the last one did.
-        self._worked: set[str] = set()
+        # For each current problem, the time when it was first seen.
+        self._problem_since: dict[str, float] = {}
+        # The pods that have been ready or have succeeded, and the crash counts at the time when the
+        # last pod joined that set.
+        self._seen_working: set[str] = set()
         self._crashes_before: dict[str, int] = {}
+        # The pods and Jobs that have crashed at least once, as 'the pod NAMESPACE/NAME'.
         self._crashed: set[str] = set()
         # The UIDs of the application's objects, and when that set last changed.
         self._known_uids: set[str] = set()
         self._uids_changed_at = 0.0
 
     def await_task(self, command: str, has_ended: Callable[[], bool]) -> None:
-        """Wait for a program that creates the objects. Raise if one of them cannot start."""
+        """Wait until a command such as `helm install` ends. Raise if an object cannot start."""
         self._outlook = replace(self._outlook, is_applying=True)
         self._await(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
-        with self.blaming():  # a Job that has just failed explains more than Helm's error
+        # Poll once more: a Job that has just failed explains more than Helm's error message.
+        with self.blaming():
             self._lab.read(self._poll)
         self._outlook = replace(self._outlook, is_applying=False)
 
@@ -109,14 +129,16 @@ class Startup:
             try:
                 self._lab.expect_quietly(self._poll, _have_jobs_ended, within=_JOB_SECONDS)
             except TimedOut:
-                jobs = _have_jobs_ended(self._poll())[1]
+                _, jobs = _have_jobs_ended(self._poll())
                 self._lab.note(f"not judged, since they go on running: {jobs}")
 
     @contextlib.contextmanager
     def blaming(self) -> Iterator[None]:
-        """Raise a failure in the block as Unsettled if the objects are to blame for it.
+        """Convert a failure in the `with` block to the error that assigns the blame.
 
-        Otherwise it is Inconclusive.
+        Raises:
+            Unsettled: the application is at fault.
+            Inconclusive: there is an excuse, or the cluster is at fault.
         """
         try:
             yield
@@ -133,9 +155,10 @@ class Startup:
 
     @contextlib.contextmanager
     def responding(self) -> Iterator[None]:
-        """Blame the application if its Services do not respond in the block, and quote its logs.
+        """Wrap the first requests to the Services, and explain a failure with the pods' logs.
 
-        Requests that only time out or are rejected may be the wrong ones, and blame nobody.
+        The application is to blame only if a pod is unhealthy, a connection is refused, or a server
+        error comes back. A timeout or a 4xx status may just mean that we sent the wrong request.
         """
         with self.blaming():
             try:
@@ -143,16 +166,18 @@ class Startup:
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
-                suspects = self._list_suspects()
+                unhealthy_pods = self._list_unhealthy_pods()
                 counts = self._application.count_newest_failures()
-                is_own_fault = bool(suspects) or any(map(_shows_broken_server, counts))
+                is_own_fault = bool(unhealthy_pods) or any(map(_shows_broken_server, counts))
                 text = f"{error} ({failures.describe(counts)})" if counts else str(error)
+                # An overloaded host already explains the failure.
                 if isinstance(error, Inconclusive) and error.cause == "busy" and not is_own_fault:
                     raise
-                text = self._with_logs(text, suspects)
+                text = self._with_logs(text, unhealthy_pods)
                 raise _GivenUp(text, is_own_fault=is_own_fault) from error
 
     def _await(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
+        """Poll until `check` passes. On a timeout, raise with the pods' logs and failed probes."""
         last_state = what
 
         def check_and_note(items: _Items) -> CheckResult:
@@ -167,11 +192,12 @@ class Startup:
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
+                # An overloaded host already explains the timeout.
                 if isinstance(error, Inconclusive) and error.cause == "busy":
                     raise
                 items = self._lab.read(self._application.list_own)
                 crashes = list(start_problems.find_crashes(items))
-                pods = [crash.pod for crash in crashes] or self._list_suspects()
+                pods = [crash.pod for crash in crashes] or self._list_unhealthy_pods()
                 text = f"after {timeout:g} s, {last_state}" if self._witness else str(error)
                 text = "; ".join([text, *self._list_failed_probes(pods)])
                 text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
@@ -182,24 +208,26 @@ class Startup:
         items = self._application.list_own()
         if self._witness:
             self._witness(items)
-        self._give_up_on_hindrances(items)
+        self._give_up_on_lasting_problems(items)
         self._give_up_on_crashes(items)
         return items
 
-    def _give_up_on_hindrances(self, items: _Items) -> None:
+    def _give_up_on_lasting_problems(self, items: _Items) -> None:
         refusals = self._lab.api.items("/api/v1/events", fieldSelector="reason=FailedCreate")
         missing = self._find_missing(items)
         now = self._lab.now()
-        still_hindered = {}
+        current_problems = {}
         for problem in start_problems.find(items, refusals, missing, self._outlook):
-            since = self._hindered_since.get(problem.subject, now)
-            still_hindered[problem.subject] = since
+            since = self._problem_since.get(problem.subject, now)
+            current_problems[problem.subject] = since
+            # `limit` scales the seconds for slow nodes.
             if now - since >= self._lab.cluster.limit(problem.patience):
                 text = self._with_logs(problem.text, problem.pods)
                 raise _GivenUp(text, is_own_fault=problem.is_own_fault)
-        self._hindered_since = still_hindered
+        self._problem_since = current_problems
 
     def _find_missing(self, items: _Items) -> set[Reference]:
+        """Return the Secrets, ConfigMaps and claims that Pending pods need and lack."""
         wanted: set[Reference] = set()
         for item in items:
             if item["kind"] == "Pod" and item.get("status", {}).get("phase") == "Pending":
@@ -221,14 +249,15 @@ class Startup:
             if crash.subject not in self._crashed:
                 self._crashed.add(crash.subject)
                 self._lab.say(self._with_logs(f"{crash.subject} has crashed", [crash.pod]))
-        uncrashed_pods = [item for item in items if self._may_help(item)]
+        uncrashed_pods = [item for item in items if self._is_uncrashed_pod(item)]
         working = {
             named(item) for item in uncrashed_pods if objects.is_ready(item) or _has_succeeded(item)
         }
-        if not working <= self._worked:
-            self._worked |= working
+        if not working <= self._seen_working:
+            self._seen_working |= working
             self._crashes_before = {crash.subject: crash.count for crash in crashes}
-        if self._custom or len(working) < len(uncrashed_pods):
+        # Keep waiting while an operator or a pod that is still starting may end the crashes.
+        if self._operator_objects or len(working) < len(uncrashed_pods):
             return
         allowed_crashes = _CRASHES_BESIDE_OTHERS if uncrashed_pods else _CRASHES_ALONE
         for crash in crashes:
@@ -236,15 +265,16 @@ class Startup:
                 text = f"{crash.subject} has crashed {crash.count} times"
                 raise _GivenUp(self._with_logs(text, [crash.pod]), is_own_fault=True)
 
-    def _may_help(self, item: Object) -> bool:
+    def _is_uncrashed_pod(self, item: Object) -> bool:
         """Return whether an object is a pod that has never crashed."""
         if item["kind"] != "Pod" or item.get("status", {}).get("phase") == "Failed":
             return False
         return f"the pod {named(item)}" not in self._crashed
 
     def _are_ready(self, items: _Items, *, needs_pods: bool) -> CheckResult:
+        """Check that all workloads are ready, and that operators have finished creating objects."""
         ready, why = readiness.all_ready(workloads.inventory(items))
-        if not self._custom:
+        if not self._operator_objects:
             return ready, why
         now = self._lab.now()
         uids = {item["metadata"]["uid"] for item in items}
@@ -261,7 +291,7 @@ class Startup:
         return not unready, "; ".join(unready) or why
 
     def _find_unready_custom_objects(self) -> list[str]:
-        stubs = [stub_of(item) for item in self._custom]
+        stubs = [stub_of(item) for item in self._operator_objects]
         arguments = ("get", "--output=json", "--filename=-")
         response = json.loads(self._lab.kubectl(*arguments, stdin=to_yaml(stubs)).stdout)
         unready = []
@@ -274,12 +304,12 @@ class Startup:
                 )
         return unready
 
-    def _list_suspects(self) -> list[Object]:
+    def _list_unhealthy_pods(self) -> list[Object]:
         pods = self._lab.read(self._application.inventory).pods
         return [pod for pod in pods if not objects.is_ready(pod) or objects.restarts(pod)]
 
     def _list_failed_probes(self, pods: _Items) -> list[str]:
-        """Return what the kubelet last said of the probes of one of these pods, if anything."""
+        """Return a list with the latest message about a failed probe of these pods, if any."""
         path = "/api/v1/events"
         events = self._lab.read(lambda: self._lab.api.items(path, fieldSelector="reason=Unhealthy"))
         uids = {pod["metadata"]["uid"] for pod in pods}
@@ -288,7 +318,7 @@ class Startup:
         return [self._quote(str(event.get("message")).splitlines()) for event in newest]
 
     def _with_logs(self, text: str, pods: _Items) -> str:
-        """Return a text with the last lines of some pods."""
+        """Return `text`, followed by the last log lines of up to three of the pods."""
         parts = [text]
         for pod in pods[:3]:
             if lines := quotes.read_log(self._lab, pod, "--tail=3"):

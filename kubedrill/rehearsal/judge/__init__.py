@@ -1,1 +1,1 @@
-"""Step 4: turn evidence into cells and a verdict. Pure. Start with `verdict.py`."""
+"""Step 4 of a rehearsal: turn the measurements into a table and a verdict. See `verdict.py`."""

@@ -1,7 +1,16 @@
-"""Name the causes that can explain how and when the requests of a cell failed. Pure.
+"""Suggest why the requests to a Service failed during an event of a rehearsal.
 
-Failed requests are grouped into bursts. Each burst has symptoms (how its requests failed) and
-moments (what the pods were doing). A cause is named only if it fits both.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
+line of the result table: a Service, route or workload that is measured. For a row that failed, this
+module writes the likely causes for the report. It never changes a verdict.
+
+Failed requests that are close in time form a "burst". Each burst has "symptoms" (how its requests
+failed) and "moments" (what the pods were doing). A cause is named only if it fits both. Causes come
+from "advice", the findings of the `checkup` rules in the manifests, or from the timing alone.
+
+A client row is measured by the user's own program, which reports only success or failure. `LAG` is
+the number of seconds by which our timestamps of pod changes may be off. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -33,25 +42,25 @@ _POD_SUFFIX = r"-\d{1,4}$|-\w+-\w{5}$"
 class RequestSymptom(Flag):
     """What a failed request shows."""
 
-    ABSENT = auto()  # nothing took the request
-    CUT = auto()  # a server took it, and ended
-    ERROR = auto()  # a server responded with an error of its own
-    REJECTED = auto()  # a server did not know or want the request
+    ABSENT = auto()  # no server accepted the request
+    CUT = auto()  # a server accepted it, and closed the connection before responding
+    ERROR = auto()  # the server responded with a server error, such as 500
+    REJECTED = auto()  # the server rejected the request, for example with 404
 
 
 class Moment(Flag):
     """What the pods of a row were doing when its requests began to fail."""
 
-    NO_POD = auto()  # none was ready
-    STOPPING = auto()  # one had got SIGTERM
-    NEW_POD = auto()  # one had just got ready
-    CALM = auto()
+    NO_POD = auto()  # no pod was ready
+    STOPPING = auto()  # a pod had received SIGTERM
+    NEW_POD = auto()  # a pod had just become ready
+    CALM = auto()  # none of the above
 
 
 ABSENT, CUT, ERROR, REJECTED = RequestSymptom
 NO_POD, STOPPING, NEW_POD, CALM = Moment
 _ANY_MOMENT = ~Moment(0)
-# For each group of a check-up's rules: the symptoms and the moments that they can explain.
+# For each group of `checkup` rules: the symptoms and the moments that their findings can explain.
 _RULES = {
     ("one-replica", "no-budget", "all-at-once"): (ABSENT, NO_POD),
     ("one-node", "one-zone", "wrong-spread"): (ABSENT, NO_POD),
@@ -66,6 +75,7 @@ _RULES = {
 EXPLAINS = {rule: explained for rules, explained in _RULES.items() for rule in rules}
 # An ingress controller gives these statuses in place of its backend.
 _ROUTE_SYMPTOMS = {"502": ABSENT | CUT, "503": ABSENT | ERROR, "504": ABSENT | ERROR}
+# Templates for the causes that the timing alone shows. `_describe_moments` fills them in.
 _UNFINISHED = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "
     "{program} complete its open requests or jobs before it exits"
@@ -135,7 +145,7 @@ def explain_event_failure(event: PlayedEvent, advice: Sequence[Advice]) -> list[
 
 
 class FailedRequests:
-    """The failed requests of a row during an event. There must be at least one."""
+    """Explains the failed requests of one row during one event. `failed` must not be empty."""
 
     def __init__(self, measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]) -> None:
         self._measured = measured
@@ -143,7 +153,7 @@ class FailedRequests:
         self._row = measured.row
         self._pods = measured.pods
         self._is_client = measured.row.kind is RowKind.CLIENT
-        # The user's client reports a failure only when it gives up.
+        # The user's client reports a failure only when it gives up, up to this many seconds late.
         self._patience = CLIENT_PATIENCE if self._is_client else 0
         self._bursts = list(self._find_bursts(failed))
 
@@ -151,55 +161,72 @@ class FailedRequests:
         """Return the findings of the check-up that can have caused some of the failures."""
         names = {self._row.service, self._row.controller}
         disruption = self._event.kind.disruption
-        if self._is_client:  # a client may name a broker, and measure the workers behind it
+        # A client may name a message broker but measure the workers behind it, so add the workloads
+        # of the row's pods.
+        if self._is_client:
             names |= {re.sub(_POD_SUFFIX, "", pod.name) for pod in self._pods}
         row_advice = [item for item in advice if names & set(item.services)]
         candidates = select_advice(row_advice, disruption)
-        if disruption is Disruption.RELEASE:  # a release may harm any row, and is a rollout, too
+        # A finding about a release may harm any row. A release is also a rollout.
+        if disruption is Disruption.RELEASE:
             rollout_advice = select_advice(row_advice, Disruption.ROLLOUT)
             candidates = select_advice(advice, disruption) + rollout_advice
         return [item for item in candidates if self._can_cause(item)]
 
     def explain(self, advice: Sequence[Advice], needed: Sequence[str]) -> list[str]:
-        """Return the causes, given `match_advice`, and the failing Services that the row needs."""
+        """Return the sentences that explain the failures.
+
+        Args:
+            advice: the result of `match_advice`.
+            needed: the Services that this row depends on, and whose requests failed, too.
+        """
         causes = [f"it needs {service}, whose requests failed, too" for service in needed]
         causes += containers.describe(self._list_fatal_ends())
         causes += [*self._describe_release(), *(item.text for item in advice)]
+        # Explain the remaining bursts by their timing, unless only a failed dependency, container
+        # or release was found above.
         if advice or not causes:
             unexplained = []
             for burst in self._bursts:
                 if not any(burst.is_explained_by(item) for item in advice):
                     unexplained.append(burst)
             causes += self._describe_moments(unexplained)
-        if _UNFINISHED_OR_TOO_EARLY in causes and any(
-            item.rule == "no-readiness" for item in advice
-        ):
-            causes[causes.index(_UNFINISHED_OR_TOO_EARLY)] = _OR_UNFINISHED.format(
-                program="program"
-            )
+        lacks_readiness_probe = any(item.rule == "no-readiness" for item in advice)
+        if _UNFINISHED_OR_TOO_EARLY in causes and lacks_readiness_probe:
+            # The finding already names one of the two possible causes. Keep only the other.
+            position = causes.index(_UNFINISHED_OR_TOO_EARLY)
+            causes[position] = _OR_UNFINISHED.format(program="program")
         return causes or [UNKNOWN]
 
     def _can_cause(self, advice: Advice) -> bool:
         if advice.rule == "no-readiness":
             sentences = map(self._choose_sentence, self._bursts)
             if _UNFINISHED_OR_TOO_EARLY in sentences:
-                return True  # of two possible causes, the manifest shows this one
+                # The timing allows two causes, and the missing readiness probe is one of them.
+                return True
         return any(burst.is_explained_by(advice) for burst in self._bursts)
 
     def _find_bursts(self, failed: Sequence[Sample]) -> Iterator[Burst]:
+        """Split the failed requests into bursts, wherever they pause for over `_BURST_GAP`."""
         pauses = [later.start - earlier.end for earlier, later in pairwise(failed)]
-        cuts = [number for number, pause in enumerate(pauses, 1) if pause > _BURST_GAP]
-        warm_up = None
-        for first, last in pairwise([0, *cuts, len(failed)]):
+        burst_starts = [number for number, pause in enumerate(pauses, 1) if pause > _BURST_GAP]
+        warm_up_burst = None
+        for first, last in pairwise([0, *burst_starts, len(failed)]):
             burst = self._read_burst(failed[first:last])
-            # Old pods get their SIGTERM while new ones warm up. The same errors have one cause.
-            if warm_up and burst.symptoms in warm_up.symptoms and self._has_young_pod(burst.start):
+            # Old pods get their SIGTERM while new ones warm up, so the timing is ambiguous. If a
+            # burst repeats the symptoms of an earlier warm-up, blame the new pods again.
+            if (
+                warm_up_burst
+                and burst.symptoms in warm_up_burst.symptoms
+                and self._has_young_pod(burst.start)
+            ):
                 burst = replace(burst, moments=(burst.moments & NO_POD) | NEW_POD)
             elif burst.moments == NEW_POD:
-                warm_up = burst
+                warm_up_burst = burst
             yield burst
 
     def _read_burst(self, failed: Sequence[Sample]) -> Burst:
+        """Return the burst that some consecutive failed requests form."""
         symptoms = RequestSymptom(0)
         for sample in failed:
             symptoms |= self._read_symptom(sample.failure)
@@ -211,7 +238,8 @@ class FailedRequests:
         is_ambiguous = moments == (STOPPING | NEW_POD)
         if is_ambiguous and end - start >= LAG and self._fails_only_if_kept(end):
             moments = STOPPING
-        # A dropped job makes a client wait. Quick failures in a row show that none is taken.
+        # Tell an outage from lost work. If a server drops one job, the client waits for a timeout.
+        # Many quick failures in a row show instead that no server takes any job.
         quick_failures = [sample for sample in failed if sample.failure == failures.OPERATION]
         quick_seconds = sum(sample.end - sample.start for sample in quick_failures)
         requests = self._measured.sent_in((start, end))
@@ -223,19 +251,24 @@ class FailedRequests:
         return Burst(start, end, symptoms, moments, signalled, is_outage or NO_POD in moments)
 
     def _has_young_pod(self, time: float) -> bool:
+        """Return whether a pod first became ready in this event, shortly before `time`."""
         since = max(self._event.window[0], time - _WARM_UP)
-        return any(since <= pod.ready[0][0] <= time for pod in self._pods if pod.ready)
+        first_ready_times = [pod.ready[0][0] for pod in self._pods if pod.ready]
+        return any(since <= ready_at <= time for ready_at in first_ready_times)
 
     def _fails_only_if_kept(self, end: float) -> bool:
-        """Return whether only kept connections still failed at the end of a burst.
+        """Return whether only keep-alive connections still failed at the end of a burst.
 
-        That points to a stopping pod: new connections would reach a new pod, too.
+        That points to a stopping pod. A faulty new pod would also fail new connections.
         """
         new, *kept = (series.select((end - LAG, end)) for series in self._measured.series)
         return bool(new) and not count_failed(new) and any(map(count_failed, kept))
 
     def _list_signalled(self, failed: Sample) -> tuple[str, ...]:
-        """Return the containers that had got SIGTERM when a request failed; '' in older runs."""
+        """Return the names of the containers that had received SIGTERM when a request failed.
+
+        Older saved runs do not record container names. The name is then ''.
+        """
         names = set()
         for pod in self._pods:
             if not pod.stopping:
@@ -251,6 +284,7 @@ class FailedRequests:
         return tuple(sorted(names))
 
     def _read_symptom(self, failure: str) -> RequestSymptom:
+        # The user's client does not say how an operation failed.
         if self._is_client:
             return ABSENT | CUT | ERROR
         if failure == failures.CUT_OFF:
@@ -267,7 +301,9 @@ class FailedRequests:
             return _ANY_MOMENT
         first = burst[0]
         last = burst[-1]
-        if self._event.kind.nature is EventCategory.CRASH:  # the API knows nothing of a lost node
+        # The API does not show that the pods of a lost node are dead. Use the event's own record of
+        # the rows that lost all their pods.
+        if self._event.kind.nature is EventCategory.CRASH:
             parts_without_pods = [
                 part for part in self._event.parts or () if self._row.name in part.wiped
             ]
@@ -277,7 +313,8 @@ class FailedRequests:
                 return NO_POD
         moments = STOPPING if self._list_signalled(first) else Moment(0)
         ready_times = [window for pod in self._pods for window in pod.ready]
-        for sample in burst:  # nodes learn late of a ready pod
+        # A pod must have been ready for a moment, because kube-proxy learns of it late.
+        for sample in burst:
             if not is_within(sample.start, ready_times) or not is_within(
                 sample.start - LAG / 2, ready_times
             ):
@@ -285,7 +322,7 @@ class FailedRequests:
         for ready_at, _ in ready_times:
             earliest = first.start - self._patience - LAG
             got_ready_at_start = earliest <= ready_at <= first.end + LAG / 2
-            # A pod that gets ready during an outage should have ended it.
+            # A new pod that becomes ready should end an outage. If it did not, it was not serving.
             got_ready_in_vain = first.start <= ready_at <= last.start - LAG
             if got_ready_at_start or got_ready_in_vain:
                 moments |= NEW_POD
@@ -299,6 +336,7 @@ class FailedRequests:
         return [container for container in failed if is_within(container.end.time, times)]
 
     def _describe_release(self) -> Iterator[str]:
+        """Yield the causes that are specific to a release or a rollback."""
         event = self._event
         first = self._bursts[0]
         last = self._bursts[-1]
@@ -318,7 +356,8 @@ class FailedRequests:
         """Yield what the timing alone shows, if it leaves only one explanation."""
         if not self._pods:
             return
-        # The first burst of a sentence counts: later, more containers have got SIGTERM.
+        # For each sentence, name the containers of its first burst. In later bursts, more
+        # containers have received SIGTERM.
         signalled_by_sentence: dict[str, tuple[str, ...]] = {}
         for burst in bursts:
             if sentence := self._choose_sentence(burst):
@@ -344,6 +383,6 @@ class FailedRequests:
             return _UNFINISHED_OR_TOO_EARLY if is_ambiguous else _UNFINISHED
         if burst.fits(ABSENT | ERROR, NEW_POD) and STOPPING not in burst.moments:
             return _TOO_EARLY
-        # A client's outage may as well be the election that follows the end of a leader.
+        # Do not guess for a client row: its outage may also be a leader election.
         is_stopping = burst.moments == STOPPING and not self._is_client
         return _STOPS_EARLY if is_stopping and burst.symptoms & (ABSENT | ERROR) else ""

@@ -1,4 +1,13 @@
-"""Evidence from the server's side: containers that were killed, or that crashed. Pure."""
+"""Find and describe the containers that were killed or crashed during an event.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. Failed requests
+show only the clients' side. This module supplies the pods' side for the verdict: a container that
+is killed at the end of its grace period, or that crashes, may have lost work.
+
+A part of an event is one of its faults together with the recovery, such as the drain of one node.
+This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +34,8 @@ def list_failed(pods: Sequence[PodLife], event: PlayedEvent) -> list[FailedConta
     containers = []
     for pod in pods:
         for container_end in pod.ends:
-            # A node reports its containers when it is back, which may be in a later part.
+            # Ignore nodes that this or an earlier part took down. A node reports its dead
+            # containers only when it is back, which may be during a later part.
             earlier_parts = [part for part in event.parts or () if part.start <= container_end.time]
             is_lost = any(pod.node in part.lost_nodes for part in earlier_parts)
             is_killed_on_purpose = kills_pods and container_end.failure == failures.KILLED
@@ -45,6 +55,7 @@ def has_unseen_end(pods: Sequence[PodLife], event: PlayedEvent) -> bool:
         if not pod.stopping or pod.node in lost_nodes:
             continue
         deleted_at, gone_at = pod.stopping
+        # LAG allows for the seconds by which we learn of a pod's changes late.
         has_outlived_event = not pod.is_gone or gone_at > end + LAG
         if start <= deleted_at <= end and has_outlived_event:
             return True

@@ -1,4 +1,14 @@
-"""Describe what the loss of a node costs a row, here and with Kubernetes' defaults. Pure."""
+"""Describe what the loss of a node costs a Service, as measured and as expected in production.
+
+The `rehearse` command kills nodes under the user's application, and measures its requests. To save
+time, its cluster marks a dead node NotReady within seconds, and kubedrill evicts the pods right
+away. This module adds two things to the report: the share of requests that failed until NotReady,
+and an estimate of the outage with Kubernetes' default timings.
+
+A row is one line of the result table: a Service, route or workload that is measured. A part of an
+event is one of its faults together with the recovery, such as the drain of one node. This module
+does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +24,12 @@ _STUCK = "it is down until the node is back, or somebody removes the node and it
 
 
 def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> tuple[float, float]:
-    """Return the highest percentage of failed requests until NotReady, and how long that took."""
+    """Return the worst percentage of failed requests until NotReady, and that span's seconds."""
     worst = (0.0, 0.0)
     for part in parts:
         if part.eviction is None or not part.eviction.not_ready:
             continue
+        # There is one series of requests for new connections, and one for keep-alive connections.
         for series in measured.series:
             requests = series.select((part.start, part.eviction.not_ready))
             failed = select_failed(requests)
@@ -34,11 +45,15 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> tuple[flo
 
 
 def describe_defaults(row: str, outages: Sequence[Gap], parts: Sequence[EventPart]) -> list[str]:
-    """Say how long an outage would last if Kubernetes took its usual time to evict pods."""
+    """Return a sentence on how long the outage would last with Kubernetes' default timings.
+
+    The list is empty if no outage lasted until the eviction, so that the timings do not matter.
+    """
     estimates = []
     evictions = [part.eviction for part in parts if part.eviction]
     for eviction in evictions:
         for outage in outages:
+            # The outage began over a second before the eviction, and ended only after it.
             waited_for_eviction = outage.start + 1 < eviction.time < outage.end
             if not waited_for_eviction:
                 continue

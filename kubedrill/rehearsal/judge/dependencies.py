@@ -1,4 +1,10 @@
-"""Find the Services that a row depends on, from the event that made each fail. Pure."""
+"""Find out which other Services a Service depends on, from a rehearsal's measurements.
+
+In the `dependency` event, the `rehearse` command makes each Service of the application fail in
+turn: first it is down, then slow. Each such fault is one "part" of the event. A row is one line of
+the result table: a Service, route or workload that is measured. If a row's requests fail or slow
+down during a part, the row depends on that part's Service. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -11,20 +17,22 @@ from kubedrill.rehearsal.judge.measured_row import MeasuredRow
 
 
 def list_parts_for(row: str, event: PlayedEvent) -> list[EventPart]:
-    """Return the parts of an event that count for a row: all but the faults of its own pods."""
+    """Return the parts that count for a row: all, except dependency faults of its own pods."""
     return [part for part in event.parts or () if part.dependency is None or row in part.hit]
 
 
 def find_impacts(measured: MeasuredRow, event: PlayedEvent) -> Iterator[tuple[Dependency, str]]:
     """Yield the faults of other Services that the clients of a row noticed, each with a note."""
     for part in list_parts_for(measured.row.name, event):
+        # `held` is the time span in which the fault was in place.
         requests = measured.sent_in(part.held)
         if part.dependency is None or not requests:
             continue
         failed = count_failed(requests)
         delay = part.dependency.delay
         latencies = [request.end - request.start for request in requests]
-        # A busy host loses some requests too, and delays many. It does not delay the fastest.
+        # An overloaded host also fails some requests, and delays many, but not the fastest. So
+        # require that over a third fail, or that even the fastest tenth shows most of the delay.
         if 3 * failed > len(requests):
             impact = f"{failed} of {len(requests)} requests fail"
             yield part.dependency, f"while {part.situation}, {impact}"

@@ -1,4 +1,21 @@
-"""The limits of each cell: defaults, `--within`, and what `--baseline` excuses. Pure."""
+"""Work out the limits that a rehearsal applies to each cell of its result table.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
+table with a row for each measured Service, route or workload, and a column for each event. A cell
+is the result of one row during one event. A cell's limits are a dict from the kind of limit to its
+value:
+
+- DOWNTIME: the seconds of the longest outage.
+- FAILURES: the percentage of failed requests.
+- LATENCY: the 99th percentile, in seconds.
+- RECOVERY_TIME: the seconds from a fault until requests stop failing.
+- RECOVERY: the seconds after a node became NotReady in which requests must succeed again.
+
+Limits come from the event's defaults and from `--within`. `--baseline` names an earlier rehearsal:
+a limit that was already missed there is widened, so that only a regression fails. `NEVER` is a
+limit so high that it cannot be missed. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +28,11 @@ from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, RowKind, TableRow, UserLimits
 from kubedrill.results.run import Cell
 
-# A figure is worse than the baseline's beyond this factor, plus seconds or percentage points.
+# A widened limit is the baseline's value times this factor, plus the margin for its kind (in
+# seconds, or in percentage points for FAILURES).
 _FACTOR = 1.5
 _MARGINS = {DOWNTIME: 3.0, RECOVERY_TIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
-# The time until a node is NotReady alone varies by this many seconds.
+# The margin for the loss of a node. The time until NotReady alone varies by this many seconds.
 _CRASH_MARGIN = 10.0
 
 # A pod that is gone fails a request in any of these ways, by chance.
@@ -26,14 +44,18 @@ _GONE_POD_FAILURES_BY_ROW = {
 
 
 def list_given(limits: UserLimits, row: str, event: str) -> dict[str, float]:
-    """Return the limits of `--within` that name a row and an event; '' stands for none."""
+    """Return the `--within` limits for exactly this row and event.
+
+    With the event '', return the limits that name no event.
+    """
     matching = [limit for limit in limits.given if (limit.row, limit.event) == (row, event)]
     return {limit.kind: limit.value for limit in matching}
 
 
 def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, float]:
-    """Return the user's limits of a cell, by their kinds."""
-    # The application does not decide how long a Service is down on purpose.
+    """Return the limits that the user has set for a cell, whether or not they name the event."""
+    # Limits without an event do not apply if kubedrill takes a Service down on purpose: the
+    # application has no say in how long that lasts.
     is_on_purpose = event.nature in (EventCategory.DEPENDENCY, EventCategory.OUTAGE)
     general = {} if is_on_purpose else list_given(limits, row, "")
     return general | list_given(limits, row, event.name)
@@ -42,9 +64,11 @@ def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, floa
 def list_wanted(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str, float]:
     """Return the limits on the requests of a cell. The user's limits replace the defaults."""
     wanted = list_users(limits, row.name, event)
+    # A slow request (`--slow`) takes seconds, so downtime means nothing. None may fail.
     if row.kind is RowKind.SLOW:
         return {FAILURES: 0} | wanted
-    # Only the user knows whether it matters that a workload has no ready pod.
+    # A PODS row (a workload without a Service) gets no default: only the user knows whether it
+    # matters that the workload briefly has no ready pod.
     if event.default_limit is None or row.kind is RowKind.PODS or judges_failures(wanted):
         return wanted
     wanted[DOWNTIME] = event.default_limit
@@ -61,25 +85,33 @@ def judges_failures(limits: Mapping[str, float]) -> bool:
 def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None:
     """Return the same cell of the baseline, if it has missed a limit for certain."""
     for cell in limits.baseline:
-        # Reports of the old release e010544 list undecided limits as missed.
+        # Check the state, not `missed`: reports of release e010544 list undecided limits there.
         if (cell.service, cell.event) == (row, event.name) and cell.state in ("failed", "known"):
             return cell
     return None
 
 
 def excuses_check(before: Cell | None, check: Cell) -> bool:
-    """Return whether a check failed in the baseline, too, by the same harm to the same objects."""
+    """Return whether a failed check had already failed in the same way in the baseline.
+
+    A check is a cell without requests: that the event completes, or that `--verify` passes.
+
+    Args:
+        before: the baseline's cell. Its `harms` name the objects that were affected.
+    """
     if before is None or CHECK not in before.missed or before.problem != check.problem:
         return False
     is_covered = set(check.harms) <= set(before.harms)
+    # A release that has destroyed data is excused only for the very same objects.
     if check.problem == "harmed":
         return is_covered and bool(check.harms)
     return is_covered or not before.harms  # older reports name no objects of other problems
 
 
 def has_failed_alike(before: Cell, row: TableRow, kinds: Collection[str]) -> bool:
-    """Return whether requests of the baseline failed in all these ways."""
-    if not before.failures:  # older reports do not tell
+    """Return whether the baseline's cell already had all these kinds of failed requests."""
+    # Older reports count the failed requests, but do not record their kinds.
+    if not before.failures:
         return bool(before.failed) or not kinds
     known_failures = set(before.failures)
     interchangeable = {*_GONE_POD_FAILURES, *_GONE_POD_FAILURES_BY_ROW.get(row.kind, ())}
@@ -93,6 +125,7 @@ def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
     if kind == RECOVERY:
         return _widen_recovery(before, wanted)
     figures = {DOWNTIME: before.downtime, LATENCY: before.p99, RECOVERY_TIME: before.recovery}
+    # The remaining kind is FAILURES.
     figure = figures.get(kind, _percent_failed(before)) or 0
     allows_no_failure = kind == DOWNTIME and wanted == 0
     is_exceeded = before.failed > 0 if allows_no_failure else figure > wanted
@@ -102,6 +135,7 @@ def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
         return NEVER
     waits_for_node = event.nature is EventCategory.CRASH and kind in (DOWNTIME, RECOVERY_TIME)
     margin = _CRASH_MARGIN if waits_for_node else _MARGINS[kind]
+    # An outage's length is known only within bounds. `at_most` is the upper one.
     upper_bound = before.at_most if kind == DOWNTIME else figure
     return round(_FACTOR * upper_bound + margin, 2)
 
@@ -116,9 +150,10 @@ def _percent_failed(cell: Cell) -> float:
 
 
 def _widen_recovery(before: Cell, wanted: float) -> float:
+    """Return the RECOVERY limit, raised if the baseline did not recover in time."""
     if RECOVERY in before.missed:
         return NEVER
     if DOWNTIME not in before.missed:
         return wanted
-    # Reports of the old release e010544 show a missing recovery only as an outage.
+    # Reports of release e010544, which have no `limits`, show a missing recovery only as downtime.
     return wanted + _CRASH_MARGIN if before.limits else NEVER

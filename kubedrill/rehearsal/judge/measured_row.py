@@ -1,4 +1,12 @@
-"""A row with the evidence about it: its requests, and its pods. Pure."""
+"""Gather the requests and the pods of each row of a rehearsal, ready for judging.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
+line of the result table: a Service, route or workload that is measured. A probe sends one request
+again and again from kubedrill's probe pod; each result is a sample. A row has one series of samples
+over new connections, and may have a second over keep-alive ("kept") connections. In stored data, a
+probe is called a "lane". This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -13,19 +21,24 @@ from kubedrill.results.run import ProbeInfo, Run, Sample
 
 # Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
 LAG = 2.0
+# How an HTTP or a gRPC health check reports that the pod is not ready.
 _NOT_READY = ("503", failures.NOT_SERVING)
 
 
 @dataclass(frozen=True)
 class RequestSeries:
-    """The requests of a row over one kind of connection, in order. Failed ones say how they did."""
+    """The samples of one probe, in order. Each failed sample has its kind of failure.
+
+    Args:
+        is_slow: whether each request takes seconds on purpose (`--slow`).
+    """
 
     probe: ProbeInfo
     samples: Sequence[Sample]
     is_slow: bool
 
     def select(self, window: Window) -> list[Sample]:
-        """Return the requests that were sent in a time; of slow ones, all that were open."""
+        """Return the requests that started in a time span, or the slow ones that overlap it."""
         start, end = window
         if self.is_slow:
             return [sample for sample in self.samples if sample.start < end and start < sample.end]
@@ -37,9 +50,10 @@ class MeasuredRow:
     """A row with its evidence.
 
     Args:
-        series: that of new connections, then that of kept ones if there is one.
+        series: the requests over new connections, then those over kept ones if they were measured.
         usual_latency: the median before the first event, in seconds.
-        api_stalls: as in `Sampling`.
+        faults: the time spans in which the run's faults were in place.
+        api_stalls: the time spans in which API requests timed out on an overloaded host.
     """
 
     row: TableRow
@@ -50,7 +64,7 @@ class MeasuredRow:
     api_stalls: Sequence[Window]
 
     def sent_in(self, *windows: Window) -> list[Sample]:
-        """Return the requests that count for some times, in the order of their starts."""
+        """Return the requests of all series in these time spans, sorted by their start."""
         parts = [series.select(window) for series in self.series for window in windows]
         return outages.in_order(sample for part in parts for sample in part)
 
@@ -76,6 +90,7 @@ def measure_rows(
         series = []
         probe_names = [row.lane, row.kept_lane] if has_kept_connections else [row.lane]
         for name in probe_names:
+            # A probe that never ran has no description, so make up a placeholder.
             probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")
             requests = list(_classify_failures(row, samples.get(name, ()), pods))
             series.append(RequestSeries(probe, requests, row.kind is RowKind.SLOW))
@@ -89,11 +104,13 @@ def _classify_failures(
     row: TableRow, samples: Sequence[Sample], pods: Sequence[PodLife]
 ) -> Iterator[Sample]:
     """Yield the samples that count for a row, in order. Each failed one gets its kind."""
+    # For each deleted pod, the time from its deletion until it was gone, widened by LAG.
     stopping = [(pod.stopping[0] - LAG, pod.stopping[1] + LAG) for pod in pods if pod.stopping]
     for sample in outages.in_order(samples):
         if sample.outcome != "ok":
             sample = replace(sample, failure=failures.kind_of(sample))
-        # A pod that stops should say that it is not ready. That shows nothing about the others.
+        # Drop "not ready" responses while a pod is stopping. A stopping pod is right to fail its
+        # health check, and that says nothing about the other pods.
         says_not_ready = row.kind is RowKind.HEALTH and sample.failure in _NOT_READY
         if not (says_not_ready and outages.is_within(sample.end, stopping)):
             yield sample

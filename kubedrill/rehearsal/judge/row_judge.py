@@ -1,7 +1,17 @@
-"""Judge the requests of one row during one event. Pure.
+"""Check the requests of one row during one event of a rehearsal against their limits.
 
-`kubedrill.judge.limits` checks samples against a limit. This module chooses the samples and the
-time windows for that, and applies the baseline.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
+table with a row for each measured Service, route or workload, and a column for each event. A cell
+is the result of one row during one event. A part of an event is one of its faults together with the
+recovery, such as the drain of one node.
+
+`kubedrill.judge.limits` checks samples (the results of single requests) against one limit. This
+module chooses the samples and the time windows for it, and wraps each result in a `Claim`. A row
+has one "series" of samples over new connections, and may have a second over keep-alive connections.
+
+The baseline is the report of an earlier rehearsal (`--baseline`); a failure that it already had is
+"known" and does not fail the run. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -28,7 +38,13 @@ EVENT = "event"
 
 
 class Claim(NamedTuple):
-    """One thing that must be true of a cell. `is_known` if only the baseline lets it be met."""
+    """One check of a cell, with its result.
+
+    Args:
+        kind: what is checked, such as DOWNTIME.
+        requirement: the result: met, not met, or undecided.
+        is_known: whether it is met only because the baseline had the same failure.
+    """
 
     kind: str
     requirement: Requirement
@@ -36,7 +52,7 @@ class Claim(NamedTuple):
 
 
 class LimitWindow(NamedTuple):
-    """A part of an event for which a limit holds, with its fault if it has only one."""
+    """A time span in which a limit applies, with its part and recovery period if it has one."""
 
     window: Window
     part: EventPart | None = None
@@ -54,25 +70,32 @@ class RowJudge:
         self._conditions = evidence.played.conditions
         self._users_limits = limits.list_users(evidence.limits, self.row.name, event.kind)
         self._baseline = limits.find_baseline(evidence.limits, self.row.name, event.kind)
-        # After a crash, requests go to dead and living pods by chance until the dead are evicted.
-        self._by_chance: list[Window] = []
-        self._without_pod = list(self._conditions.nodes_down.get(self.row.name, ()))
+        # After the loss of a node, until its pods are evicted, a row is in one of two states. If it
+        # has pods left, each request reaches a dead or a living pod by chance. If it has lost all
+        # pods (it is "wiped"), every request must fail.
+        self._times_with_dead_pods: list[Window] = []
+        self._times_without_pods = list(self._conditions.nodes_down.get(self.row.name, ()))
         if event.kind.nature is EventCategory.CRASH:
             for part in self.parts:
                 end = part.eviction.time if part.eviction else part.end
                 if self.row.name in part.wiped:
-                    self._without_pod.append((part.start, end))
+                    self._times_without_pods.append((part.start, end))
                 else:
-                    self._by_chance.append((part.start, end))
+                    self._times_with_dead_pods.append((part.start, end))
 
     def claim(self, wanted: Mapping[str, float]) -> Iterator[Claim]:
-        """Yield a claim for each limit, each window in which it holds, and each series."""
+        """Yield a claim for each limit, window and series. `wanted` maps kinds to limits."""
         for kind, limit in wanted.items():
             for span, series in product(self.list_windows(kind), self.measured.series):
                 yield self._claim_series(kind, limit, span, series)
 
     def list_windows(self, kind: str) -> Iterator[LimitWindow]:
-        """Yield one window for each recovery or fault of a dependency, or else one in all."""
+        """Yield the time windows in which a kind of limit is checked.
+
+        RECOVERY_TIME is checked after each fault, and RECOVERY from NotReady until the lost nodes
+        return. Other limits are checked over the whole event, except that each fault of a
+        dependency is checked separately.
+        """
         for part in self.parts:
             if kind == RECOVERY_TIME:
                 for period in self._list_periods(part):
@@ -82,6 +105,7 @@ class RowJudge:
                     yield LimitWindow((part.eviction.not_ready, part.eviction.nodes_returned), part)
             elif self._event.kind.nature is EventCategory.DEPENDENCY:
                 yield LimitWindow(part.window, part)
+            # Yield the whole event only once.
             elif part is self.parts[0]:
                 yield LimitWindow(self._event.window)
 
@@ -90,6 +114,7 @@ class RowJudge:
         gaps: list[Gap] = []
         for span, series in product(self.list_windows(DOWNTIME), self.measured.series):
             gaps += judge.find_gaps(series.select(span.window), self._build_sampling(series, span))
+        # A gap without `bad` requests is only a pause in the sampling.
         return [gap for gap in gaps if gap.bad]
 
     def list_recoveries(self) -> Iterator[Recovery]:
@@ -99,7 +124,7 @@ class RowJudge:
                 yield from recoveries.list_recoveries(series.probe, series.samples, period)
 
     def is_excused(self, sample: Sample) -> bool:
-        """Return whether a request timed out while its pod, if there was one, waited for a core."""
+        """Return whether a request's timeout is explained by an overloaded host."""
         span = LimitWindow((sample.start, sample.start))
         return judge.is_excused(sample, self._build_sampling(self.measured.series[0], span))
 
@@ -108,30 +133,36 @@ class RowJudge:
         nature = self._event.kind.nature
         if nature is EventCategory.DRILL:
             sampled = recoveries.list_sampled(self.measured.faults, part.end)
+            # A drill (a standalone failure scenario) is one part, but injects its own faults.
             faults = [period for period in sampled if period.start >= part.start]
             return faults or [Period(part.start, part.end, part.start, "failure")]
         start = max(part.start, part.acted)
-        if nature is EventCategory.DEPENDENCY:  # kubedrill decides how long the dependency is down
-            start = max(start, part.held[1])
+        # kubedrill decides how long the dependency is down, so count from the end of that fault.
+        if nature is EventCategory.DEPENDENCY:
+            _, fault_end = part.held
+            start = max(start, fault_end)
         if part.eviction:
             return [Period(start, part.eviction.nodes_returned, start)]
-        # Such a part lasts until all requests were seen to succeed, unless the event broke off.
+        # The other parts end only when all requests succeed again, unless the event was aborted.
         return [Period(start, part.end, start, is_settled=not self._event.problem)]
 
     def _build_sampling(self, series: RequestSeries, span: LimitWindow) -> judge.Sampling:
+        """Describe the conditions under which a series was measured, for `judge_limit`."""
         others = [other for other in self.measured.series if other is not series]
+        window_start, window_end = span.window
         return judge.Sampling(
             series.probe,
-            until=span.window[1],
-            first_fault=span.window[0],
+            until=window_end,
+            first_fault=window_start,
             unseen=UNSEEN * self._conditions.slowdown,
             load=self._conditions.load,
-            explained=[Explanation(*window) for window in self._without_pod],
+            explained=[Explanation(*window) for window in self._times_without_pods],
             api_stalls=self.measured.api_stalls,
-            by_chance=self._by_chance,
+            by_chance=self._times_with_dead_pods,
             others=others[0].select(span.window) if others else (),
             patience=CLIENT_PATIENCE if self.row.kind is RowKind.CLIENT else 0,
             is_slow=series.is_slow,
+            # Whether the probe sent less than half as often as the user asked for.
             is_seldom=0 < 2 * self._conditions.interval < series.probe.interval,
             is_secondary=series is not self.measured.series[0],
             is_settled=bool(span.period and span.period.is_settled),
@@ -140,11 +171,14 @@ class RowJudge:
     def _claim_series(
         self, kind: str, wanted: float, span: LimitWindow, series: RequestSeries
     ) -> Claim:
+        """Check one series against the limit `wanted` in one window, allowing for the baseline."""
         samples = series.select(span.window)
         sampling = self._build_sampling(series, span)
+        # Only the user's own client program has a `patience`: it waits for each operation.
         is_client = bool(sampling.patience)
         if kind == DOWNTIME and kind not in self._users_limits and is_client:
             samples = self._without_unavoidable(samples)
+        # The time by which the fault had certainly begun.
         in_place = span.period.in_place if span.period and span.period.after == "fault" else None
 
         def judge_with(at_most: float) -> judge.LimitResult:
@@ -154,7 +188,8 @@ class RowJudge:
         strict_limit = self._widen_limit(kind, wanted, samples)
         result = judge_with(strict_limit)
         if result.state == "not met" and self._baseline:
-            # Timeouts that a wait explains may be all that sets this run apart from the baseline.
+            # The run may differ from the baseline only by timeouts that an overloaded host
+            # explains. If it would pass without them, the result is undecided rather than failed.
             lenient_limit = self._widen_limit(kind, wanted, judge.without_waits(samples, sampling))
             if lenient_limit > strict_limit and judge_with(lenient_limit).state != "not met":
                 excuse = self._conditions.load.blame([span.window])
@@ -166,6 +201,7 @@ class RowJudge:
     def _as_requirement(
         self, result: judge.LimitResult, series: RequestSeries, span: LimitWindow
     ) -> Requirement:
+        """Put a result into words. If requests were sent late, record the reason."""
         event = self._event.kind.name
         when = f"while {span.part.situation}" if span.part else event
         requirement = limit_words.as_requirement(result, series.probe, when, {EVENT: event})
@@ -188,9 +224,10 @@ class RowJudge:
         return wanted
 
     def _without_unavoidable(self, samples: Sequence[Sample]) -> list[Sample]:
-        """Count requests as good until a lost node is NotReady, if the row had other pods.
+        """Return the samples, with failures before a lost node is NotReady counted as successes.
 
-        A client has one operation open, so a single wait for a dead pod looks like an outage.
+        This applies only if the row had pods on other nodes. The user's client runs one operation
+        at a time, so a single wait for a dead pod would look like a full outage.
         """
         spared = [part for part in self.parts if self.row.name not in part.wiped]
         times = [(part.start, part.eviction.not_ready) for part in spared if part.eviction]

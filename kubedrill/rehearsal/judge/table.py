@@ -1,7 +1,23 @@
-"""Make the cells of a rehearsal's table. Pure.
+"""Build the result table of a rehearsal from its measurements.
 
-Each cell has some claims, such as a limit on its requests. Its state is that of its worst claim,
-and nothing takes a claim away. Causes are added afterwards, and never change a state.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
+table with a row for each measured Service, route or workload, and a column for each event. A cell
+is the result of one row during one event. Each cell has "claims": checks such as a downtime limit,
+each of which is met, not met, or undecided because of a "doubt" such as an overloaded host. The
+worst claim decides the cell's state. Causes are added afterwards, and never change a state.
+
+The states are:
+
+- ok, failed, undecided: as the claims say.
+- known: it failed, but so did the earlier rehearsal that `--baseline` names.
+- suffers: no limit is missed, but the fault of another Service affected the row.
+- no limit: requests failed, but no limit applies.
+- not hit, not measured, not played: the event did not affect the row's pods, the row cannot show
+  the event's effect, or the event did not run.
+
+Two extra rows hold "checks": that the event completed, and that the user's `--verify` command
+passed. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -24,6 +40,7 @@ from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
 from kubedrill.rehearsal.judge.row_judge import EVENT, Claim, RowJudge
 from kubedrill.results.run import Cell, CellState, Requirement, Sample
 
+# The note for a row that cannot be measured in the `dependency` event.
 SHALLOW = (
     "a connection or a health check shows no dependency; name a real request with "
     "--service NAMESPACE/NAME:PORT/PATH, or your own client in rehearse.yaml"
@@ -34,7 +51,7 @@ _LAST_SECONDS = 5
 
 
 class JudgedCell(NamedTuple):
-    """A cell and its claims. `is_tested` if a fault has reached a row that could notice it."""
+    """A cell and its claims. `is_tested` is true if a fault affected the row measurably."""
 
     cell: Cell
     claims: Sequence[Claim] = ()
@@ -51,12 +68,12 @@ def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[Jud
 
 
 def is_of_a_cell(requirement: Requirement) -> bool:
-    """Return whether `judge_table` made a requirement, and not a drill."""
+    """Return whether a requirement comes from a cell, and not from a drill's own checks."""
     return EVENT in requirement.rule
 
 
 def _decide_state(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
-    """Give a cell the state of its worst claim. It keeps its own if all are met."""
+    """Give a cell the state of its worst claim. If all are met, its state is unchanged."""
     missed = [claim.kind for claim in claims if claim.requirement.state == "not met"]
     doubts = [claim.requirement.excuse for claim in claims if claim.requirement.undecided]
     known = [claim.kind for claim in claims if claim.is_known]
@@ -81,7 +98,7 @@ class _EventJudge:
         self._is_dependency = event.kind.nature is EventCategory.DEPENDENCY
 
     def judge_row(self, judge: RowJudge) -> JudgedCell:
-        """Return what the clients and the pods of a row went through, judged and explained."""
+        """Return the cell of one row, with its figures, state, causes and notes."""
         row = judge.row
         measured = judge.measured
         cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
@@ -95,7 +112,8 @@ class _EventJudge:
         failed_containers = containers.list_failed(measured.pods, self._event)
         impacts = [note for _, note in dependencies.find_impacts(measured, self._event)]
         is_hit = any(row.name in part.hit for part in judge.parts)
-        # A mere connection or a health check cannot show that the row needs another Service.
+        # A row that only connects or checks health cannot show that it needs another Service. If it
+        # saw no failure, report it as not measured rather than as passed.
         is_blind = row.is_shallow and self._is_dependency
         services = {other.row.service for other in self.rows if other.row.kind is not RowKind.PODS}
         if is_blind and not (failed or impacts) and (is_hit or len(services) > 1):
@@ -104,18 +122,19 @@ class _EventJudge:
         cell_limits = limits.list_wanted(self._limits, row, self._kind)
         claims = list(judge.claim(cell_limits))
         kills_containers = self._kind.nature in (EventCategory.DRILL, EventCategory.OUTAGE)
+        # A PODS row is a workload without a Service. It is judged by how its containers end.
         if row.kind is RowKind.PODS and not kills_containers:
             cell_limits[CONTAINERS] = 0
             claims += self._claim_containers(measured, failed_containers)
-        if not (
-            is_hit or failed or failed_containers
-        ):  # a row that was not watched may have been harmed
+        if not (is_hit or failed or failed_containers):
+            # Keep the claims that are not met: the row may have been harmed while unobserved.
             open_claims = [claim for claim in claims if not claim.requirement.ok]
             return _decide_state(replace(cell, state="not hit"), open_claims)
+        # Without any request, the cell must not pass. Make it undecided.
         if not (cell.requests or claims or row.kind is RowKind.PODS):
             claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
 
-        # A few failed requests beside a failing dependency are judged: they blame nobody.
+        # The `dependency` event needs no limit: a few failed requests are normal in it.
         is_judged = limits.judges_failures(cell_limits) or self._is_dependency
         state: CellState = "no limit" if failed and not is_judged else "ok"
         cell = replace(
@@ -131,6 +150,7 @@ class _EventJudge:
         )
 
     def _leave_unmeasured(self, cell: Cell, why: str) -> JudgedCell:
+        """Return a cell as not measured, or as undecided if the user has set a limit for it."""
         is_wanted = limits.list_given(self._limits, cell.service, self._kind.name)
         claims = [self._claim_measured(cell.service)] if is_wanted else []
         return _decide_state(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
@@ -156,6 +176,8 @@ class _EventJudge:
             is_known = False
             if baseline and CONTAINERS in baseline.missed:
                 is_known = failure in baseline.failures
+            # A failed container proves nothing on slow nodes. The absence of one proves nothing if
+            # the pod watch had a gap, or if a pod was still stopping when the event ended.
             doubt = Doubt.SLOW_NODES if count and self._conditions.slowdown > 1 else None
             if not count and is_unwatched:
                 doubt = Doubt.UNWATCHED
@@ -167,10 +189,16 @@ class _EventJudge:
             yield _accept_as_known(claim, has_failed=count > 0) if is_known else claim
 
     def _claim_measured(self, name: str) -> Claim:
+        """Return an undecided claim, for a row that has a limit but was not measured."""
         return self._claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
 
     def _claim(self, kind: str, row: str, wanted: str, problem: str, doubt: Doubt | None) -> Claim:
-        """Return a claim that is met if there is neither a problem nor a doubt."""
+        """Return a claim that is met if there is neither a problem nor a doubt.
+
+        Args:
+            wanted: what should be true, in words, such as 'it passes'.
+            problem: what was found instead; '' if nothing is wrong.
+        """
         text = f"{row}: {wanted} ({self._kind.name})"
         rule = {EVENT: self._kind.name}
         requirement = Requirement(text, problem or "yes", not (problem or doubt), rule)
@@ -184,10 +212,12 @@ class _EventJudge:
     def _add_causes(
         self, cell: Cell, measured: MeasuredRow, failed: Sequence[Sample], impacts: Sequence[str]
     ) -> Cell:
+        """Add the likely causes to a cell whose failed requests may have missed a limit."""
         if not failed or cell.state not in ("failed", "undecided", "known"):
             return cell
         if self._is_dependency:
             return replace(cell, causes=tuple(impacts))
+        # Only containers have missed a limit. `_add_notes` describes them.
         if cell.missed == (CONTAINERS,):
             return cell
         failing_services = [judge.row.service for judge in self.rows if self._list_failed(judge)]
@@ -201,6 +231,7 @@ class _EventJudge:
 
     def judge_missing_rows(self) -> Iterator[JudgedCell]:
         """Yield a cell for each limit whose row was planned, but could not be measured."""
+        # A limit that belongs to no row has the row name ''.
         present = {"", *(judge.row.name for judge in self.rows)}
         for name in dict.fromkeys(limit.row for limit in self._limits.given):
             if name not in present and limits.list_users(self._limits, name, self._kind):
@@ -242,7 +273,7 @@ class _EventJudge:
         return _decide_state(replace(cell, kind=CHECK, notes=notes, causes=notes), [claim])
 
     def _list_failed(self, judge: RowJudge, last: float = float("inf")) -> list[Sample]:
-        """Return the failed requests of a row in the event, or in its last seconds."""
+        """Return a row's failed requests in the `last` seconds of the event; by default, all."""
         start, end = self._event.window
         return outages.select_failed(judge.measured.sent_in((max(start, end - last), end)))
 
@@ -262,6 +293,8 @@ class _EventJudge:
             return None
         if self._conditions.slowdown > 1:
             return Doubt.SLOW_NODES
+        # A failed container, or a failed request that load does not explain, is the application's
+        # fault. Otherwise an overloaded host may be the cause.
         if containers.list_failed(self._evidence.played.pods, self._event):
             return None
         for judge in self.rows:
@@ -275,17 +308,18 @@ class _EventJudge:
 
 
 def _accept_as_known(claim: Claim, *, has_failed: bool) -> Claim:
-    """Return a claim as met, since the baseline has missed it, too."""
+    """Return a claim as met, because the baseline has missed it, too."""
     requirement = replace(claim.requirement, ok=True, undecided="", excuse="", found={})
     return Claim(claim.kind, requirement, is_known=has_failed)
 
 
 def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
-    """Return a cell with its figures, and the requests that failed."""
+    """Return the cell with its request counts, downtime and latency, and the failed requests."""
     measured = judge.measured
     is_slow = judge.row.kind is RowKind.SLOW
     windows = [span.window for span in judge.list_windows(FAILURES)]
     requests = measured.sent_in(*windows)
+    # The first series uses new connections; any further one uses keep-alive connections.
     kept_requests = replace(measured, series=measured.series[1:]).sent_in(*windows)
     latencies = outages.list_latencies(requests)
     failed = outages.select_failed(requests)
@@ -315,7 +349,7 @@ def _add_notes(
     impacts: Sequence[str],
     failed_containers: Sequence[containers.FailedContainer],
 ) -> Cell:
-    """Add how requests and containers failed, the causes, and what the figures do not tell."""
+    """Add the cell's notes: how requests and containers failed, the causes, and remarks."""
     all_causes = list(cell.causes)
     remarks = list(impacts)
     if CONTAINERS in cell.missed:
@@ -337,7 +371,7 @@ def _add_notes(
 
 
 def _add_warnings(cell: Cell, failed_containers: Sequence[containers.FailedContainer]) -> Cell:
-    """Name the failed containers that are no cause of the cell's state."""
+    """Add a warning for each failed container that is not already listed as a cause."""
     sentences = containers.describe(failed_containers)
     warnings = tuple(text for text in sentences if text not in cell.causes)
     return replace(cell, warnings=warnings, notes=(*cell.notes, *warnings))

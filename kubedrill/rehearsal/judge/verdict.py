@@ -1,6 +1,14 @@
-"""The one judge of a rehearsal. Pure, so `report --again` gives the same result.
+"""Decide the verdict of a rehearsal: passed, failed or inconclusive.
 
-tests/unit/rehearsal/test_laws.py holds the laws that `judge` obeys.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
+table with a row for each measured Service, route or workload, and a column for each event. A cell
+is the result of one row during one event. A rehearsal may consist of several runs: a release, the
+other events, and each drill. A drill is a standalone failure scenario with its own checks, which
+`--event` can add to a rehearsal. The worst run decides.
+
+`judge` does no I/O, so `report --again` gets the same result from the saved files.
+tests/unit/rehearsal/test_laws.py checks the properties that it must have.
 """
 
 from __future__ import annotations
@@ -20,19 +28,24 @@ from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
 from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
-# A route may only pass on the health check of its Service.
+# The rows that send real requests. A route does not count: its path may be just a health check.
 _REAL_REQUEST_KINDS = (RowKind.REQUEST, RowKind.SLOW, RowKind.CLIENT)
-# Seconds. Quicker requests mostly wait for each other, and take little of a core.
+# Only requests that take longer than this many seconds can overload the host. Quicker ones mostly
+# wait for each other, and use little CPU.
 _SLOW_LATENCY = 0.05
-# The share of the wanted requests below which the result says so.
+# The report gets a note if the probes sent less than this share of the requests asked for.
 _MIN_REQUEST_SHARE = 0.8
-# Seconds before the first event that show the load at rest.
+# The seconds before the first event in which the host's idle load is measured.
 _REST_SECONDS = 3
 _OVERLOAD = "the probes' requests are slow even at rest, and may overload this host"
 
 
 def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence) -> Run:
-    """Return a run with a new table, and with the worst verdict of it and of its later runs."""
+    """Return the run with its table and verdict, merged with those of the later runs.
+
+    Args:
+        samples: by probe name, the result of each request.
+    """
     rows = list(measure_rows(run, samples, evidence))
     judged_cells = list(table.judge_table(rows, evidence))
     drill_requirements = [item for item in run.requirements if not table.is_of_a_cell(item)]
@@ -49,6 +62,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
     worst = min([this_run, *evidence.later_runs], key=_rank)
+    # `by_cells` says that the cells decided the verdict, so the reason is a count of their states.
     reason = _count_states(cells) if worst.by_cells else worst.reason
     run = replace(
         notes.drop_failed_requests(run),
@@ -76,17 +90,20 @@ def outcome_of(run: Run) -> RunOutcome:
 
 
 def _rank(outcome: RunOutcome) -> int:
+    """Return a sort key that is lowest for the worst verdict."""
     return WORST_FIRST.index(outcome.verdict)
 
 
 def _demand_real_requests(
     passed: RunOutcome, drill_requirements: Sequence[Requirement], evidence: Evidence
 ) -> RunOutcome:
-    """Make a pass inconclusive if no real request has measured a Service or a worker.
+    """Apply `--real-requests`: a pass is inconclusive if a row got no real request.
 
-    A controller has its own verdict, and needs no requests.
+    In a drill of Kubernetes controllers, a workload without a Service is exempt: the drill checks
+    it as a controller.
     """
     measured_services = {row.service for row in evidence.rows if row.kind in _REAL_REQUEST_KINDS}
+    # SHALLOW maps each kind of row that sends no real request to what it measures instead.
     shallow_rows = [
         row for row in evidence.rows if row.kind in SHALLOW and row.service not in measured_services
     ]
@@ -100,9 +117,10 @@ def _demand_real_requests(
 def _show_controller(
     cell: Cell, drill_requirements: Sequence[Requirement], evidence: Evidence
 ) -> Cell:
-    """Give a cell the verdict on its workload as a controller.
+    """Lower a passing cell's state if a drill found that its workload fails as a controller.
 
-    A controller that no longer watches the API is still ready, and passes its health check.
+    The cell alone would miss that: a controller that no longer watches the API is still ready, and
+    passes its health check.
     """
     if cell.kind not in SHALLOW or cell.state not in ("ok", "no limit"):
         return cell
@@ -125,7 +143,7 @@ def _judge_run(
     drill_requirements: Sequence[Requirement],
     evidence: Evidence,
 ) -> RunOutcome:
-    """Return the worse of what the table says, and what a drill or the run itself says."""
+    """Return the worse of the table's verdict and the verdict of the drill or the run itself."""
     table_outcome = _judge_table(judged, has_drill=bool(drill_requirements))
     ending = evidence.ending
     if not (drill_requirements or ending.error or evidence.doubts):
@@ -134,24 +152,29 @@ def _judge_run(
     drill_outcome = RunOutcome(
         drill_verdict.verdict, drill_verdict.cause, drill_verdict.reason, table_outcome.cells
     )
-    has_slept = any(requirement.kind == AWAKE for requirement in drill_requirements)
-    is_void = ending.untrustworthy or ending.error or evidence.doubts or has_slept or not judged
-    if is_void or _rank(drill_outcome) < _rank(table_outcome):
+    # The table does not count if it is empty, the run was aborted, its samples are in doubt, or the
+    # host was suspended (which adds an AWAKE requirement).
+    host_was_suspended = any(requirement.kind == AWAKE for requirement in drill_requirements)
+    is_table_invalid = (
+        ending.untrustworthy or ending.error or evidence.doubts or host_was_suspended or not judged
+    )
+    if is_table_invalid or _rank(drill_outcome) < _rank(table_outcome):
         return replace(drill_outcome, by_requirements=drill_verdict.by_requirements)
     return table_outcome
 
 
 def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunOutcome:
+    """Return the verdict that the cells alone give. A pass needs at least one tested cell."""
     cells = tuple(item.cell for item in judged)
     states = {cell.state for cell in cells}
     if "failed" in states:
-        return RunOutcome("failed", "", "", cells, by_cells=True)
+        return RunOutcome("failed", cause="", reason="", cells=cells, by_cells=True)
     if states & {"undecided", "not played"}:
         causes = {claim.requirement.undecided for item in judged for claim in item.claims} - {""}
         cause: Cause = "busy" if causes == {"busy"} else "other"
         return RunOutcome("inconclusive", cause, "", cells, by_cells=True)
     if has_drill or any(item.is_tested for item in judged):
-        return RunOutcome("passed", "", "", cells, by_cells=True)
+        return RunOutcome("passed", cause="", reason="", cells=cells, by_cells=True)
     reason = "no event has reached a row that could measure it"
     return RunOutcome("inconclusive", "other", reason, cells)
 
@@ -163,28 +186,29 @@ def _count_states(cells: Sequence[Cell]) -> str:
 
 
 def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[str]:
-    """Yield a note if the probes sent fewer requests than wanted, or should have."""
+    """Yield a note if the probes sent too few requests, or so many that they load the host."""
     unpaced_kinds = (RowKind.CLIENT, RowKind.PODS, RowKind.SLOW)
     probed = [measured for measured in rows if measured.row.kind not in unpaced_kinds]
     windows = [event.window for event in evidence.played.events if event.parts]
     seconds = sum(end - start for start, end in windows)
     if not probed or not seconds:
         return
+    # These rows are all sampled at the same rate, so the first can stand for the others.
     series = probed[0].series[0]
     conditions = evidence.played.conditions
     rate = sum(len(series.select(window)) for window in windows) / seconds
     if conditions.interval:
         lowest_usual_rate = _MIN_REQUEST_SHARE / conditions.interval
         probe_rate = 1 / series.probe.interval
-        # The measured rate may fall short by the same share once more.
+        # Compare both the configured and the measured rate. The measured one gets extra tolerance.
         if min(probe_rate, rate / _MIN_REQUEST_SHARE) < lowest_usual_rate:
             pace = f"{rate:.1f} new requests a second instead of {1 / conditions.interval:.3g}"
             yield f"to spare the host, each row got {pace}, so a short outage may have gone unseen"
     latencies = [measured.usual_latency for measured in probed]
     slow_seconds = sum(latency for latency in latencies if latency > _SLOW_LATENCY)
-    first_event_start = windows[0][0]
+    first_event_start, _ = windows[0]
     rest_window = (first_event_start - _REST_SECONDS, first_event_start)
-    # Slow requests alone prove no overload: a handler that waits for something takes no core.
+    # Require a busy host, too. A slow handler may just be waiting, without using any CPU.
     if slow_seconds > series.probe.interval and conditions.load.explains(rest_window):
         yield f"{_OVERLOAD}; to send fewer: --interval"
 

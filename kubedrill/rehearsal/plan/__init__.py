@@ -1,1 +1,1 @@
-"""Step 1: read the user's input. Start with `rehearsal_plan.py`."""
+"""Step 1 of a rehearsal: read and check the user's input. See `rehearsal_plan.py`."""

@@ -1,4 +1,11 @@
-"""Read the keys `controllers` and `reactions` of a rehearsal's file."""
+"""Parse the keys `controllers` and `reactions` of rehearse.yaml, the settings of `rehearse`.
+
+Both keys are for drills of controllers: failure scenarios that disrupt the control plane, and then
+check that the user's Kubernetes controllers work again. `controllers` sets the limits. A "reaction"
+is a test of the user's: make a change, and wait for a controller to react to it.
+
+In the functions, `where` is the file and line, for error messages.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +18,20 @@ from kubedrill.scenario.measure import duration
 
 MAX_REACTIONS = 10
 # The range of `within`, in seconds.
-_SHORTEST = 5
-_LONGEST = 3600
+_MIN_WITHIN = 5
+_MAX_WITHIN = 3600
 _REACTION_KEYS = ("name", "change", "effect")
 
 
 @dataclass(frozen=True)
 class ControllerLimits:
-    """The key `controllers`. `ControllerDemands` explains its fields."""
+    """The value of the key `controllers`.
+
+    Args:
+        within: seconds in which each watch must be open again, and each reaction must happen.
+        restarts: how often each controller may restart; None for any number.
+        is_firm: whether the user has set `within`, so that kubedrill must not raise it.
+    """
 
     within: float = WITHIN
     restarts: int | None = None
@@ -27,7 +40,7 @@ class ControllerLimits:
 
 @dataclass(frozen=True)
 class UserReaction:
-    """Two shell commands: one changes something, and one succeeds once the effect is there."""
+    """Two shell commands: `change` changes something; `effect` succeeds once that has worked."""
 
     name: str
     change: str
@@ -45,7 +58,7 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
         within = duration(texts["within"]) if "within" in texts else WITHIN
     except InvalidSpec as error:
         raise InvalidSpec(f"{where}: controllers: within: {error.what}", todo=[example]) from error
-    if not _SHORTEST <= within <= _LONGEST:
+    if not _MIN_WITHIN <= within <= _MAX_WITHIN:
         problem = f"{where}: within must be from 5s to 1h, not '{texts['within']}'"
         raise InvalidSpec(problem, todo=[example])
     max_restarts = None if restarts is None else int(restarts)
@@ -71,6 +84,7 @@ def read_reactions(entries: object, where: str) -> tuple[UserReaction, ...]:
 
 
 def _read_texts(entry: object, keys: tuple[str, ...], subject: str, example: str) -> dict[str, str]:
+    """Return `entry` after checking that it maps only the allowed keys to strings."""
     if not isinstance(entry, dict):
         raise InvalidSpec(f"{subject} takes keys and values", todo=[example])
     for key, value in entry.items():

@@ -1,4 +1,12 @@
-"""Find problems that would stop a rehearsal, from the files alone: for `rehearse --dry`. Pure."""
+"""Predict from the manifests alone what would stop a rehearsal, for `rehearse --dry`.
+
+The `rehearse` command installs the user's application in a test cluster and disrupts it. A dry run
+creates no cluster, but lists what would fail: rejected objects, missing Secrets, or needs that the
+test cluster cannot meet.
+
+`plan.manifests` is the application, and `plan.needs` its prerequisites (`--needs`). A `Reference`
+is the kind, namespace and name of an object that a pod needs. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +23,19 @@ from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import guards
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 
-_IN_EACH_NAMESPACE = "kube-root-ca.crt"
-# Findings that no installation gets past.
+# Kubernetes creates this ConfigMap in every namespace, so it is never missing.
+_ROOT_CA_CONFIG_MAP = "kube-root-ca.crt"
+# A finding of these `checkup` rules means that the installation will fail.
 _FATAL_RULES = ("early-hook", "deleted-by-helm")
 
 
 def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str]:
-    """Yield a line for each thing that cannot work in a rehearsal's cluster."""
+    """Yield a line for each thing that cannot work in a rehearsal's cluster.
+
+    Args:
+        left_out: the custom resources that will be skipped because their CRD is missing.
+    """
+    # The Ingress and HTTPRoute rules that cannot work in any cluster.
     yield from plan.doors.broken
     inventory = plan.manifests.inventory
     for item in inventory.everything:
@@ -29,12 +43,12 @@ def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str
             for _, why in item.refusals:
                 yield f"the API would refuse the {item['kind']} {item.name}: {why}"
     yield from (advice.text for advice in plan.advice if advice.rule in _FATAL_RULES)
-    for (kind, _, name), user, may_appear in _list_missing(plan):
+    for (kind, _, name), owner, may_appear in _list_missing(plan):
         if not may_appear:
-            yield f"your files have no {kind} {name}, which {user} needs; add it with --needs PATH"
+            yield f"your files have no {kind} {name}, which {owner} needs; add it with --needs PATH"
     for workload in inventory.workloads:
         if workload.replicas and workload.kind != "DaemonSet":
-            yield from _list_lacks(workload, plan)
+            yield from _list_unmet_needs(workload, plan)
     try:
         guards.require_no_pods(left_out)
     except Inconclusive as error:
@@ -43,22 +57,24 @@ def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str
 
 def list_expected(plan: RehearsalPlan) -> Iterator[str]:
     """Yield a line for each object that the files lack, but that one of their pods may create."""
-    for (kind, _, name), user, may_appear in _list_missing(plan):
+    for (kind, _, name), owner, may_appear in _list_missing(plan):
         if may_appear:
-            yield f"the {kind} {name}, which {user} needs; else add it with --needs PATH"
+            yield f"the {kind} {name}, which {owner} needs; else add it with --needs PATH"
 
 
 def _list_missing(plan: RehearsalPlan) -> Iterator[tuple[Reference, str, bool]]:
     """Yield each object that the files lack, who needs it, and whether it may appear."""
     everything = [*plan.needs.placed, *plan.manifests.placed]
     known_keys = set(map(key_of, everything))
-    for reference, user in _list_needed(plan):
-        if reference not in known_keys and reference[2] != _IN_EACH_NAMESPACE:
+    for reference, owner in _list_needed(plan):
+        _, _, name = reference
+        if reference not in known_keys and name != _ROOT_CA_CONFIG_MAP:
             known_keys.add(reference)
-            yield reference, user, any(_may_create(item, reference) for item in everything)
+            yield reference, owner, any(_may_create(item, reference) for item in everything)
 
 
 def _list_needed(plan: RehearsalPlan) -> Iterator[tuple[Reference, str]]:
+    """Yield each object that a pod or a client program needs, and who needs it."""
     for item in (*plan.needs.placed, *plan.manifests.placed):
         spec = references.find_pod_spec(item)
         for reference in references.list_required(spec, item["metadata"]["namespace"]):
@@ -90,7 +106,7 @@ def _may_create(item: Located, reference: Reference) -> bool:
     return not schemas.is_built_in(item) and name in str(item)
 
 
-def _list_lacks(workload: Workload, plan: RehearsalPlan) -> Iterator[str]:
+def _list_unmet_needs(workload: Workload, plan: RehearsalPlan) -> Iterator[str]:
     """Yield what a workload needs, and a rehearsal's cluster does not have."""
     yield from _list_shared_volumes(workload, plan)
     yield from _list_extended_resources(workload)
@@ -98,10 +114,12 @@ def _list_lacks(workload: Workload, plan: RehearsalPlan) -> Iterator[str]:
 
 
 def _list_shared_volumes(workload: Workload, plan: RehearsalPlan) -> Iterator[str]:
+    """Yield a line for each ReadWriteMany or ReadOnlyMany claim. Local volumes lack these."""
     objects_by_key = plan.manifests.inventory.others_by_key
     claims = list(workload.item["spec"].get("volumeClaimTemplates", ()))
     required = references.list_required(workload.template, workload.namespace)
     claims += filter(None, map(objects_by_key.get, required))
+    # The application's own PersistentVolumes may support these modes.
     if any(item["kind"] == "PersistentVolume" for item in plan.manifests.objects):
         return
     for claim in claims:
@@ -112,6 +130,7 @@ def _list_shared_volumes(workload: Workload, plan: RehearsalPlan) -> Iterator[st
 
 
 def _list_extended_resources(workload: Workload) -> Iterator[str]:
+    """Yield a line for each extended resource, such as nvidia.com/gpu, that a workload asks for."""
     for container in pods.all_containers(workload.template):
         for amounts in container.get("resources", {}).values():
             if not isinstance(amounts, dict):
@@ -122,10 +141,12 @@ def _list_extended_resources(workload: Workload) -> Iterator[str]:
 
 
 def _list_missing_workers(workload: Workload, workers: int) -> Iterator[str]:
+    """Yield a line if a workload needs one node for each pod, and there are too few workers."""
     affinity = workload.template.get("affinity", {}).get("podAntiAffinity", {})
     for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ()):
         is_per_node = term.get("topologyKey") == placement.HOST
         separates_own_pods = is_per_node and placement.selects_own_pods(term, workload)
+        # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
         if separates_own_pods and workload.fewest > workers:
             yield (
                 f"the anti-affinity of {workload} needs {workload.fewest} nodes, and there are "

@@ -1,4 +1,14 @@
-"""Read what the user accepts: `--within`, `--accept` and `--baseline`."""
+"""Parse the options that say what a rehearsal should tolerate.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
+table with a row for each measured Service, route or workload, and a column for each event. A cell
+is the result of one row during one event.
+
+- `--within` sets a limit on the downtime, the failed requests or the latency of some rows.
+- `--accept` tolerates containers of a workload that are killed or crash.
+- `--baseline` names the report of an earlier rehearsal, whose failures are tolerated.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +31,7 @@ from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cell, Requirement
 from kubedrill.scenario.safeguards.stop_when import Limit
 
+# The name in `--within` that stands for every row with ordinary requests.
 ALL = "all"
 _ACCEPTABLE = (failures.KILLED, failures.CRASHED)
 
@@ -34,10 +45,13 @@ def parse_within(
 ) -> tuple[GivenLimit, ...]:
     """Return the limits in texts such as 'shop/cart 5s', 'drain shop/cart 1%' or 'all p99 200ms'.
 
-    A name without rows gives one limit, whose row is ''.
+    A text gives one limit for each row that it names. If it names no row, it gives a single limit
+    with the row ''.
 
     Args:
-        more_rows: whether Services may still appear, so that an unknown one is no mistake.
+        rows_by_name: for each name that the user may write, the rows that it stands for.
+        events: the valid event names.
+        more_rows: whether an operator may still create Services, so that unknown ones are allowed.
     """
     limits = []
     for text in texts:
@@ -46,14 +60,15 @@ def parse_within(
         name = words.pop(0) if words else ""
         rows = rows_by_name.get(name, ())
         if name not in rows_by_name and not (more_rows and "/" in name):
-            # A longer name may have a token in its path.
+            # Suggest only names without a port and path, because a path may contain a token.
             safe_names = [row for row in rows_by_name if ":" not in row]
             guess = nearest(name, [*safe_names, *events])
             raise InvalidSpec(
                 f"--within: there is no Service or event '{name}'{guess}",
                 todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],
             )
-        # `Limit` reads the name of a probe first, and every run has `api`.
+        # Reuse the parser of drills' limits. It expects a probe name first, so pass the dummy
+        # `api`.
         limit = Limit.within(" ".join(["api", *words]))
         shown_name = name.partition(":")[0]
         for row in rows or [""]:
@@ -67,7 +82,9 @@ def parse_accept(
     """Return the kinds of failure and the rows in texts such as 'killed:shop/mailer'.
 
     Args:
-        workers: by NAMESPACE/NAME of a workload, its row; '' if its requests judge it.
+        workers: by NAMESPACE/NAME of each workload, the name of its row; '' if the workload is
+            judged by the requests to its Service, and so has no row of its own.
+        more_rows: whether an operator may still create workloads, so that unknown ones are allowed.
     """
     todo = ["write killed:NAMESPACE/NAME or crashed:NAMESPACE/NAME"]
     accepted = []
@@ -90,13 +107,17 @@ def read_baseline(path: Path) -> tuple[Cell, ...]:
 
 
 def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
-    """Return by drill how long each controller and reaction took. What never came has no time."""
+    """Return how long the controllers took to recover in a baseline report.
+
+    The result maps a drill (a failure scenario) to the seconds for each Kubernetes controller and
+    each of the user's `reactions`. Those that never recovered are omitted.
+    """
     times: dict[str, dict[str, float]] = {}
     with _open_report(path) as report:
         stored = {report["drill"]: report["requirements"], **report.get("later_controllers", {})}
         drills = TypeAdapter(dict[str, list[Requirement]]).validate_python(stored)
         for drill, requirements in drills.items():
-            # A busy host's figure must not become the limit.
+            # Skip undecided results: a time measured on an overloaded host must not become a limit.
             decided = [requirement for requirement in requirements if not requirement.undecided]
             for item in controllers.read(decided):
                 if isinstance(item, ControllerRow | ReactionTime) and item.after:
@@ -106,6 +127,7 @@ def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
 
 @contextlib.contextmanager
 def _open_report(path: Path) -> Iterator[dict[str, Any]]:
+    """Yield a parsed report.json. Errors in the `with` block count as an invalid report, too."""
     todo = ["name the report.json of an earlier rehearsal, which --out keeps"]
     file = path / "report.json" if path.is_dir() else path
     try:

@@ -1,4 +1,13 @@
-"""The user's objects as a rehearsal applies them, and what a check-up finds in them. Pure."""
+"""Hold the user's manifests for a rehearsal, and derive what the rehearsal needs from them.
+
+The `rehearse` command installs these objects in a test cluster and disrupts them. It also runs the
+rules of the `checkup` command on them, to cite the findings as causes of downtime, and to try out
+their fixes.
+
+A `Located` is a Kubernetes object that knows its file and line. An inventory is the application's
+Kubernetes objects, with each workload linked to its pods, Services and PodDisruptionBudgets. This
+module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +37,11 @@ class Manifests:
     """The objects of an application.
 
     Args:
-        namespace: that of objects without one.
-        later_hooks: those that only an upgrade or a rollback runs.
+        namespace: the default for objects that name none.
+        allowed: the findings that the user accepts, from `--allow`.
+        later_hooks: the Helm hooks that only an upgrade or a rollback runs.
         previous: the old version, if the findings are for a release.
-        chart: the one from which Helm will render some of the objects anew.
+        chart: the Helm chart that some of the objects come from. Helm renders it again to install.
         fixes: the files of the kustomize component that Helm must apply to that chart.
     """
 
@@ -45,15 +55,15 @@ class Manifests:
 
     @property
     def uses_helm(self) -> bool:
-        """Whether Helm installs the objects. Rendered files show that by their hooks."""
+        """Whether Helm installs the objects: they come from a chart, or have Helm hooks."""
         return bool(self.chart or self.later_hooks) or any(map(list_hooks, self.objects))
 
     @cached_property
     def placed(self) -> list[Located]:
-        """The objects, each with a name and a namespace. Cluster-wide kinds ignore the latter."""
+        """Copies of the objects, each with a name and a namespace, even if it is cluster-wide."""
         placed = copy_objects(self.objects)
         for item in placed:
-            # A YAML anchor may share the metadata with a pod template.
+            # Copy the metadata, because a YAML anchor may share it with a pod template.
             metadata = dict(item["metadata"])
             item["metadata"] = metadata
             metadata["namespace"] = metadata.get("namespace") or self.namespace or "default"
@@ -63,9 +73,10 @@ class Manifests:
 
     @cached_property
     def inventory(self) -> Inventory:
-        """The model that the rules of a check-up read."""
+        """The objects with the API's defaults filled in, as the `checkup` rules read them."""
         hooks = replace(self, objects=self.later_hooks).placed
         inventory = replace(defaults.inventory(self.placed, "", (), hooks), previous=self.previous)
+        # Mark the findings of `--allow` as accepted.
         CheckupGate(allowed=self.allowed).annotate(inventory)
         return inventory
 
@@ -76,7 +87,7 @@ class Manifests:
 
     @cached_property
     def advice(self) -> tuple[Advice, ...]:
-        """The findings as cells cite them."""
+        """The findings in the form in which the report cites them as causes of downtime."""
         advice = []
         for finding in self.findings:
             explains = tuple(filter(finding.explains, Disruption))
@@ -115,12 +126,12 @@ class Manifests:
         return list(dict.fromkeys(images))
 
     def fixed(self) -> Manifests:
-        """Return the objects as kustomize makes them with the component of the check-up."""
+        """Return the manifests with the patches of all findings applied."""
         objects = component.apply(self.objects, self.findings, self.inventory)
         return replace(self, objects=objects, fixes=component.files(self.findings, self.inventory))
 
     def to_apply(self, loaded: Collection[str]) -> list[Located]:
-        """Return the objects for a cluster that has these images, by their full names."""
+        """Return copies to install. `loaded` has the full names of the images on the nodes."""
         objects = copy_objects(self.placed)
         for container in find_containers(objects):
             # Kubernetes would pull the tag `latest` even if the node has it.
@@ -128,7 +139,8 @@ class Manifests:
                 container["imagePullPolicy"] = "IfNotPresent"
         for item in objects:
             if item["kind"] == "Job" and isinstance(item.get("spec"), dict):
-                item["spec"].pop("ttlSecondsAfterFinished", None)  # its end would go unseen
+                # Keep finished Jobs, or the rehearsal could miss how they ended.
+                item["spec"].pop("ttlSecondsAfterFinished", None)
         return objects
 
     def claims(self) -> list[Object]:
@@ -141,7 +153,7 @@ class Manifests:
 
 
 def stub(api_version: str, kind: str, name: str, namespace: str = "") -> Object:
-    """Return as much of an object as kubectl needs to find it."""
+    """Return a stub: an object with only the fields that kubectl needs to find it."""
     metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
 
@@ -158,6 +170,7 @@ def copy_objects(objects: Sequence[Located]) -> list[Located]:
 
 
 def _cite(finding: Finding) -> str:
+    """Return a finding as one sentence: the problem, its place in the files, and the fix."""
     problem = f"{finding.workload}: {finding.what} ({finding.rule}, {finding.place})"
     if finding.explains(Disruption.RELEASE):
         return f"{problem}: {finding.hurts}; fix: {finding.no_patch}"

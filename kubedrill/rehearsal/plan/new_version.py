@@ -1,4 +1,13 @@
-"""The step from the old version to the new one, as the files show it. Pure."""
+"""Decide what a rehearsal can measure while it upgrades an application to a new version.
+
+With `--from`, the `rehearse` command installs the old version, upgrades it, and measures the
+downtime. A row is one line of the result table: a Service, route or workload that is measured. A
+"door" is a rule of an Ingress or HTTPRoute. A probe is the request that is sent for a row again and
+again.
+
+The rows are planned for the old version. This module compares the manifests of both versions, and
+drops ("narrows" away) whatever exists in only one of them. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +26,7 @@ from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
 
+# Notes for the report.
 OLD_FAILED = "the old version does not run here, so the release was not measured"
 UNCHANGED = (
     "the release is not measured: both versions have the same manifests and image tags; "
@@ -37,7 +47,8 @@ class Upgrade:
     """The new version, for a plan that installs the old one.
 
     Args:
-        rows: those that the new version has on its own, like `doors`.
+        rows: the rows that the new version would have by itself.
+        doors: the doors of the new version.
     """
 
     manifests: Manifests
@@ -45,7 +56,7 @@ class Upgrade:
     doors: PlannedRoutes
 
     def narrow_doors(self, doors: PlannedRoutes) -> PlannedRoutes:
-        """Return the old version's doors that the new one has, too."""
+        """Return those doors of the old version that the new version has, too."""
         names = [door.name for door in self.doors.all]
         notes = [f"in the old version, {text}" for text in doors.broken]
         for door in doors.all:
@@ -55,7 +66,7 @@ class Upgrade:
         return PlannedRoutes(staying, (*doors.notes, *notes), self.doors.broken)
 
     def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
-        """Return the old version's rows whose clients a release must not hurt."""
+        """Return the old version's rows, without those whose workloads the new version removes."""
         staying = []
         notes = list(rows.notes)
         for row in rows.all:
@@ -68,7 +79,8 @@ class Upgrade:
             new_probe = self.rows.probes.get(row.name)
             is_derived = row.kind in (RowKind.HEALTH, RowKind.REQUEST)
             if is_derived and new_probe and new_probe.text != rows.probes[row.name].text:
-                # The kubelet asks each pod for the path of its own version, but a probe cannot.
+                # The versions have different readiness paths. A request through the Service may
+                # reach a pod of either version, so fall back to a plain TCP connection.
                 narrowed = narrowed.only_connecting(row.name)
         return narrowed
 
@@ -78,6 +90,7 @@ class Upgrade:
         A Service that is only renamed keeps its row: its old clients would notice.
         """
         new = self.manifests.inventory
+        # A PODS row measures a workload without a Service. Its `service` is the workload's name.
         if row.kind is RowKind.PODS:
             workloads = [workload for workload in old.workloads if str(workload) == row.service]
         else:
@@ -91,6 +104,7 @@ class Upgrade:
         lacking = _list_ports(old) - _list_ports(self.manifests.inventory)
         retired = []
         for name, probe in rows.probes.items():
+            # `place` is the namespace and the name of the Service that the probe calls.
             service = old.by_key.get(("Service", *own_service.place(probe)))
             if (service_probes.service_of(probe), own_service.port(probe, service)) in lacking:
                 retired.append(name)
@@ -109,6 +123,7 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
     added = _list_ports(new) - _list_ports(old)
 
     def drop_added(texts: Sequence[str]) -> tuple[str, ...]:
+        """Return the requests, such as 'shop/web:80/', except those to a port in `added`."""
         staying = []
         for text in texts:
             probe = service_probes.parse_request(text, settings)
@@ -121,6 +136,7 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
     new_workloads = set(map(str, new.workloads)) - set(map(str, old.workloads))
     clients = []
     for client in settings.clients:
+        # A client is a program of the user's that measures a Service or a workload.
         service_key = ("Service", *client.service.split("/"))
         has_service = service_key in old.by_key or service_key in new.by_key
         if has_service and not client.is_for_workload:
@@ -139,7 +155,9 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
 
 def are_alike(old: Manifests, new: Manifests) -> bool:
     """Return whether two versions have the same objects and hooks, in any order."""
-    if any(item.random_keys for item in new.objects):  # they have their old values here
+    # Values that the chart generates at random differ in a real upgrade, although these objects
+    # have been given the old values.
+    if any(item.random_keys for item in new.objects):
         return False
     before = sorted(old.with_later_hooks().placed, key=key_of)
     after = sorted(new.with_later_hooks().placed, key=key_of)

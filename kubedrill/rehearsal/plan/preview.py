@@ -1,4 +1,14 @@
-"""Describe a rehearsal without a cluster: `rehearse --dry`."""
+"""Describe what a rehearsal would do, for `rehearse --dry`.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A dry run only
+prints the plan: the images, the installation, how the manifests would be adapted to the test
+cluster, what would be measured, and what would go wrong.
+
+A row is one line of the result table: a Service, route or workload that is measured. A "door" is a
+rule of an Ingress or HTTPRoute. `plan.needs` are the prerequisites of `--needs`. A drill is a
+standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +33,10 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 
 
 def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
-    """Return the lines of a plan by their headings. Adaptations are those of a new cluster."""
+    """Return the lines to print, by heading. The description assumes a newly created cluster."""
     needs = plan.needs.placed
     everything = [*needs, *plan.manifests.placed]
+    # A new cluster serves only the built-in API groups.
     built_in = {api_group(item) for item in everything if schemas.is_built_in(item)}
     left_out = guards.lacking_crds(everything, built_in)
     objects = [item for item in plan.manifests.placed if item not in left_out]
@@ -46,6 +57,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     installation = [f"--needs, {place}: {_count(needs)}"] if needs else []
     installation += _describe_installation(plan.manifests, objects)
     has_webhooks = bool(plan.manifests.inventory.webhooks)
+    # The only optional event is the failure of admission webhooks.
     events = [event for event in plan.events if has_webhooks or not plan.is_optional(event)]
     release_events = plan.release.events if plan.release else ()
     sections = {
@@ -67,6 +79,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
 
 
 def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
+    """Yield the lines on the upgrade from the old version; none without `--from`."""
     if plan and plan.upgrade:
         uses_helm = plan.manifests.uses_helm or plan.upgrade.manifests.uses_helm
         tool = "helm upgrade" if uses_helm else "kubectl apply --prune"
@@ -90,12 +103,16 @@ def _describe_installation(manifests: Manifests, objects: Sequence[Located]) -> 
 
 
 def _count(objects: Sequence[Located]) -> str:
+    """Return the number of objects of each kind, as in '2 Deployment, 1 Service'."""
     kinds = Counter(item["kind"] for item in objects)
     return ", ".join(f"{number} {kind}" for kind, number in kinds.items())
 
 
 def _predict_offer(plan: RehearsalPlan) -> fitting.Offer:
-    """Return what a new cluster would have for pods. Each node offers the whole machine."""
+    """Return the node labels and capacity that a new cluster would have.
+
+    Each node is a container, and reports the CPU and memory of the whole host.
+    """
     count = int(plan.settings.workers)
     common_labels = {"kubernetes.io/os": "linux", "kubernetes.io/arch": processor.of_nodes()}
     workers = []
@@ -109,5 +126,8 @@ def _predict_offer(plan: RehearsalPlan) -> fitting.Offer:
 
 
 def _find_memory() -> float:
-    """Return this machine's bytes. Elsewhere than on Linux, only Docker knows those of its VM."""
+    """Return the host's memory in bytes, or infinity if the host does not run Linux.
+
+    There the nodes run in Docker's VM, whose size only Docker knows.
+    """
     return facts.memory().total * 2.0**20 if facts.is_linux() else math.inf

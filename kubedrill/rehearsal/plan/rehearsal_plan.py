@@ -1,4 +1,17 @@
-"""Step 1: read and check the user's input. A mistake costs no cluster."""
+"""Read and validate all input of the `rehearse` command, before any cluster is created.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. `read` returns
+its `RehearsalPlan`. The terms are:
+
+- Row: one line of the result table: a Service, route or workload that is measured.
+- Probe: the request that is sent for a row again and again.
+- Client: a program of the user's that measures a row instead of a probe.
+- Door: a rule of an Ingress or HTTPRoute. Each door that works becomes a row.
+- Drill: a standalone failure scenario with its own checks, which `--event` can add.
+- Run: one installation and measurement. The upgrade from an old version (the release), the other
+  events, and each drill have a run of their own.
+"""
 
 from __future__ import annotations
 
@@ -42,15 +55,17 @@ class RehearsalPlan:
     """The valid input of a rehearsal.
 
     Args:
-        needs: what is installed first, and is not judged.
-        omissions: lines on what is left out of the files.
-        drills: those that `--event` names besides the events.
-        rows: those of the table. `with_routes` adds the rows of the doors later.
+        needs: the prerequisites of `--needs`. They are installed first, and are not judged.
+        omissions: notes for the user on input that is skipped.
+        drills: the drills that `--event` names.
+        rows: the rows of the table. `with_routes` adds the rows of the doors later.
         doors: the rules of Ingresses and HTTPRoutes that are measured.
-        release: the plan of the events that need `--from`. They have a run of their own, first.
-        upgrade: the new version, in such a plan. Its `manifests` are the old version.
-        old_services: those of the old version, which `--within` may name, too.
-        controller_times: by drill, the seconds of each controller and reaction in the baseline.
+        release: a nested plan for the events that need `--from`. It runs first.
+        upgrade: the new version. Only the nested plan has it; that plan's `manifests` are the old
+            version.
+        old_services: the names of the old version's Services, which `--within` may name, too.
+        controller_times: by drill, the seconds that each Kubernetes controller and each of the
+            user's `reactions` took in the earlier rehearsal of `--baseline`.
     """
 
     settings: Settings
@@ -69,7 +84,7 @@ class RehearsalPlan:
 
     @property
     def advice(self) -> tuple[Advice, ...]:
-        """The findings that cells cite."""
+        """The `checkup` findings that the report may cite; in a release, the new version's."""
         return (self.upgrade or self).manifests.advice
 
     @property
@@ -93,7 +108,7 @@ class RehearsalPlan:
         return event.needs_webhook and not self.is_asked_for(event)
 
     def kernel_needs(self) -> dict[str, tuple[str, ...]]:
-        """Return what each event and drill that must not be left out needs of the kernel."""
+        """Return the kernel features needed by each drill, and by each event the user asked for."""
         needs_by_event = {}
         for plan, drill in self.runs:
             if drill:
@@ -114,9 +129,10 @@ class RehearsalPlan:
         return list(dict.fromkeys(images))
 
     def called_ports(self) -> set[tuple[str, int | None]]:
-        """Return the Services and ports that are called. A client may call any port: None."""
+        """Return the Services and ports that the measurements call. None stands for any port."""
         called: set[tuple[str, int | None]] = set()
         for probe in self.rows.in_probe_pod.values():
+            # `probe.text` is NAMESPACE/NAME[:PORT][/PATH].
             after_namespace = probe.text.partition("/")[2]
             name_and_port = after_namespace.partition("/")[0]
             port = own_service.port(probe, None) if ":" in name_and_port else None
@@ -124,15 +140,17 @@ class RehearsalPlan:
         for door in self.doors.all:
             called |= {(door.backend, door.backend_port), (door.controller, door.port)}
         services = [client.service for client in self.settings.clients]
+        # A client may also call a prerequisite, such as a message broker.
         if services:
             services += map(named, self.needs.inventory.services)
-        if self.rows.clients:  # nobody knows how they reach their workloads
+        # A client that names a workload may reach it through any Service.
+        if self.rows.clients:
             services += map(named, self.manifests.inventory.services)
         return called | {(service, None) for service in services}
 
     @property
     def runs(self) -> list[tuple[RehearsalPlan, Scenario | None]]:
-        """The plan of each run, and its drill. None stands for the events of that plan."""
+        """The plan and the drill of each run. A run without a drill plays its plan's events."""
         with_events = [plan for plan in (self.release, self) if plan and plan.events]
         return [(plan, None) for plan in with_events] + [(self, drill) for drill in self.drills]
 
@@ -145,20 +163,28 @@ class RehearsalPlan:
         return replace(self, manifests=self.manifests.fixed(), release=release)
 
     def aimed_at(self, inventory: Inventory, *, more_rows: bool) -> RehearsalPlan:
-        """Return the plan with the rows, doors and limits of an application's objects."""
+        """Return the plan with the rows, doors and limits for the objects in `inventory`.
+
+        Args:
+            more_rows: whether an operator may still create Services, so that unknown names in the
+                settings are allowed.
+        """
         needed_services = list(map(named, self.needs.inventory.services))
         own_rows = rows.of_application(
             inventory, self.settings, operators=more_rows, needed=needed_services
         )
         if not self.events and {drill.controllers for drill in self.drills} == {True}:
             own_rows = rows.as_controllers(own_rows)
-        controllers = [self.manifests.inventory, self.needs.inventory]
-        doors = routing.find_doors(self.manifests.inventory, inventory.services, controllers)
+        with_ingress_controllers = [self.manifests.inventory, self.needs.inventory]
+        doors = routing.find_doors(
+            self.manifests.inventory, inventory.services, with_ingress_controllers
+        )
         if self.upgrade:
             own_rows = self.upgrade.narrow_rows(own_rows, self.manifests.inventory)
             doors = self.upgrade.narrow_doors(doors)
             more_rows = True  # a limit may be for a row that only the new version has
         rows_by_name = routing.rows_of(doors.all, self.settings).followed_by(own_rows).by_name()
+        # Resolve the names in `--within` to rows, and reject limits that do not suit their row.
         rows_by_name = {name: [] for name in self.old_services} | rows_by_name
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
         given_row_limits = given_limits.parse_within(
@@ -172,6 +198,7 @@ class RehearsalPlan:
             if limit.row in slow_rows and limit.kind != FAILURES:
                 example = f'write a percentage: --within "{limit.row} 5%"'
                 raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
+        # Resolve `--accept`. Only a workload without a Service has a row of its own.
         workers = dict.fromkeys(map(str, inventory.workloads), "")
         workers |= {row.service: row.name for row in own_rows.of_kind(RowKind.PODS)}
         accepted = given_limits.parse_accept(self.settings.accept, workers, more_rows=more_rows)
@@ -182,6 +209,7 @@ class RehearsalPlan:
         """Raise InvalidSpec if no run has a row for a limit, so that nothing would check it."""
         plans = [plan for plan, _ in self.runs]
         events = [event.kind.name for plan in plans for event in plan.events]
+        # A limit that names no event has the event ''.
         played = {"", *events, *(drill.name for drill in self.drills)}
         measured = {limit.name for plan in plans for limit in plan.limits.given if limit.row}
         for limit in self.limits.given:
@@ -210,15 +238,17 @@ class RehearsalPlan:
 def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     """Return the plan of a rehearsal."""
     plan = _read(settings, drills)
+    # If operators may create Services, `as_installed` makes this check after the installation.
     if not plan.may_get_services:
         plan.require_rows_for_limits()
     return plan
 
 
 def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
+    """Read the manifests, choose the events, and plan the rows and the release."""
     needed = _read_needs(settings)
-    places = (settings.filename, settings.chart, settings.values, settings.namespace)
-    sources = versions.Sources(*places, settings.from_, needed.objects, settings.set)
+    manifest_sources = (settings.filename, settings.chart, settings.values, settings.namespace)
+    sources = versions.Sources(*manifest_sources, settings.from_, needed.objects, settings.set)
     app_versions = versions.read(replace(sources, release=settings.release_name))
     settings = replace(settings, namespace=app_versions.namespace)
     installation = app_versions.new
@@ -287,7 +317,7 @@ def _with_release(
         later_hooks=app_versions.upgraded.later_hooks,
         previous=old.inventory,
     )
-    # Each of these hooks runs in the release, or never.
+    # Hooks that `helm install` skips are no omission here: they run in the upgrade, or never.
     omitted = [*app_versions.new.omissions, *app_versions.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
     if set(old.images()) == set(new.images()):
@@ -301,6 +331,7 @@ def _with_release(
         drills=(),
         upgrade=Upgrade(new, plan.rows, plan.doors),
     )
+    # The release cannot be measured if the versions are identical, or if the old one is invalid.
     problem = new_version.UNCHANGED
     if not new_version.are_alike(old, new):
         try:
@@ -315,6 +346,7 @@ def _with_release(
 
 
 def _without_release(plan: RehearsalPlan, problem: str) -> RehearsalPlan:
+    """Return the plan with a note on why the release is skipped. Raise if it was asked for."""
     if plan.settings.event:
         raise new_version.NothingToRelease(problem)
     return replace(plan, omissions=[*plan.omissions, problem])
@@ -333,6 +365,7 @@ def _read_needs(settings: Settings) -> Installation:
 
 
 def _require_own_namespaces(manifests: Manifests) -> None:
+    """Raise InvalidSpec if an object uses a namespace that is reserved for kubedrill."""
     for item in manifests.placed:
         key = "name" if item["kind"] == "Namespace" else "namespace"
         namespace = item["metadata"][key]

@@ -1,6 +1,14 @@
-"""Choose the rows of Ingresses and HTTPRoutes, and the controller that serves them. Pure.
+"""Plan how a rehearsal measures the application's Ingresses and HTTPRoutes.
 
-A "door" is a `PlannedRoute`: one rule of a route, with the controller through which it is called.
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A "door"
+(`PlannedRoute`) is one rule of an Ingress or HTTPRoute, with the ingress controller that serves it.
+That is the application's own controller if the manifests have one, or else a Traefik that kubedrill
+starts.
+
+Each door becomes a row of the result table. Its probe (an `OwnService`) describes the request that
+is sent again and again. An inventory is the application's Kubernetes objects, with each workload
+linked to its pods, Services and PodDisruptionBudgets. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -24,7 +32,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.report.formatting import count
 
 MAX_ROUTES = 20
-# The name of kubedrill's own controller, of its Service and of its class.
+# The name of kubedrill's own Traefik pod, of its Service and of its ingress class.
 TRAEFIK = "front-door"
 _TRAEFIK_SERVICE = f"{namespaces.PROBES}/{TRAEFIK}"
 _HTTP = 80
@@ -37,7 +45,8 @@ class PlannedRoute:
 
     Args:
         backend_port: the port of the rule's Service.
-        port: that of the controller.
+        controller: NAMESPACE/NAME of the ingress controller's Service.
+        port: the port of the controller.
         has_tls_port: whether the controller has port 443, too.
     """
 
@@ -63,17 +72,17 @@ class PlannedRoute:
 
     @property
     def needs_traefik(self) -> bool:
-        """Whether the application brings no controller for it."""
+        """Whether kubedrill's Traefik serves the door, for lack of another controller."""
         return self.controller == _TRAEFIK_SERVICE
 
 
 @dataclass(frozen=True)
 class PlannedRoutes:
-    """The ways in which users reach an application.
+    """The doors of an application, and the rules that cannot be measured.
 
     Args:
-        notes: one for each rule that is not measured.
-        broken: one for each rule that cannot work in any cluster.
+        notes: a message for each rule that is skipped.
+        broken: a message for each rule that cannot work in any cluster.
     """
 
     all: tuple[PlannedRoute, ...] = ()
@@ -87,13 +96,15 @@ def find_doors(
     """Return a door for each rule of the routes in an application's files.
 
     Args:
-        services: those that the rules may lead to.
-        installed: the files that may have a controller.
+        files: the application's manifests.
+        services: the Services that the rules may lead to.
+        installed: the sets of manifests in which to look for an ingress controller.
     """
     services_by_name = {named(service): service for service in services}
     doors: dict[str, PlannedRoute] = {}
     notes = []
     broken = []
+    # The custom resources include the ReferenceGrants of the Gateway API.
     custom_objects = [item for inventory in (files, *installed) for item in inventory.unexamined]
     for route in files.routes:
         controller = next(_find_controllers(route["kind"], installed), None)
@@ -102,7 +113,8 @@ def find_doors(
             subject = f"{count(other_rules, 'rule')} of the {route['kind']} {named(route)}"
             notes.append(f"not measured, since no Service responds there: {subject}")
         for rule in _read_rules(route):
-            door = PlannedRoute(rule, 0)
+            # This preliminary door only supplies the names. The port is resolved below.
+            door = PlannedRoute(rule, backend_port=0)
             title = f"the route {door.name} of the {route['kind']} {named(route)}"
             service = services_by_name.get(door.backend)
             port = _resolve_port(rule, service) if service else None
@@ -134,6 +146,7 @@ def _read_rules(route: Object) -> list[RouteRule]:
 
 
 def _resolve_port(rule: RouteRule, service: Object) -> int | None:
+    """Return the number of the Service port that a rule leads to; None if there is no such port."""
     for port in ports.tcp(service["spec"]):
         if rule.backend.port in (port["port"], port.get("name"), None):
             return int(port["port"])
@@ -141,6 +154,7 @@ def _resolve_port(rule: RouteRule, service: Object) -> int | None:
 
 
 def _with_controller(door: PlannedRoute, controller: Object | None) -> PlannedRoute:
+    """Return the door with the Service of the application's own controller, if there is one."""
     if controller is None:
         return door
     numbers = [port["port"] for port in ports.tcp(controller["spec"])]
@@ -151,7 +165,7 @@ def _with_controller(door: PlannedRoute, controller: Object | None) -> PlannedRo
 
 
 def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Object]:
-    """Yield the Services by which users reach a program that may watch routes of a kind."""
+    """Yield the Services that expose an ingress controller for a kind of route."""
     resource = "ingresses" if kind == "Ingress" else f"{kind.lower()}s"
     for inventory in installed:
         for workload in inventory.serving:
@@ -177,7 +191,12 @@ def _may_watch(workload: Workload, inventory: Inventory, resource: str) -> bool:
 
 
 def probe_of(door: PlannedRoute, wanted: Settings, expected: int = 0) -> OwnService:
-    """Return the probe of a door. `expected` is a further status that counts as good, if not 0."""
+    """Return the probe of a door.
+
+    Args:
+        wanted: the rehearsal's settings, with the headers to send and the statuses to accept.
+        expected: one more HTTP status that counts as a success; 0 for none.
+    """
     good = wanted.good or GOOD
     if expected:
         good += f",{expected}"
@@ -187,10 +206,11 @@ def probe_of(door: PlannedRoute, wanted: Settings, expected: int = 0) -> OwnServ
 
 
 def rows_of(doors: Sequence[PlannedRoute], wanted: Settings, expected: Sequence[int] = ()) -> Rows:
-    """Return the rows of doors. `expected` has for each the status of `probe_of`."""
+    """Return a row for each door. `expected` has each door's extra status for `probe_of`."""
     rows = []
     probes: dict[str, OwnService] = {}
     for door, status in zip(doors, expected or [0] * len(doors), strict=True):
+        # `beside` numbers the probe if another one has the same name.
         probe = own_service.beside(probe_of(door, wanted, status), probes.values())
         controller = "kubedrill's Traefik" if door.needs_traefik else door.controller
         request = f"GET through {controller}"

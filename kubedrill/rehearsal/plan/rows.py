@@ -1,4 +1,17 @@
-"""The rows of a rehearsal's table: routes first, then Services, then other workloads. Pure."""
+"""Plan the rows of a rehearsal's result table, and how each row is measured.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
+line of the result table: a Service, route or workload that is measured. It is measured in one of
+three ways:
+
+- By a probe (an `OwnService`): a request that kubedrill's probe pod sends again and again. It opens
+  a new connection each time; a second probe may reuse "kept" (keep-alive) connections.
+- By a client: a program of the user's that reports the result of each of its operations.
+- By its ready pods, if it is a workload without a Service (`RowKind.PODS`).
+
+The table lists routes first, then Services, then other workloads. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +38,13 @@ class Rows:
     """What a rehearsal measures.
 
     Args:
-        probes: by row. The probe of a client's row only names its Service, and sends nothing.
+        all: the rows, in the order of the table.
+        probes: by row name. The probe of a client's row only names its Service, and sends nothing.
             A row of ready pods has no probe.
-        clients: by row, the workloads that a client measures, if it names no Service of theirs.
+        clients: by row name, the workloads that a client measures. A client that names one of the
+            application's Services has no entry.
         unprobed: the Services without a row.
-        notes: one for each Service or route that is not measured.
+        notes: a message for each Service or route that is not measured.
     """
 
     all: tuple[TableRow, ...] = ()
@@ -59,7 +74,7 @@ class Rows:
         return kept
 
     def with_kept_probes(self, probes: Mapping[str, str]) -> Rows:
-        """Return the rows with the probes of `list_kept_probes`."""
+        """Return the rows with the names of their keep-alive probes, given by row name."""
         rows = [replace(row, kept_lane=probes.get(row.name, "")) for row in self.all]
         return replace(self, all=tuple(rows))
 
@@ -74,7 +89,7 @@ class Rows:
         )
 
     def only_connecting(self, name: str) -> Rows:
-        """Return the rows with a mere connection in place of one row's request."""
+        """Return the rows, with the request of the row `name` replaced by a TCP connection."""
         probe = self.probes[name]
         service = service_probes.service_of(probe)
         connection = own_service.of_service(f"{service}:{own_service.port(probe, None)}")
@@ -83,7 +98,10 @@ class Rows:
         return replace(self, all=rows, probes={**self.probes, name: connection})
 
     def by_name(self) -> dict[str, list[str]]:
-        """Return the rows that each name in `--within` means. A Service also means its routes."""
+        """Map each name that `--within` accepts to the rows that it stands for.
+
+        The name of a Service also stands for the routes to that Service.
+        """
         rows_by_name: dict[str, list[str]] = {name: [] for name in (ALL, *self.unprobed)}
         for row in self.all:
             names = [row.name]
@@ -97,7 +115,8 @@ class Rows:
 
 
 def _list_names(probe: OwnService) -> list[str]:
-    """Return the ways to name a probe: shop/cart:80 is shop/cart:80/ready, too."""
+    """Return the names of a probe: for shop/cart:80/ready, also shop/cart and shop/cart:80."""
+    # Cut the text at each ':' and '/'. Skip the first cut, which leaves only the namespace.
     ends = [match.start() for match in re.finditer("[:/]|$", probe.text)]
     return [probe.name, *(probe.text[:end] for end in ends[1:])]
 
@@ -108,7 +127,7 @@ def of_application(
     """Return the rows of an application's Services, and of its workloads without one.
 
     Args:
-        operators: whether further Services may appear, so that unknown names are no mistake.
+        operators: whether an operator may still create Services, so that unknown names are allowed.
         needed: the Services of `--needs`.
     """
     candidates, notes = service_probes.of(inventory, settings, operators=operators)
@@ -116,6 +135,7 @@ def of_application(
         client.service for client in settings.clients if not client.is_for_workload
     }
     given_requests = {probe.text for probe in service_probes.read_given(settings)}
+    # Rows of Services. A client replaces its Service's default probe, but not one of `--service`.
     rows = []
     probes = {}
     for name, probe in candidates.items():
@@ -123,12 +143,14 @@ def of_application(
         if is_given or service_probes.service_of(probe) not in services_with_client:
             rows.append(_build_row(name, probe, is_given=is_given))
             probes[name] = probe
+    # Rows of `--slow`. `beside` numbers a probe if another one has the same name.
     for slow in service_probes.read_slow(inventory, settings, operators=operators):
         probe = own_service.beside(slow, probes.values())
         row = _build_row(probe.name, probe, is_given=True)
         rows.append(replace(row, request=f"slow {row.request}", kind=RowKind.SLOW))
         probes[probe.name] = probe
     probed_services = {row.service for row in rows}
+    # Rows of clients.
     workloads_by_client = {}
     for client in settings.clients:
         name = f"{client.service} (client)" if client.service in probes else client.service
@@ -141,6 +163,7 @@ def of_application(
             probed_services.add(client.service)
         else:
             workloads_by_client[name] = workloads
+    # Rows of the workloads that nothing above measures.
     workloads_with_client = {row.service for row in rows if row.name in workloads_by_client}
     for workload in _list_unserved(inventory, probed_services)[: service_probes.MAX_PROBES]:
         if str(workload) not in workloads_with_client:
@@ -167,7 +190,10 @@ def _explain_no_rows(inventory: Inventory, notes: Sequence[str]) -> InvalidSpec:
 
 
 def as_controllers(found: Rows) -> Rows:
-    """Return the rows for drills of controllers, which do not judge how pods end."""
+    """Return the rows as described in a drill that tests Kubernetes controllers.
+
+    Such a drill checks that a workload resumes its watches, not how its pods end.
+    """
     rows = []
     for row in found.all:
         rows.append(replace(row, request="it watches again") if row.kind is RowKind.PODS else row)
@@ -195,7 +221,7 @@ def _find_measured(
 
 
 def _build_row(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
-    """Return the row of a probe, with its request in words."""
+    """Return the row of a probe. `is_given` is true if the user wrote its request."""
     service = service_probes.service_of(probe)
     address = urlsplit(own_service.located(probe, None).url)
     if address.scheme == "tcp":
@@ -203,24 +229,29 @@ def _build_row(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
     if address.scheme.startswith("grpc"):
         return TableRow(name, service, probe.probe_name, "gRPC health check", RowKind.HEALTH)
     path = address.path
-    if is_given:  # its path may hold a token
+    # Shorten the user's path for display, because it may hold a token.
+    if is_given:
         path = redaction.shorten_url(f"http://{address.netloc}{path}").partition(address.netloc)[2]
+    # `as_kubelet` marks a request that equals that of the readinessProbe.
     if probe.as_kubelet and address.path != "/":
         return TableRow(name, service, probe.probe_name, f"health check {path}", RowKind.HEALTH)
     return TableRow(name, service, probe.probe_name, f"{probe.method or 'GET'} {path}")
 
 
 def _list_unserved(inventory: Inventory, probed: Collection[str]) -> list[Workload]:
+    """Return the Deployments and StatefulSets that have pods, but no Service in `probed`."""
     unserved = []
     for workload in inventory.workloads:
         is_served = any(named(service) in probed for service in workload.services)
-        # A DaemonSet has a pod on each other node, and a custom kind needs its controller.
+        # Skip other kinds: a DaemonSet always has pods on the other nodes, and a custom kind
+        # depends on its own controller.
         if not is_served and workload.replicas and workload.kind in ("Deployment", "StatefulSet"):
             unserved.append(workload)
     return list({str(workload): workload for workload in unserved}.values())
 
 
 def _describe_pods(workload: Workload, taken: Collection[str]) -> TableRow:
+    """Return the row that watches a workload's pods. `taken` are names that other rows use."""
     name = f"{workload} (pods)" if str(workload) in taken else str(workload)
     probe = f"pods-{workload.namespace}.{workload.name}"
     return TableRow(name, str(workload), probe, "its pods run, and end cleanly", RowKind.PODS)

@@ -1,4 +1,14 @@
-"""Choose the probes of a rehearsal: one for each Service in the user's manifests. Pure."""
+"""Choose the request with which a rehearsal measures each Service.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A probe (an
+`OwnService`) describes a request that kubedrill's probe pod sends to a Service again and again.
+Each probe becomes a row of the result table.
+
+The user can give a request with `--service`, or a long-running one with `--slow`. Otherwise it is
+derived from the manifests, usually from the readinessProbe. `own_service.located` resolves a
+probe's URL. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +29,11 @@ from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.plan.settings import Settings
 
-# One pod samples all Services, and the dependency event takes its time for each.
+# The number is limited because one pod probes all Services, and because the `dependency` event
+# disrupts each Service in turn.
 MAX_PROBES = 40
 MAX_SLOW = 5
-# Characters. The body is a part of an argument of the probe.
+# The most characters in a request body. It is passed on the probe's command line.
 MAX_BODY = 10_000
 _REQUEST = re.compile(r"(?:(?P<method>[A-Za-z]+) +)?(?P<address>\S*)(?: +(?P<body>.*))?", re.DOTALL)
 _METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
@@ -37,7 +48,8 @@ def of(
     """Return the probes by the names of their rows, and a note for each Service that is left out.
 
     Args:
-        operators: whether the files have custom resources, from which further Services may come.
+        inventory: the application's objects.
+        operators: whether an operator may still create Services, so that unknown ones are allowed.
     """
     services = {named(service): service for service in inventory.services}
     given_probes = read_given(settings)
@@ -47,6 +59,7 @@ def of(
     notes = []
     for name, service in services.items():
         own_probes = [probe for probe in given_probes if service_of(probe) == name]
+        # The TCP port that clients most likely use; None if the Service has no pods.
         port = inventory.best_port(service)
         if port and ports.tcp(service["spec"]) != service["spec"]["ports"]:
             notes.append(f"{name} is probed only over TCP, and not on its other ports")
@@ -66,6 +79,7 @@ def of(
             request = derive_request(port)
             probe = own_service.of_request(request, settings.good, settings.header, settings.host)
             probes.append(probe)
+    # Add the user's requests to Services that an operator has yet to create.
     probes += [probe for probe in given_probes if service_of(probe) not in services]
     if len(probes) > MAX_PROBES:
         limit = f"a rehearsal probes up to {MAX_PROBES} Services"
@@ -84,6 +98,7 @@ def _is_for_peers(service: Object, inventory: Inventory) -> bool:
     siblings: list[Object] = []
     for workload in inventory.behind(service):
         siblings += workload.services
+    # Also consider bare pods, which belong to no workload.
     for pod in inventory.stray_index.selected_by(service):
         siblings += [other for other in inventory.services if sends_to(other, pod)]
     for sibling in siblings:
@@ -138,7 +153,7 @@ def _guess_type(body: str) -> str:
 
 
 def _mark_health_check(probe: OwnService, service: Object, inventory: Inventory) -> OwnService:
-    """Mark a request of the user's as a health check if the readiness probe sends the same."""
+    """Mark a user's request as a health check (`as_kubelet`) if it equals the readinessProbe."""
     port = inventory.best_port(service)
     if port is None or probe.method:
         return probe
@@ -149,8 +164,8 @@ def _mark_health_check(probe: OwnService, service: Object, inventory: Inventory)
 
 
 def list_secrets(settings: Settings) -> set[str]:
-    """Return the words of the user's requests that no result may quote."""
-    # Routes and derived requests get the headers, too.
+    """Return the secret strings in the user's requests, such as tokens, to hide them in output."""
+    # This dummy probe covers `--header`, which routes and derived requests get, too.
     probes = [own_service.of_service("any/service", headers=settings.header)]
     probes += [parse_request(text, settings) for text in (*settings.service, *settings.slow)]
     return {word for probe in probes for word in probe.secrets}
@@ -169,7 +184,8 @@ def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> l
         if not own_service.located(probe, None).url.startswith("http"):
             example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"
             raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
-        # `--within` takes a name without spaces, and a path may hold a token.
+        # Label the probe 'NAMESPACE/NAME:slow', ':slow2' and so on, rather than by its request:
+        # `--within` needs a name without spaces, and a path may hold a token.
         earlier = [other for other in probes if service_of(other) == service_of(probe)]
         number = str(len(earlier) + 1) if earlier else ""
         label = f"{service_of(probe)}:slow{number}"
@@ -194,6 +210,7 @@ def _name_rows(probes: Sequence[OwnService]) -> dict[str, OwnService]:
     rows: dict[str, OwnService] = {}
     for probe in probes:
         service = service_of(probe)
+        # `beside` numbers the probe if another one has the same name.
         numbered = own_service.beside(probe, rows.values())
         name = service if counts[service] == 1 else numbered.name
         rows[name] = numbered

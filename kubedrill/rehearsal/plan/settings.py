@@ -1,4 +1,9 @@
-"""The settings of a rehearsal: flags, and the file that may hold them."""
+"""Load and validate the settings of the `rehearse` command, from flags and from rehearse.yaml.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. Each flag can
+also be a key in the settings file, whose default name is `SETTINGS`. A flag overrides its key.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +28,12 @@ _CLIENT_KEYS = ("service", "workload", "image", "command", "secret")
 
 @dataclass(frozen=True)
 class UserClient:
-    """A program of the user's that measures a Service or a workload.
+    """A program of the user's that runs in a pod, and reports whether its operations succeed.
 
     Args:
-        service: NAMESPACE/NAME of either.
-        is_for_workload: whether a workload is meant, even if a Service has its name.
-        secret: a Secret of that namespace, whose keys become the client's variables.
+        service: NAMESPACE/NAME of the Service or workload that it measures.
+        secret: a Secret in that namespace, whose keys become the client's environment variables.
+        is_for_workload: whether `service` names a workload, even if a Service has the same name.
     """
 
     service: str
@@ -40,7 +45,11 @@ class UserClient:
 
 @dataclass(frozen=True)
 class Settings:
-    """A rehearsal's settings, by the keys of its file. Those before `clients` are flags, too."""
+    """The settings of a rehearsal. All fields before `clients` are also flags.
+
+    `rehearse --help` explains the flags. Numbers and durations are kept as the user wrote them.
+    `clients`, `reactions` and `controllers` exist only in the file.
+    """
 
     filename: tuple[str, ...] = ()
     image: tuple[str, ...] = ()
@@ -70,7 +79,7 @@ class Settings:
     clients: tuple[UserClient, ...] = ()
     reactions: tuple[UserReaction, ...] = ()
     controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009
-    # These two are not keys: the directories in which `verify` and the reactions run.
+    # These two are not keys: the working directories of `verify`, and of the reactions' commands.
     directory: Path = Path()
     file_directory: Path = Path()
 
@@ -89,7 +98,7 @@ class Settings:
             raise InvalidSpec(f"workers must be {wanted}, not '{self.workers}'")
         if [*self.filename, *self.needs, *self.from_].count("-") > 1:
             raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
-        duration(self.timeout)
+        duration(self.timeout)  # raises InvalidSpec if the text is not a duration
         if not 0.1 <= duration(self.interval) <= 1:
             raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
 
@@ -98,6 +107,7 @@ _DEFAULTS = {
     field.name: field.default for field in fields(Settings) if not field.name.endswith("directory")
 }
 KEYS = tuple(_DEFAULTS)
+# The keys of the file that are spelled differently from their fields.
 _FIELDS_BY_KEY = {
     "withFixes": "with_fixes",
     "from": "from_",
@@ -107,15 +117,16 @@ _FIELDS_BY_KEY = {
 
 
 def load(config: str, flags: Mapping[str, Any]) -> Settings:
-    """Return the settings of a file, with flags in place of its keys.
+    """Return the settings from the file `config`, overridden by the flags that are set.
 
-    If neither a file nor manifests are named, the file is SETTINGS.
+    If the user names neither a file nor manifests, read the default file if it exists.
     """
     config = find_file(config, flags)
     values = _read(Path(config).expanduser()) if config else {}
     for key, value in flags.items():
         if value:
             values[key] = tuple(value) if isinstance(value, list) else value
+    # A `--verify` flag runs in the current directory, not in that of the file.
     if flags.get("verify"):
         values["directory"] = Path()
     return Settings(**values)
@@ -129,6 +140,7 @@ def find_file(config: str, flags: Mapping[str, Any]) -> str:
 
 
 def _read(path: Path) -> dict[str, Any]:
+    """Return the values of a settings file, by the field names of `Settings`."""
     file = config_file.read(path)
     values: dict[str, Any] = {}
     for written_key, value in file.content.items():
@@ -174,7 +186,7 @@ def _read_client(entry: object, where: str) -> UserClient:
             raise InvalidSpec(f"{where}: a client needs the key {key}", todo=[example])
     texts = {}
     for key in (target, "image", "secret"):
-        texts[key] = str(_convert(entry.get(key) or "", "", f"{where}: {key}"))
+        texts[key] = str(_convert(entry.get(key) or "", default="", name=f"{where}: {key}"))
     if not re.fullmatch(r"[a-z0-9-]+/[a-z0-9.-]+", texts[target]):
         raise InvalidSpec(f"{where}: a client's {target} is NAMESPACE/NAME", todo=[example])
     command = entry["command"]
@@ -187,7 +199,7 @@ def _read_client(entry: object, where: str) -> UserClient:
 
 
 def _convert(value: object, default: object, name: str) -> object:
-    """Return a value of the file, which has only texts, in the type of its default."""
+    """Convert a value from the file, where all scalars are strings, to the type of `default`."""
     if isinstance(default, bool):
         if not isinstance(value, str) or value.lower() not in ("true", "false"):
             raise InvalidSpec(f"{name} takes true or false")

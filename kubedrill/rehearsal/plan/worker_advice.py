@@ -1,6 +1,9 @@
-"""What may explain the outage of a worker. Pure.
+"""Suggest why a background worker was down during a rehearsal.
 
-These are no findings of a check-up: only a rehearsal can show that anybody waits for a worker.
+A worker here is a workload without a Service for clients, such as a queue consumer. The `checkup`
+command does not report a worker's single replica or missing readiness probe, because the manifests
+do not show whether anybody waits for the worker. The `rehearse` command can measure that. If it
+finds an outage, its report cites this advice as the cause. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ def list_advice(inventory: Inventory) -> Iterator[Advice]:
             continue
         for rule, problem, fix in _list_weaknesses(workload):
             text = f"{workload}: {problem} ({rule}, {item.place()}); fix: {fix}"
+            # Reuse the kinds of disruption that the `checkup` rule of the same name explains.
             explains = tuple(sorted(rules.RULES[rule].explains))
             yield Advice(rule, text, (str(workload),), explains, is_for_outages=True)
 
@@ -33,6 +37,7 @@ def _list_weaknesses(workload: Workload) -> Iterator[tuple[str, str, str]]:
         strategy = workload.item["spec"].get("strategy", {}).get("type", "RollingUpdate")
         problem = f"its strategy {strategy} ends all pods before new ones work"
         yield "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
+    # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
     elif workload.fewest == 1:
         yield "one-replica", "it has only one pod", f"a second pod, {condition}"
     containers = workload.template["containers"]

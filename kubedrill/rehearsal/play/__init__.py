@@ -1,1 +1,1 @@
-"""Step 3: play events, and collect evidence. Start with `player.py`."""
+"""Step 3 of a rehearsal: run the disruptive events, and record what happens. See `player.py`."""

@@ -1,4 +1,16 @@
-"""The user's application in a running cluster: its pods, and whether it is healthy."""
+"""Observe the user's application during a rehearsal: list its pods, and wait for its recovery.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The events use
+`Application` to choose their targets, and to wait until all is healthy again. If that takes too
+long, the `await_` methods raise `Unsettled`.
+
+A row is one line of the result table: a Service, route or workload that is measured. Most rows are
+measured by a probe, a request that kubedrill's probe pod repeats; each result is a sample. An
+inventory is the application's Kubernetes objects, with each workload linked to its pods, Services
+and PodDisruptionBudgets. `lab` is the current run's handle on the cluster: it calls the API, waits,
+and logs progress.
+"""
 
 from __future__ import annotations
 
@@ -42,14 +54,14 @@ _JOB_PATHS = {"Job": "/apis/batch/v1/jobs"}
 _SERVICE_PATHS = {"Service": "/api/v1/services"}
 # Requests in a row that each probe must have passed before the next event begins.
 _GOOD_IN_A_ROW = 5
-# Seconds between two looks at a recovering application. A rehearsal has some twenty such waits.
+# Seconds between polls of a recovering application. Short, since a rehearsal has some 20 waits.
 POLL = 0.25
 # Seconds for which old pods are awaited: a little over the default grace period.
 _OLD_PODS_SECONDS = 35
 
 
 class VersionSwitch(Protocol):
-    """Changes an application's version. Each method yields its one part before the change."""
+    """Changes an application's version. Each method yields the event's record, and then acts."""
 
     def forward(self) -> Iterator[EventPart]:
         """Release the new version."""
@@ -61,15 +73,15 @@ class VersionSwitch(Protocol):
 
 
 class Application:
-    """The user's application: all that has appeared in the cluster since this object was made.
+    """The user's application: every object that appears in the cluster after this is created.
 
     Args:
         timeout: seconds in which pods must get ready.
-        secrets: words that no quote of its output may have.
+        secrets: strings, such as tokens, that must be hidden in quoted logs.
 
     Attributes:
-        sources: by row, what samples it if the probe pod does not.
-        release: None unless the old version of `--from` was installed.
+        sources: by row, the source of its samples if that is not the probe pod.
+        release: switches versions; None unless the old version of `--from` was installed.
     """
 
     def __init__(self, lab: Lab, timeout: float, secrets: Collection[str]) -> None:
@@ -82,14 +94,15 @@ class Application:
         self.sources: Mapping[str, SampleSource] = {}
         # By row, the Services or the workload whose pods it measures.
         self._selecting: dict[str, list[Object]] = {}
-        self._operated_pods = 0
+        # How many pods operators ran directly, without a workload, while all was healthy.
+        self._operator_pod_count = 0
         everything = {**_PATHS, **_JOB_PATHS, **_SERVICE_PATHS, **webhooks.PATHS}
-        self._foreign_uids = {_uid(item) for item in lab.read(lambda: self._list(everything))}
+        self._preexisting_uids = {_uid(item) for item in lab.read(lambda: self._list(everything))}
 
     def in_run(self, lab: Lab) -> Application:
-        """Return the same objects for another run."""
+        """Return an Application for the same installed objects, for use in another run."""
         application = Application(lab, self.timeout, self.secrets)
-        application._foreign_uids = self._foreign_uids
+        application._preexisting_uids = self._preexisting_uids
         return application
 
     @property
@@ -107,7 +120,7 @@ class Application:
         return listed
 
     def _list_own(self, paths: Mapping[str, str]) -> list[Object]:
-        return [item for item in self._list(paths) if _uid(item) not in self._foreign_uids]
+        return [item for item in self._list(paths) if _uid(item) not in self._preexisting_uids]
 
     def list_own(self) -> list[Object]:
         """Return the workloads, Jobs and pods, also finished ones."""
@@ -124,20 +137,25 @@ class Application:
         )
 
     def watch(self, rows: Rows, sources: Mapping[str, SampleSource]) -> None:
-        """Take the rows of the table, once the application is ready and the probes are added."""
+        """Set the rows to measure, and find the Services or workloads that select their pods.
+
+        Call this once the application is ready and the probes are added.
+        """
         self.rows = rows
         self.sources = sources
         inventory = self.with_services()
-        self._operated_pods = len(readiness.list_operated_pods(inventory))
+        self._operator_pod_count = len(readiness.list_operated_pods(inventory))
         services = {named(service): service for service in inventory.services}
-        controllers = {str(workload): workload.item for workload in inventory.workloads}
+        workloads_by_name = {str(workload): workload.item for workload in inventory.workloads}
         for row in rows.all:
             if row.kind is RowKind.PODS:
-                self._selecting[row.name] = [controllers[row.service]]
+                self._selecting[row.name] = [workloads_by_name[row.service]]
             elif row.name in rows.clients:
-                workloads = [name for name in rows.clients[row.name] if name in controllers]
-                self._selecting[row.name] = [controllers[name] for name in workloads]
-            else:  # the probe of a route calls the controller's Service
+                workloads = [name for name in rows.clients[row.name] if name in workloads_by_name]
+                self._selecting[row.name] = [workloads_by_name[name] for name in workloads]
+            # For a route, the probe calls the ingress controller's Service, so include both
+            # Services.
+            else:
                 names = dict.fromkeys([row.service, service_of(rows.probes[row.name])])
                 self._selecting[row.name] = [services[name] for name in names if name in services]
 
@@ -169,7 +187,7 @@ class Application:
         return [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
 
     def has_bound_pods(self, nodes: Sequence[str]) -> bool:
-        """Return whether a pod on some nodes has a volume, so that it comes back to its node."""
+        """Return whether a pod on these nodes has a claim, whose volume ties it to its node."""
         volumes = [pod["spec"].get("volumes") or () for pod in self.pods_on(nodes)]
         return any("persistentVolumeClaim" in volume for volume in chain.from_iterable(volumes))
 
@@ -195,13 +213,14 @@ class Application:
         return False
 
     def await_history(self) -> None:
-        """Wait until the watch has told of the end of each pod that is gone."""
+        """Wait until the pod watch has caught up, and has recorded the end of each deleted pod."""
 
         def list_unknown_ends() -> set[str]:
-            stopping = self.history.list_stopping() - self._foreign_uids
+            stopping = self.history.list_stopping() - self._preexisting_uids
             return stopping and stopping - set(map(_uid, self.inventory().pods))
 
-        with contextlib.suppress(TimedOut):  # the judge knows that such an end was not seen
+        # A timeout is no error: the verdict allows for a pod whose end was not seen.
+        with contextlib.suppress(TimedOut):
             self._lab.expect_quietly(list_unknown_ends, lambda ends: (not ends, ""), within=5)
 
     def list_lives(self) -> list[PodLife]:
@@ -211,7 +230,7 @@ class Application:
             return [row.name for row in self.rows.all if self._measures(row, [pod])]
 
         def is_own(pod: Object) -> bool:
-            return _uid(pod) not in self._foreign_uids
+            return _uid(pod) not in self._preexisting_uids
 
         return self.history.list_lives(is_own, list_rows, self._lab.now())
 
@@ -226,13 +245,14 @@ class Application:
         probed = [row for row in quick_rows if row.name in self.rows.in_probe_pod]
         newest = probe_log.read_newest(self._lab) if probed else {}
         for row in probed:
+            # `row.lane` is the name of the row's probe.
             last_samples = newest.get(row.lane, [])[-_GOOD_IN_A_ROW:]
             if sum(sample.outcome == "ok" for sample in last_samples) < _GOOD_IN_A_ROW:
                 failing.append(row.name)
         return failing
 
     def count_newest_failures(self) -> dict[str, int]:
-        """Return in which ways the newest requests of the probe pod have failed."""
+        """Count the newest failed requests of the probe pod, by kind of failure."""
         is_sampled = self.rows.in_probe_pod and self._lab.monitor.names()
         if not is_sampled:
             return Counter()
@@ -244,7 +264,7 @@ class Application:
         return Counter(kinds)
 
     def await_slow_requests(self) -> list[str]:
-        """Wait until the open requests of `--slow` have ended. Say which rows fail after that."""
+        """Wait for a new request of each `--slow` row to end. Return a message for each failure."""
         rows = self.rows.of_kind(RowKind.SLOW)
         ended = probe_log.await_next(self._lab, [row.lane for row in rows]) if rows else {}
         problems = []
@@ -260,22 +280,24 @@ class Application:
         self._lab.expect(what, self.inventory, self._check_all_ready, within=self.timeout, every=1)
 
     def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
-        """Wait until the workloads that are not ready allow a step, or raise Unsettled."""
+        """Wait until `may_go_on` is true for the list of unready workloads, or raise Unsettled."""
 
         def check(inventory: Inventory) -> CheckResult:
-            return may_go_on(readiness.list_unready(inventory)), readiness.all_ready(inventory)[1]
+            _, why = readiness.all_ready(inventory)
+            return may_go_on(readiness.list_unready(inventory)), why
 
-        if not check(self._lab.read(self.inventory))[0]:
+        can_go_on, _ = check(self._lab.read(self.inventory))
+        if not can_go_on:
             self._await("enough of the new pods are ready", check)
 
     def await_replacements(self, old_pods: Sequence[Object]) -> None:
         """Wait until some pods are gone, and all workloads are ready, or raise Unsettled."""
 
         def check(inventory: Inventory) -> CheckResult:
-            is_whole, why = self._check_all_ready(inventory)
-            if is_whole and set(map(_uid, old_pods)) & set(map(_uid, inventory.pods)):
+            is_ready, why = self._check_all_ready(inventory)
+            if is_ready and set(map(_uid, old_pods)) & set(map(_uid, inventory.pods)):
                 return False, "the old pods are still there"
-            return is_whole, why
+            return is_ready, why
 
         self._await("new pods replace the old ones", check)
 
@@ -324,14 +346,15 @@ class Application:
 
     def _check_all_ready(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))
-        if operated < self._operated_pods:
-            return False, f"operators run {operated} of {self._operated_pods} pods"
+        if operated < self._operator_pod_count:
+            return False, f"operators run {operated} of {self._operator_pod_count} pods"
         return readiness.all_ready(inventory)
 
     def await_old_pods(self) -> None:
-        """Wait until old pods have ended. Clients that keep their connections notice only that.
+        """Wait until the terminating pods are gone. Keep-alive connections break only then.
 
-        Only its end shows whether a worker stops cleanly, so it gets its whole grace period.
+        A workload without a Service gets its whole grace period, because only the end of its pods
+        shows whether they stop cleanly.
         """
         worker_rows = self.rows.of_kind(RowKind.PODS)
         within = float(_OLD_PODS_SECONDS)

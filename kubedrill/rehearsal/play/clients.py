@@ -1,4 +1,14 @@
-"""Run a user's own client in a pod outside the events, and read a result from each of its lines."""
+"""Measure a Service with the user's own client program during a rehearsal.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. For a protocol
+such as SQL, the user can supply a client in rehearse.yaml. It runs in a pod on a node that no event
+disrupts, and prints a line that begins with 'ok' or 'fail' for each operation.
+
+This module reads those lines from the container's log files on the node, and turns them into
+samples: the start, end and outcome of each operation. They fill the client's row of the result
+table. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +36,19 @@ from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.lab import Lab
 
-# The beginning of a line in a container's log that is a result. The rest may hold a password.
+# Matches a result in a CRI log: 'TIMESTAMP STREAM FLAG ok'. The rest of the line is never read,
+# because it may hold a password.
 _RESULT = r"^[^ ]+ std(out|err) [FP] (ok\b|fail)"
-# Arguments: the directory of a container's log, and how many of its newest results to print.
-# The kubelet renames full files, compresses older ones, and keeps five.
+# Prints the newest results, and then the node's clock. $1 is the directory of the container's log,
+# and $2 the argument of `tail -n`. The kubelet renames full log files, compresses older ones, and
+# keeps five.
 _READ = f"""cd "$1" && zcat -f $(ls -tr | grep -v tmp$) | grep -aioE '{_RESULT}' | tail -n "$2"
 date +%s.%N"""
 # Seconds between two reads of all results. The kubelet rotates a log every 10 s at most.
 _SAVE_EVERY = 15
-# Seconds between two results that are usual. A longer wait that fails counts once for each.
+# The usual seconds between two results. A long failed operation counts once for each interval.
 _INTERVAL = 1.0
-# An operation that fails so many seconds later than the last good one ended has timed out.
+# A failed operation counts as a timeout if it took this many seconds more than the last good one.
 _SHORTEST_TIMEOUT = 0.9
 # Seconds in which a client must have its first results, and how many in a row must be good.
 _FIRST_RESULT_SECONDS = 45
@@ -45,11 +57,14 @@ _CONTRACT = "it must print a line that begins with 'ok' or 'fail' for each opera
 
 
 def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
-    """Return a sample for each result from the first good one on. Each begins as the last ends.
+    """Return the samples for a client's log lines, from the first success on.
+
+    An operation is taken to start when the previous one ends.
 
     Args:
-        zero: the start of the run by the node's clock.
-        now: seconds of the run. An operation without a result by then may be overdue.
+        zero: the Unix time at which the run started, by the node's clock.
+        now: the seconds since the run started. If the last result is more than `CLIENT_PATIENCE`
+            seconds older, the open operation counts as failed.
     """
     results = []
     for line in lines:
@@ -71,9 +86,12 @@ def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
 
 
 def _build_samples(start: float, end: float, usual: float, *, succeeded: bool) -> list[Sample]:
-    """Return the samples of one operation. A long one that fails gives one for each interval.
+    """Return the samples of one operation. A long failed one is split into one per interval.
 
     A client sends nothing while it waits, so one failure stands for all that time.
+
+    Args:
+        usual: the seconds that the last successful operation took.
     """
     seconds = end - start
     if succeeded and seconds <= CLIENT_PATIENCE:
@@ -97,7 +115,7 @@ def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
         "name": "client",
         "image": client.image,
         "imagePullPolicy": "IfNotPresent",
-        # The kubelet expands $(NAME) in a command, and turns $$ into $.
+        # Escape '$', because the kubelet expands $(NAME) in a command, and turns $$ into $.
         "command": [word.replace("$", "$$") for word in client.command],
     }
     if client.secret:
@@ -109,7 +127,7 @@ def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
 
 
 class _RunningClient:
-    """The source of a client's row."""
+    """Reads the results of one client's pod. Implements `SampleSource`."""
 
     def __init__(self, lab: Lab, row: TableRow, pod_name: str, secrets: Collection[str]) -> None:
         self._lab = lab
@@ -125,18 +143,21 @@ class _RunningClient:
         Raises:
             Inconclusive: the client has ended, so nothing measures its Service.
         """
-        newest = parse(*self._read(lines="50"))[-_GOOD_IN_A_ROW:]
+        lines, zero, now = self._read(lines="50")
+        newest = parse(lines, zero, now)[-_GOOD_IN_A_ROW:]
         good = [sample for sample in newest if sample.outcome == "ok"]
         return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL
 
     def collect(self) -> Sequence[Sample]:
-        self.save()  # a read may miss a file that the kubelet renames just then
+        # Read twice and merge: one read may miss a file that the kubelet is just rotating.
+        self.save()
         lines, zero, now = self._read(lines="+1")
         return parse(self._saved.union(lines), zero, now)
 
     def save(self) -> None:
         """Keep all results, before the kubelet deletes the oldest part of the log."""
-        self._saved.update(self._read(lines="+1")[0])
+        all_lines, _, _ = self._read(lines="+1")
+        self._saved.update(all_lines)
 
     def explain(self, problem: str) -> BrokenSource:
         """Return the error for a client that does not work, with the end of its output."""
@@ -155,7 +176,7 @@ class _RunningClient:
         return pods[0] if pods else {}
 
     def _read(self, lines: str) -> tuple[list[str], float, float]:
-        """Return the client's results, the run's start by the node's clock, and the run's time.
+        """Return the client's result lines, and the `zero` and `now` that `parse` needs.
 
         Args:
             lines: as for `tail -n`: '50' for the newest 50 results, '+1' for all.
@@ -175,10 +196,14 @@ class _RunningClient:
 def run(
     lab: Lab, site: Site, client: UserClient, row: TableRow, number: int, secrets: Collection[str]
 ) -> Iterator[SampleSource]:
-    """Run a client for the time of a block, which begins once its operations succeed.
+    """Run a client during a `with` block. The block begins once its operations succeed.
+
+    Args:
+        number: makes the pod's name unique.
+        secrets: strings that must be hidden when the client's output is quoted.
 
     Raises:
-        Inconclusive: its Secret is missing, or it does not work even before any fault.
+        Inconclusive: the client's Secret is missing, or it fails even before any fault.
     """
     name = f"client-{number}"
     added = [pod_of(client, name, adjustments.find_spared_node(lab).name)]
@@ -202,11 +227,13 @@ def run(
 
 def _keep_saving(source: _RunningClient, stop: threading.Event) -> None:
     while not stop.wait(_SAVE_EVERY):
-        with contextlib.suppress(KubedrillError, BrokenSource):  # the next wait tells of both
+        # Ignore errors here: the main thread meets and reports them in its next wait.
+        with contextlib.suppress(KubedrillError, BrokenSource):
             source.save()
 
 
 def _copy_secret(lab: Lab, client: UserClient, name: str) -> dict[str, Any]:
+    """Return a copy of the client's Secret for the namespace in which the client's pod runs."""
     namespace = client.service.partition("/")[0]
     arguments = ("get", f"--namespace={namespace}", "--output=json", "secret", "--", client.secret)
     result = lab.kubectl(*arguments, check=False)

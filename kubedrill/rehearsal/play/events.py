@@ -1,7 +1,13 @@
-"""The events of a rehearsal, in the order in which they are played.
+"""The disruptive events of a rehearsal, in the order in which they run ("are played").
 
-To add one, write a function with `@event`. It yields an `EventPart` before each fault, so that
-the part is known even if the event breaks off. Its docstring is shown when it begins.
+The `rehearse` command installs the user's application in a test cluster, plays these events, and
+measures the downtime. A row is one line of the result table: a Service, route or workload that is
+measured. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
+progress. `lab.fault` injects a fault for the time of a `with` block.
+
+To add an event, write a generator with `@event`. Its docstring is shown to the user when it begins.
+Before each fault it yields an `EventPart`, the record of that fault, so that the record exists even
+if the event is aborted. The part's `hit` lists the rows that the fault affects.
 """
 
 from __future__ import annotations
@@ -32,7 +38,8 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unplayable
 from kubedrill.scenario.lab import Lab, names
 
-# A release restarts all workloads at once, but their starts would take the cores from the probes.
+# The most pods that a rollout starts together. A real release restarts all workloads together, but
+# here the starting pods would take the CPU from the measurements.
 _PODS_AT_ONCE = 5
 # Milliseconds that each round trip to a slow Service takes.
 _DELAY_MS = 250
@@ -76,7 +83,14 @@ def event(
     disruption: Disruption,
     kernel: Sequence[str] = (),
 ) -> Callable[[Player], Player]:
-    """Declare an event. `EventKind` and `Event` explain the arguments."""
+    """Return a decorator that registers an event in `EVENTS`.
+
+    Args:
+        nature: how the event is judged.
+        default_limit: the longest outage that passes, in seconds. With 0, no request may fail.
+        disruption: selects the `checkup` findings that may explain a failure in this event.
+        kernel: the kernel features that its faults need.
+    """
     if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
         raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
     if not isinstance(nature, EventCategory) or not isinstance(disruption, Disruption):
@@ -139,6 +153,7 @@ def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
 
 
 def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
+    """Return whether a workload may restart now, while the `unready` ones are still starting."""
     starting = 0
     for other in (workload, *unready):
         # The other kinds replace one pod at a time.
@@ -164,6 +179,7 @@ def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
 
 
 def _record_block(lab: Lab, part: EventPart, reason: str, pods: Sequence[Object]) -> None:
+    """Record in `part` why a drain was blocked, and by which PodDisruptionBudgets."""
     part.blocked = reason
     part.budgets = _list_blocking(lab, pods)
     lab.say(reason)
@@ -172,8 +188,8 @@ def _record_block(lab: Lab, part: EventPart, reason: str, pods: Sequence[Object]
 @event("drain", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each worker in turn, as an upgrade does."""
-    # Workers with volumes come first, since their pods return. Other pods leave the last worker for
-    # good, so the later crashes have one node less to hit.
+    # Drain the workers with local volumes first, because their pods return to them. The worker that
+    # is drained last stays empty, which leaves the later events one node fewer to kill.
     for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
         evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
         if not evicted:
@@ -186,7 +202,8 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         except DrainFailed as error:
             remaining = evicted if error.is_hopeless else app.pods_on([node])
             _record_block(lab, part, error.what, remaining)
-            if error.is_hopeless:  # nothing was evicted
+            # The drain was refused before it began, so no pod was evicted.
+            if error.is_hopeless:
                 part.hit = ()
                 continue
         except CommandFailed as error:
@@ -199,6 +216,7 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
 @event("node-failure", nature=EventCategory.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
 def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Kill workers, one at a time: for each workload, the one with most of its pods."""
+    # `pick_places` chooses among groups of nodes. Here each worker is a group of its own.
     places = {name: [name] for name in names(lab.workers())}
     for node in node_loss.pick_places(app, places):
         yield from node_loss.lose(lab, app, f"{node} is dead", [node], [KillNode(node)])
@@ -248,8 +266,9 @@ def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
 def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
     """Return for each Service the rows that might depend on it, if there are any.
 
-    Another Service of the same pods, such as that for the peers of a database, is not one of them.
-    A row that only connects would notice nothing, and only routes depend on their controller.
+    Rows that measure the same pods do not count, such as the headless Service of a database. A
+    Service is omitted if all other rows only open connections, because those would notice nothing.
+    Ingress controllers are omitted, too, because only routes depend on them.
     """
     calling_rows = [row for row in app.rows.all if row.kind not in (RowKind.PODS, RowKind.SLOW)]
     pods_by_row = app.pods_by_row()
@@ -271,6 +290,7 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
 
 
 def _hold_fault(lab: Lab, app: Application, part: EventPart, fault: Fault) -> None:
+    """Keep a fault in place for some seconds, record that time span, and wait for the recovery."""
     with lab.fault(fault, role="others may depend on it"):
         start = lab.now()
         lab.hold(_DEPENDENCY_SECONDS)

@@ -1,4 +1,15 @@
-"""Take nodes away from the application, evict their pods early, and give the nodes back."""
+"""Carry out the node and zone failures of a rehearsal.
+
+The `rehearse` command measures the downtime of the user's application while it loses nodes. `lose`
+kills or partitions the nodes, waits until they are NotReady, evicts their pods, waits for
+replacements, and restores the nodes. It evicts the pods itself, because Kubernetes would wait for
+minutes, and it records how much time that has saved.
+
+A row is one line of the result table: a Service, route or workload that is measured. A "place" is a
+node or a zone. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
+progress. `lab.hold` sleeps while measuring goes on. On slow nodes, `lab.hold` and
+`lab.cluster.limit` multiply seconds by `lab.cluster.slow`.
+"""
 
 from __future__ import annotations
 
@@ -25,16 +36,20 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.safeguards import bystanders
 from kubedrill.system.wait import CheckResult
 
-# Seconds between NotReady, the eviction and the return of a node. Samples must tell these apart.
+# Seconds between NotReady, the eviction and the node's return, to measure each phase separately.
 _PAUSE = 2
-# Seconds for which new pods may wait for a workload that cannot come back.
+# Seconds to wait for new pods if a workload cannot recover without the lost nodes.
 _WAIT_FOR_STUCK = 12
 
 
 def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    """Pick nodes or zones until each row and each workload has lost its worst one.
+    """Yield places to fail, until each row and each workload has lost its worst place.
 
-    The worst place is one with most of its pods. Pods move, so each pick looks anew.
+    The worst place is the one with most of its pods. Pods move after each failure, so they are
+    counted again before each choice.
+
+    Args:
+        places: by the name of a node or zone, its nodes.
     """
     covered: set[str] = set()
     while True:
@@ -42,6 +57,7 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
         for workload in app.workloads():
             living = [pod for pod in workload.pods if not is_deleting(pod)]
             pods_by_group[f"{workload.kind} {workload}"] = living
+        # For each place, the rows and workloads not yet covered for which it is the worst.
         worst_for: dict[str, list[str]] = {place: [] for place in places}
         for name in pods_by_group.keys() - covered:
             counts = {
@@ -54,8 +70,8 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
         candidates = [place for place in places if worst_for[place]]
         if not candidates:
             return
-        # Places with volumes come first, since their pods return. Other pods leave the last place
-        # for good, so the next event has one place less to hit.
+        # Take places with local volumes first, because their pods return to them. The place that
+        # fails last stays empty, which leaves the next event one place fewer to fail.
         with_volumes = [place for place in candidates if app.has_bound_pods(places[place])]
         next_place = max(with_volumes or candidates, key=lambda place: len(worst_for[place]))
         covered.update(worst_for[next_place])
@@ -75,8 +91,16 @@ def _find_affected_rows(
 def lose(
     lab: Lab, app: Application, situation: str, lost: Sequence[str], faults: Sequence[Fault]
 ) -> Iterator[EventPart]:
-    """Inject faults that make nodes NotReady, and undo them once the application has settled."""
+    """Inject faults that make nodes NotReady, and undo them once the application has settled.
+
+    Yield the record of this failure first. It is filled in afterwards.
+
+    Args:
+        situation: describes the failure in the report, such as 'worker-1 is dead'.
+        lost: the names of the nodes.
+    """
     pods_by_row = app.pods_by_row()
+    # This cluster's seconds until a silent node is NotReady. NODE_GRACE is Kubernetes' default.
     grace = recovery.node_grace(lab)
     hit, wiped = _find_affected_rows(pods_by_row, lost)
     part = EventPart(situation, lab.now(), hit, wiped, lost_nodes=tuple(lost))
@@ -90,7 +114,8 @@ def lose(
         tolerations = _evict(lab, app.pods_on(lost))
         evicted_at = lab.now()
         _await_replacement(lab, app, lost)
-        # Only requests after the time to recover can show that the application has.
+        # Keep measuring past the deadline for the recovery. Only later requests can show that the
+        # application has met it.
         remaining = not_ready_at + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE) - lab.now()
         lab.hold(max(0, remaining) / lab.cluster.slow)
         stuck_rows: list[str] = []
@@ -131,9 +156,12 @@ def _time_to_probe(pods: Sequence[Object]) -> float:
 
 
 def _evict(lab: Lab, pods: Sequence[Object]) -> dict[ObjectKey, float]:
-    """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations.
+    """Delete pods now, as Kubernetes would when their toleration of a lost node expires.
 
-    The pods of StatefulSets stay: nothing would replace them before their node returns.
+    The pods of StatefulSets are not deleted: nothing would replace them before their node returns.
+
+    Returns:
+        The toleration of each pod in seconds, except for pods that tolerate a lost node forever.
     """
     tolerations = {}
     names_by_namespace: dict[str, list[str]] = {}
@@ -194,7 +222,7 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
 
 
 def _list_stuck(inventory: Inventory, lost: Sequence[str]) -> list[Workload]:
-    """Return the workloads that have no pod, and get none."""
+    """Return the workloads that have no ready pod, and cannot get one until the nodes return."""
     stuck = []
     for workload in inventory.workloads:
         if not workload.replicas or _count_ready_elsewhere(workload, lost):

@@ -1,4 +1,20 @@
-"""Step 3: play events on the application, and record what happened. Nothing is judged here."""
+"""Run ("play") the events of a rehearsal, and record what happened. Nothing is judged here.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. `play` is
+called once the application is ready. It plays either the plan's events or one drill. A drill is a
+standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
+
+A row is one line of the result table: a Service, route or workload that is measured. A probe sends
+one request again and again from kubedrill's probe pod; each result is a sample. In stored data, a
+probe is called a "lane". A part of an event is one of its faults together with the recovery, such
+as the drain of one node.
+
+`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+`lab.hold` sleeps while sampling goes on, and `lab.cluster.slow` is the factor by which slow nodes
+stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
+application.
+"""
 
 from __future__ import annotations
 
@@ -49,15 +65,17 @@ from kubedrill.scenario.measure import duration
 from kubedrill.scenario.sampling.monitor import Monitor
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
+# Seconds for which the healthy application is sampled before the first event.
 _BASELINE_SECONDS = 2
-# Seconds of an event before its first fault: an outage begins with the requests that are open then.
+# An event's time span begins this many seconds before its first fault, because the fault also
+# breaks the requests that are already in flight.
 _LEAD_SECONDS = 1
 # Seconds after which a request of the probe pod has failed.
 _REQUEST_TIMEOUT = 1
-# No event is about the API, and each read costs the host a TLS handshake.
+# Seconds between probes of the API server. No event tests it, and each probe costs a TLS handshake.
 _API_INTERVAL = 1.0
 _OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
-# The samples of the user's own clients, and of ready pods.
+# The samples that do not come from the probe pod: of the user's own clients, and of ready pods.
 MoreSamples = Mapping[ProbeInfo, Sequence[Sample]]
 
 
@@ -81,14 +99,18 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
             sources = application.sources.values()
             more_samples = {source.probe: source.collect() for source in sources}
         finally:
-            lab.monitor.stop()  # the removal of the application is no outage
+            # Stop sampling now, so that the removal of the application does not count as an outage.
+            lab.monitor.stop()
         if drill is None and application.rows.in_probe_pod:
-            lab.hold(_REQUEST_TIMEOUT)  # the probe pod tells of a request when it has ended
+            # Let the requests in flight end: the probe pod logs a request only then.
+            lab.hold(_REQUEST_TIMEOUT)
+        # End the sampling phase of the run, and collect its samples.
         lab.verify()
         pods = tuple(application.list_lives())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
     for probe in application.rows.in_probe_pod.values():
         lab.figures(probe.probe_name)  # raises if the probe has no samples
+    # The result table shows which Services no fault has affected, so the run needs no such notes.
     lab.services.has_table = True
     conditions = _read_conditions(lab, application, has_drill=drill is not None)
     conditions = replace(
@@ -106,7 +128,14 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
 def prepare_drill(
     lab: Lab, plan: RehearsalPlan, drill: Scenario | None, *, borrowed: bool
 ) -> Iterator[None]:
-    """Give a drill of controllers the user's demands, and an audit log from before their start."""
+    """Configure a drill that tests Kubernetes controllers. Do nothing for any other run.
+
+    The drill gets the user's limits, and the API server's audit log is enabled. Enter this before
+    the application is installed, so that the log has the controllers' first watches.
+
+    Args:
+        borrowed: whether the cluster is the user's own, whose other workloads must not be judged.
+    """
     if drill is None or not drill.controllers:
         yield
         return
@@ -124,7 +153,7 @@ def prepare_drill(
 
 
 def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.Measured:
-    """Return a run with the samples that its monitor did not take, and store these beside it."""
+    """Return the measured run with `more_samples` added, and write those to its directory."""
     run = measured.run
     samples = dict(measured.samples)
     faults = [(fault.injected, fault.healed or run.duration) for fault in run.faults]
@@ -138,10 +167,12 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
 
 
 def _take_baseline(lab: Lab, installed: Installed) -> None:
+    """Start sampling, and check that the application responds before any fault."""
     application = installed.application
     # The probe pod ends at once if it has nothing to send.
     probe_node = lab.control_planes()[0].name if application.rows.in_probe_pod else None
     interval = duration(installed.plan.settings.interval)
+    # Give the probe pod CPU and the Services' IPs, so that it sends on time.
     adjustments.comfort_probes(lab, _list_lasting_services(installed))
     with installed.start.responding():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
@@ -156,6 +187,7 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
 
 
 def _require_methods(lab: Lab, application: Application) -> None:
+    """Raise if a request has a method or a body, but the cluster's probe is too old for that."""
     has_methods = any(probe.method or probe.body for probe in application.rows.probes.values())
     if has_methods and probe_log.read_version(lab) < probe_log.WITH_METHODS:
         raise BrokenSource(f"a method or a body needs a new cluster: {_OLD_PROBE}")
@@ -174,14 +206,15 @@ def _list_lasting_services(installed: Installed) -> list[Object]:
 
 
 def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dict[str, str]]:
-    """Return the events of the table, and why each of the others is left out."""
+    """Play all events. Return their records, and by name why any event was skipped."""
     application = installed.application
     plan = installed.plan
     events = plan.events
     settings = plan.settings
     played: list[PlayedEvent] = []
     left_out: dict[str, str] = {}
-    calm_since = lab.now() - _LEAD_SECONDS * lab.cluster.slow  # the baseline
+    # The time since which no event has run. The end of the baseline counts as calm.
+    calm_since = lab.now() - _LEAD_SECONDS * lab.cluster.slow
     for number, event in enumerate(events, 1):
         if plan.is_optional(event) and not _may_lose_webhooks(lab, installed, event):
             continue
@@ -202,20 +235,21 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
             continue
         calm_since = lab.now()
         if not can_go_on:
+            # The application has not recovered. Record the remaining events as not played.
             remaining = [later for later in events[number:] if not plan.is_optional(later)]
             not_played = [PlayedEvent(later.kind, None) for later in remaining]
-            return [*played, _add_check(result, problem_before), *not_played], left_out
+            return [*played, _add_verify_result(result, problem_before), *not_played], left_out
         if is_planned:
             application.await_slow_requests()  # the next event must not cut them off
         problem = problem_before or _verify_after(lab, settings, event.kind)
-        played.append(_add_check(result, problem))
+        played.append(_add_verify_result(result, problem))
     return played, left_out
 
 
 def _may_lose_webhooks(lab: Lab, installed: Installed, event: Event) -> bool:
     """Return whether to play the failure of webhooks, although the user has not asked for it.
 
-    Only the cluster knows of a webhook that is registered at run time.
+    This cannot be decided from the manifests, because a webhook may be registered at run time.
     """
     _, webhook_pods = installed.application.find_webhooks()
     has_webhooks = bool(webhook_pods)
@@ -240,18 +274,21 @@ def _play_parts(
             if parts:
                 parts[-1].end = part.start
             else:
-                _require_kernel(lab, event)  # only now: an event without faults needs nothing
+                # Check only at the first fault: an event without faults needs no kernel feature.
+                _require_kernel(lab, event)
                 _lead_in(lab, part, calm_since)
             parts.append(part)
     except Unsupported as error:
-        # The faults before this one may have done harm, which a pass would hide.
+        # The event may be skipped only if this was its first fault, and the kernel certainly lacks
+        # the feature. Earlier faults may have done harm, which a pass would hide.
         is_harmless = len(parts) == 1 and all(lack.is_certain for lack in error.lacks)
         raise Unplayable(needs.describe(error.lacks), may_be_left_out=is_harmless) from error
     except Unmet as error:
         failure = error
     is_planned = event.kind.nature is EventCategory.PLANNED
     if parts and is_planned and application.rows.of_kind(RowKind.CLIENT):
-        lab.hold(CLIENT_PATIENCE)  # a client learns only later that the last pod dropped its work
+        # Wait for the user's client to time out, in case the last pod has dropped its work.
+        lab.hold(CLIENT_PATIENCE)
     if application.history.list_stopping():
         application.await_history()
     if parts:
@@ -268,7 +305,8 @@ def _summarize_event(
         played = replace(
             played, setback=failure.setback, failing_rows=failure.rows, harms=failure.harms
         )
-        # A rollback may cure a release whose pods are ready.
+        # After a release whose pods are ready but fail requests, the rollback is still worth
+        # playing.
         is_curable = event.needs_old_version and failure.setback is EventFailure.STILL_FAILING
         return replace(played, problem=str(failure)), is_curable
     if failure:
@@ -287,14 +325,17 @@ def _require_kernel(lab: Lab, event: Event) -> None:
         raise Unplayable(needs.describe(lacks))
 
 
-def _add_check(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:
+def _add_verify_result(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:
     if problem is None:
         return played
     return replace(played, verify_problem=problem.text, verify_failure=problem.kind)
 
 
 def _lead_in(lab: Lab, part: EventPart, calm_since: float) -> None:
-    """Let an event begin a moment before its first fault, but not before the last event's end."""
+    """Move the start of an event to a moment before its first fault, waiting if necessary.
+
+    The start is never before `calm_since`, the end of the previous event.
+    """
     slowdown = lab.cluster.slow
     part.start = min(part.start, max(calm_since, lab.now() - _LEAD_SECONDS * slowdown))
     lab.hold(max(0, _LEAD_SECONDS - (lab.now() - part.start) / slowdown))
@@ -304,6 +345,7 @@ def _lead_in(lab: Lab, part: EventPart, calm_since: float) -> None:
 def _play_drill(
     lab: Lab, application: Application, drill: Scenario, settings: Settings
 ) -> PlayedEvent:
+    """Run a drill while the application is measured, and record it as an event with one part."""
     kind = EventKind.of_drill(drill.name)
     _verify_before(lab, settings, kind, is_first=True)
     start = lab.now()
@@ -314,26 +356,29 @@ def _play_drill(
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
     rows = application.rows.all
     hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
-    # Each pod depends on the control plane.
+    # A drill of controllers disrupts the control plane, and so affects every row.
     hit = tuple(row.name for row in rows if drill.controllers or row.service in hit_services)
     part = EventPart(drill.name, start, hit, end=lab.now())
-    if probes:  # the drill prepares itself before it samples, and judges itself afterwards
-        sampled = lab.monitor.samples()[min(probes)]
+    if probes:
+        # Narrow the part to the time that was sampled, without the drill's set-up and checks.
+        any_probe = min(probes)
+        sampled = lab.monitor.samples()[any_probe]
         part.start = sampled[0].start if sampled else start
-        part.end = lab.figures(min(probes)).until or part.end
+        part.end = lab.figures(any_probe).until or part.end
     part.lost_nodes = tuple(name for name in names(lab.cluster.nodes) if _is_target(lab, name))
     application.await_ready()
-    return _add_check(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
+    return _add_verify_result(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
 
 
 def _is_target(lab: Lab, node: str) -> bool:
+    """Return whether one of the run's faults was aimed at a node."""
     return any(node in span.target.replace(",", " ").split() for span in lab.spans)
 
 
 def _verify_before(
     lab: Lab, settings: Settings, event: EventKind, *, is_first: bool
 ) -> CheckProblem | None:
-    """Return why the user's check fails before an event; None if it passes, or there is none."""
+    """Return why `--verify` fails before an event; None if it passes, or was not given."""
     problem = verify(lab, settings, event.name, "before") if settings.verify else CheckProblem()
     if not problem.text:
         return None
@@ -347,14 +392,17 @@ def _verify_after(lab: Lab, settings: Settings, event: EventKind) -> CheckProble
 
 
 def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> Conditions:
+    """Return the conditions of the measurement: the host's load, and gaps in the sampling."""
     rows = application.rows.all
     unsampled = {}
     down_times: dict[str, list[Window]] = {row.service: [] for row in rows}
     for row in rows:
+        # Why the probe sent nothing for a part of the run; '' if there is no special reason.
         reason = lab.monitor.unasked(row.lane)
         if reason:
             unsampled[row.name] = reason
-        if has_drill:  # events name the nodes that they have lost themselves
+        # Only a drill needs this. An event records its lost nodes itself.
+        if has_drill:
             history = lab.monitor.recorder.read()
             down_times[row.service] += causes.list_times_without_pod(row.lane, history)
     can_keep_connections = True
@@ -372,17 +420,17 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
 
 
 def as_drill(body: Callable[[Lab], None], drill: Scenario | None) -> Scenario:
-    """Return the drill that the runner gets: it has the name and the title of what is played."""
+    """Wrap `body` in a Scenario for the runner, named after the drill or the rehearsal."""
     if drill is None:
         return Scenario(NAME, _TITLE, "", body)
     return replace(drill, body=body)
 
 
 def runner_parts(drill: Scenario | None, *, cluster_goes: bool) -> runner.Parts:
-    """Return the classes that a run is made of.
+    """Return the classes with which the runner builds a run: its Lab, monitor and clean-up.
 
     Args:
-        cluster_goes: whether the cluster is deleted after this run.
+        cluster_goes: whether the cluster is deleted after this run, so that no clean-up is needed.
     """
     monitor = _ServiceMonitor if drill is None else Monitor
     return runner.Parts(Lab, monitor, NoCleanUp if cluster_goes else Caretaker)
@@ -397,7 +445,10 @@ class _ServiceMonitor(Monitor):
         return [ApiRead(probe, api_access.endpoint())]
 
     def doubts(self) -> list[str]:
-        """Return no doubts if nothing was sampled: an application that does not start must fail."""
+        """Return why the samples cannot be trusted; nothing if sampling never began.
+
+        Doubts make a run inconclusive, but an application that does not start must fail.
+        """
         return super().doubts() if self.names() else []
 
     def _list_pod_probes(self) -> list[in_pod.PodProbe]:

@@ -1,4 +1,9 @@
-"""Read the lives of the application's pods from their watch, with the containers that failed."""
+"""Record the history of the application's pods during a rehearsal.
+
+The `rehearse` command disrupts the user's application and measures its downtime. Meanwhile a watch
+on the API records when each pod was ready, when it stopped, and how its containers ended. This
+module turns that into `PodLife` values, from which failed requests are explained.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,12 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.recording import pod_watch
 from kubedrill.scenario.recording.pod_watch import PodWatch, Termination
 
-_SIGKILL = 137
-# Many programs end with an error after SIGTERM. Only SIGABRT and SIGSEGV show a crash then.
-_FATAL_SIGNALS = (134, 139)
+_SIGKILL_STATUS = 137
+# The exit statuses of SIGABRT and SIGSEGV. In a terminating pod, only these count as a crash,
+# because many programs exit with an error after SIGTERM.
+_CRASH_STATUSES = (134, 139)
 # The kubelet's words for a container that it has lost, as when its node died.
-_LOST = ("ContainerStatusUnknown", "Unknown")
+_LOST_REASONS = ("ContainerStatusUnknown", "Unknown")
 
 
 class PodHistory(PodWatch):
@@ -34,7 +40,12 @@ class PodHistory(PodWatch):
         rows_of: Callable[[Object], Sequence[str]],
         now: float,
     ) -> list[PodLife]:
-        """Return the lives of some pods until now."""
+        """Return the history of each pod for which `is_own` is true.
+
+        Args:
+            rows_of: returns the rows of the result table that measure a pod.
+            now: the seconds since the start of the run. Open time spans end there.
+        """
         own_pods = [record for record in self.list_seen() if is_own(record.pod)]
         lives = []
         for record in own_pods:
@@ -61,11 +72,11 @@ def _read_end(end: Termination) -> ContainerEnd | None:
     pod = end.pod
     status = end.status.get("exitCode", 0)
     reason = end.status.get("reason", "")
-    if not status or reason in _LOST or is_owned_by("Job", pod):
+    if not status or reason in _LOST_REASONS or is_owned_by("Job", pod):
         return None
-    if not is_deleting(pod) or reason == "OOMKilled" or status in _FATAL_SIGNALS:
+    if not is_deleting(pod) or reason == "OOMKilled" or status in _CRASH_STATUSES:
         return ContainerEnd(time, container, failures.CRASHED, status, reason)
-    if status == _SIGKILL:
+    if status == _SIGKILL_STATUS:
         return ContainerEnd(time, container, failures.KILLED, status, reason)
     return None
 
@@ -81,12 +92,14 @@ def _read_sleep(container: Object) -> float:
 
 @contextlib.contextmanager
 def record_pods(lab: Lab, selector: str, history: PodHistory) -> Iterator[None]:
-    """Note each change of the pods of a field selector, for the time of a block."""
+    """Watch the pods that match a field selector into `history`, during a `with` block."""
     stop = threading.Event()
     read_changes = partial(lab.api.changes, "/api/v1/pods", selector, seconds=pod_watch.SECONDS)
     history.follow(read_changes, lab.now, stop)
+    # Let the run's timeline use the same watch.
     lab.monitor.recorder.share(history)
     try:
         yield
     finally:
-        stop.set()  # the thread ends with its request
+        # The watching thread ends when its current request does.
+        stop.set()

@@ -1,4 +1,11 @@
-"""Read the newest results of the probe pod while a rehearsal goes on."""
+"""Read the probe pod's newest results while a rehearsal is running.
+
+The probe pod sends requests to the application's Services again and again, and logs the result (a
+sample) of each. One repeated request is a probe. The `rehearse` command reads the end of that log
+from the pod's node, to decide whether the application has recovered from a fault.
+
+`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+"""
 
 from __future__ import annotations
 
@@ -14,33 +21,42 @@ from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.system.wait import CheckResult
 
 # Lines for each probe that are read from the end of the log.
-_LINES = 40
-# The first versions of the probe that keep connections and wait for slow requests, and that send
-# methods and bodies.
+_LINES_PER_PROBE = 40
+# The first version of the probe program that supports keep-alive connections and slow requests.
 WITH_MODES = 1
+# The first version that can send other HTTP methods than GET, and bodies.
 WITH_METHODS = 2
 
 
-def _read_end(lab: Lab) -> str:
+def _read_log_tail(lab: Lab) -> str:
+    """Return the last lines of the probe pod's newest log file."""
     logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
-    tail = f"tail -n {_LINES * len(lab.monitor.own)} $(ls -t {logs} | head -n 1)"
+    # `monitor.own` has the probes of the user's Services.
+    tail = f"tail -n {_LINES_PER_PROBE * len(lab.monitor.own)} $(ls -t {logs} | head -n 1)"
     node = lab.monitor.pod_node or lab.control_planes()[0].name
     return lab.node(node).run(["sh", "-c", tail], show=False).stdout
 
 
 def read_newest(lab: Lab) -> dict[str, list[Sample]]:
-    """Return the newest samples by probe, in the order of their ends. Times are the node's."""
-    probes = in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).probes
+    """Return the newest samples by probe name, sorted by their end. Times are the node's clock."""
+    probes = in_pod.parse(_read_log_tail(lab).splitlines(keepends=True), 0.0).probes
     return {probe: sorted(probes[probe], key=lambda sample: sample.end) for probe in probes}
 
 
 def read_version(lab: Lab) -> int:
-    """Return the version of the probe. It comes with the nodes, and ignores unknown wishes."""
-    return in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).version
+    """Return the version of the probe program, which is part of the node image.
+
+    Callers must check it, because an old version silently ignores options that it does not know.
+    """
+    return in_pod.parse(_read_log_tail(lab).splitlines(keepends=True), 0.0).version
 
 
 def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:
-    """Wait until a request that is sent from now on has ended on each probe, and return those."""
+    """Wait until each of these probes has completed a new request. Return its sample by probe.
+
+    A probe is missing from the result if the time runs out.
+    """
+    # The end of the newest sample stands for the current time on the node's clock.
     ends = [samples[-1].end for samples in read_newest(lab).values()]
     now = max(ends, default=0.0)
     ended: dict[str, Sample] = {}
@@ -52,7 +68,7 @@ def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:
                     ended.setdefault(probe, sample)
         return len(ended) == len(probes), ""
 
-    # Requests that hang take all their time, and a new one is only sent after them.
+    # Allow for two timeouts: a request that hangs must end before the next one is sent.
     with contextlib.suppress(TimedOut):
         lab.expect_quietly(lambda: read_newest(lab), all_ended, within=2 * SLOW_PATIENCE)
     return ended

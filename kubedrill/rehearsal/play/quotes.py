@@ -1,4 +1,7 @@
-"""Quote what the user's programs printed, without the secrets of the user's requests."""
+"""Read and shorten the output of the user's programs, to quote it in a rehearsal's report.
+
+Tokens from the user's requests are hidden, because CI may publish the report.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +12,9 @@ from kubedrill.kube.objects import Object
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import redaction
 
-_LONGEST = 300
-# The kubelet sends these errors in place of a log, and kubectl takes them for one.
-_OF_KUBELET = (
+_MAX_QUOTE_LENGTH = 300
+# The kubelet sends these errors in place of a log, and `kubectl logs` prints them as a success.
+_KUBELET_ERRORS = (
     "unable to retrieve container logs",
     "failed to try resolving symlinks",
     "failed to open log file",
@@ -20,17 +23,17 @@ _OF_KUBELET = (
 
 
 def one_line(lines: Sequence[str], secrets: Collection[str]) -> str:
-    """Return the end of a program's output in one short line."""
-    return redaction.hide_words(" | ".join(lines), secrets)[-_LONGEST:]
+    """Return the end of a program's output as one short line, with the `secrets` hidden."""
+    return redaction.hide_words(" | ".join(lines), secrets)[-_MAX_QUOTE_LENGTH:]
 
 
 def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:
-    """Return the lines that the containers of a pod have printed. `flags` are those of kubectl."""
+    """Return the log lines of all containers of a pod. `flags` are passed to `kubectl logs`."""
     metadata = pod["metadata"]
     lines = []
     for container in all_containers(pod["spec"]):
         selectors = (f"--namespace={metadata['namespace']}", f"--container={container['name']}")
         result = lab.kubectl("logs", metadata["name"], *selectors, *flags, check=False)
-        if result.status == 0 and not result.stdout.startswith(_OF_KUBELET):
+        if result.status == 0 and not result.stdout.startswith(_KUBELET_ERRORS):
             lines += result.stdout.strip().splitlines()
     return lines

@@ -1,4 +1,10 @@
-"""Tell whether an application has all its pods, ready and new. Pure."""
+"""Tell whether all pods of an application are up to date and ready.
+
+The `rehearse` command polls this after it has installed the application, and after each disruption.
+An `Inventory` holds the application's workloads with their pods; its `strays` are the pods that
+belong to no workload. A `CheckResult` is a boolean with a description of the state. This module
+does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +26,7 @@ def rolls(workload: Workload) -> bool:
 
 
 def all_ready(inventory: Inventory) -> CheckResult:
-    """Return whether all workloads are ready, and all pods that operators run without one."""
+    """Return whether all workloads are ready, and all pods that operators manage directly."""
     waiting = [_describe_waiting(workload) for workload in list_unready(inventory)]
     for pod in list_operated_pods(inventory):
         if not objects.is_ready(pod):
@@ -43,7 +49,7 @@ def list_operated_pods(inventory: Inventory) -> list[Object]:
         is_of_operator = any(
             not schemas.is_built_in({"apiVersion": "v1", **owner}) for owner in owners
         )
-        # A pod that is never restarted is a task, such as a backup, and does not get ready.
+        # Skip pods that run to completion, such as a backup. They never become ready.
         serves = pod["spec"].get("restartPolicy") not in ("Never", "OnFailure")
         if is_of_operator and serves and not is_deleting(pod):
             operated.append(pod)
@@ -66,12 +72,14 @@ def _is_ready(workload: Workload) -> bool:
 def _wanted_pods(workload: Workload) -> int:
     """Return how many pods a workload should have.
 
-    An autoscaler raises the number to its minimum, unless the workload is scaled to zero.
+    An autoscaler raises the number to its minimum (`fewest`), unless the workload is scaled to
+    zero.
     """
     return max(workload.replicas, workload.fewest) if workload.replicas else 0
 
 
 def _describe_waiting(workload: Workload) -> str:
+    """Return why a workload is not ready, with the first reason that Kubernetes gives."""
     reasons = []
     for condition in workload.item.get("status", {}).get("conditions") or ():
         if condition["type"] == "ReplicaFailure":
@@ -79,7 +87,8 @@ def _describe_waiting(workload: Workload) -> str:
     living = [pod for pod in workload.pods if not is_deleting(pod)]
     reasons += [objects.find_obstacle(pod).why for pod in living]
     text = f"{workload}: {len(workload.ready())} of {_wanted_pods(workload)} pods ready"
-    if len(workload.ready()) >= _wanted_pods(workload):  # these are the old pods
+    # Enough pods are ready, so they must be old ones, and a rollout is under way.
+    if len(workload.ready()) >= _wanted_pods(workload):
         unready = [pod["metadata"]["name"] for pod in living if not objects.is_ready(pod)]
         text = f"{workload}: its pods are being replaced"
         if unready:

@@ -1,4 +1,14 @@
-"""The errors of events that did not complete, or could not begin."""
+"""The errors that end an event of a rehearsal early.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
+line of the result table: a Service, route or workload that is measured.
+
+`Unsettled` means that the application did not recover from an event. Its `setback` is the kind of
+failure, and its `harms` name the affected objects, as in 'Secret a/b: key changed'. Its base class
+`Unmet` is the error for any expectation that is not met. `Unplayable` means that the event cannot
+run in this cluster; if it `may_be_left_out`, the rehearsal can still pass.
+"""
 
 from __future__ import annotations
 

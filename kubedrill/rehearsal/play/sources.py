@@ -1,4 +1,13 @@
-"""Samples that do not come from the probe pod: a user's own client, and ready pods."""
+"""Sources of measurements other than the probe pod, for the rows of a rehearsal.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
+line of the result table: a Service, route or workload that is measured. Most rows get their samples
+(timed successes and failures) from requests of kubedrill's probe pod. The other rows have a
+`SampleSource`. This module defines that interface, and implements it for workloads without a
+Service by polling whether they have a ready pod. `clients.py` implements it for the user's own
+client programs.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +35,16 @@ class BrokenSource(Inconclusive):
 
 
 class SampleSource(Protocol):
-    """What samples one row while events are played."""
+    """Produces the samples of one row. `probe` names and describes them."""
 
     probe: ProbeInfo
 
     def is_failing(self) -> bool:
-        """Return whether the next event has to wait for this row."""
+        """Return whether the row is failing now, so that the next event has to wait."""
         ...
 
     def collect(self) -> Sequence[Sample]:
-        """Return all samples so far, with times of the run."""
+        """Return all samples so far. Their times are seconds since the start of the run."""
         ...
 
 
@@ -59,7 +68,7 @@ class _HasReadyPod(Probe):
 
 
 class _ReadyPods:
-    """The source of a workload without a Service."""
+    """The SampleSource of a workload without a Service."""
 
     def __init__(self, sampler: Sampler) -> None:
         self._sampler = sampler
@@ -80,9 +89,16 @@ class _ReadyPods:
 
 @contextlib.contextmanager
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
-    """Sample for the time of a block whether a workload has a ready pod."""
+    """Poll whether a workload has a ready pod, in the background during a `with` block."""
+    # On slow nodes, `slow` and `limit` stretch the interval and the timeout.
     interval = _INTERVAL * lab.cluster.slow
-    description = ProbeInfo(row.lane, f"{row.name}: a pod is ready", interval, "service", "new")
+    description = ProbeInfo(
+        row.lane,  # the name under which the row's samples are stored
+        f"{row.name}: a pod is ready",
+        interval,
+        "service",
+        "new",
+    )
     probe = _HasReadyPod(description, lab.api, workload)
     sampler = Sampler(probe, RunPace(lab.now), timeout=lab.cluster.limit(2))
     sampler.start()

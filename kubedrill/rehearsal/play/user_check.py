@@ -1,4 +1,11 @@
-"""Run the user's own commands: `--verify`, and those of reactions."""
+"""Run the user's own shell commands against the cluster of a rehearsal.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. The user can
+add two kinds of checks. `--verify` runs before and after each event, for example to check that no
+data was lost. A "reaction" in rehearse.yaml tests a Kubernetes controller with two commands: one
+makes a change, and the other succeeds once the controller has reacted.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +28,12 @@ from kubedrill.scenario.measure import duration
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import CheckResult
 
-# Seconds for each command of a reaction. All reactions take turns.
+# The timeout for each command of a reaction. It is short because all reactions take turns.
 _REACTION_SECONDS = 15
-# Beginnings of the variables that lead a client past its kubeconfig: to another cluster, user,
-# namespace or store of releases. In a pod, client libraries try that pod's cluster first.
-_REDIRECTING = (
+# Environment variables with these prefixes are unset, because they override the kubeconfig: they
+# select another cluster, user, namespace or Helm storage. Inside a pod, for example, client
+# libraries try that pod's own cluster first.
+_OVERRIDING_PREFIXES = (
     "HELM_KUBE",
     "HELM_NAMESPACE",
     "HELM_DRIVER",
@@ -38,16 +46,17 @@ _REDIRECTING = (
 
 
 class CheckProblem(NamedTuple):
-    """Why the check failed, in words and as a kind. Both are '' if it passed."""
+    """Why a command failed: a sentence, and a kind such as 'timeout'. Both are '' if it passed."""
 
     text: str = ""
     kind: str = ""
 
 
 def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
-    """Run the check once, and return why it failed.
+    """Run the command of `--verify` once, and return why it failed.
 
     Args:
+        event: the name of the event.
         when: 'before' or 'after' the event.
     """
     variables = {"KUBEDRILL_EVENT": event, "KUBEDRILL_WHEN": when}
@@ -59,7 +68,11 @@ def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
 
 
 def list_reactions(lab: Lab, settings: Settings) -> list[Reaction]:
-    """Return the reactions of a rehearsal's file."""
+    """Return the reactions from the settings as callables for a drill of controllers.
+
+    Both commands get a `word` that is new for each try, so that an old effect cannot pass the
+    check.
+    """
 
     def run(command: str, word: str) -> str:
         variables = {"KUBEDRILL_WORD": word}
@@ -88,19 +101,23 @@ def _run(
     directory: Path,
     timeout: float,
 ) -> CheckProblem:
-    """Return why a script failed, without a subject. Its clients reach only this cluster."""
+    """Run a script with the kubeconfig of the rehearsal's cluster, and return why it failed.
+
+    The text continues a sentence, as in 'ended with status 1'.
+    """
     with cache.workplace(paths.cache()) as workplace:
         kubeconfig = workplace / "kubeconfig"
         kubeconfig.write_text(lab.cluster.admin_conf())
         environment = {"KUBECONFIG": str(kubeconfig), "KUBEDRILL_NAME": lab.cluster.spec.name}
-        environment["KUBERC"] = "off"  # that file may give kubectl a --server or a --namespace
+        # Ignore the user's kuberc file, which could give kubectl a --server or a --namespace.
+        environment["KUBERC"] = "off"
         environment |= variables
         if not shutil.which("kubectl"):
             own_kubectl = str(Path(kubectl.program()).parent)
             environment["PATH"] = os.pathsep.join([os.environ.get("PATH", ""), own_kubectl])
         command = ["env"]
         for name in os.environ:
-            if name.startswith(_REDIRECTING):
+            if name.startswith(_OVERRIDING_PREFIXES):
                 command += ["-u", name]
         command += ["sh", "-c", script]
         try:
@@ -112,6 +129,7 @@ def _run(
                 timeout=timeout,
                 keep_locale=True,
             )
+        # With check=False, only a timeout raises.
         except CommandFailed:
             return CheckProblem(f"did not end within {timeout:g} s", "timeout")
     if result.status == 0:

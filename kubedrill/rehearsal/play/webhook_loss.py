@@ -1,4 +1,13 @@
-"""Take all pods of the application's webhooks away at once, and await their return."""
+"""Carry out the `webhook-failure` event of a rehearsal.
+
+The `rehearse` command removes all pods of the application's admission webhooks at the same time,
+and checks that they come back. A webhook that must admit its own pods blocks their creation
+forever: a deadlock. In that case the webhook configurations are deleted, to leave the cluster
+usable.
+
+`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+`Unsettled` reports that the application did not recover.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +30,8 @@ from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-# This file on a control plane says that the webhooks are not back yet.
+# This file exists on a control plane node while the webhooks are down. If it still exists when the
+# event is undone, the undo deletes the webhook configurations.
 _DOWN_MARKER = "/var/lib/kubedrill-webhooks-down"
 # The API's words for a webhook that does not respond, and for one that refuses a request.
 _UNREACHABLE = "failed calling webhook"
@@ -30,15 +40,17 @@ _NEW_POD = "after-the-webhooks"
 
 
 def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence[Object]) -> None:
-    """Remove the pods of some webhooks, and wait until all is as before, or raise Unsettled."""
+    """Remove the webhooks' pods, and wait until the application is healthy, or raise Unsettled."""
     node = lab.control_planes()[0]
-    # No webhook may intercept a request about its configuration, so nothing blocks this undo.
+    # This undo always works: the API server never calls a webhook about webhook configurations.
     configurations = [webhook.configuration for webhook in webhooks]
     names = {f"{item['kind']}/{item['metadata']['name']}" for item in configurations}
     delete = shlex.join(["kubectl", "delete", "--ignore-not-found", "--", *sorted(names)])
     undo = f"if [ -e {_DOWN_MARKER} ]; then {delete}; rm {_DOWN_MARKER}; fi"
-    # A pod that ends gracefully would still admit its own successor.
-    freezes = [FreezePod(pod["spec"]["nodeName"], *_locate(pod)) for pod in pods]
+    # Freeze the pods before deleting them. A pod that is shutting down gracefully would still admit
+    # its own replacement.
+    freezes = [FreezePod(pod["spec"]["nodeName"], *_namespace_and_name(pod)) for pod in pods]
+    # The journal lets the `heal` command run the undo even if this process is killed.
     with adjustments.journalled(lab, Script(node.name, f"touch {_DOWN_MARKER}", undo)):
         try:
             with lab.fault(*freezes, role="serves a webhook"):
@@ -52,12 +64,12 @@ def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence
     app.await_normal("all Services respond")
 
 
-def _locate(pod: Object) -> tuple[str, str]:
+def _namespace_and_name(pod: Object) -> tuple[str, str]:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]
 
 
 def _delete_pods(lab: Lab, pods: Sequence[Object]) -> None:
-    for namespace, name in map(_locate, pods):
+    for namespace, name in map(_namespace_and_name, pods):
         flags = (f"--namespace={namespace}", "--now", "--wait=false", "--ignore-not-found")
         try:
             lab.kubectl("delete", "pod", *flags, "--", name)
@@ -69,14 +81,19 @@ def _delete_pods(lab: Lab, pods: Sequence[Object]) -> None:
 
 
 def _blame_webhooks(error: Unsettled, webhooks: Sequence[Webhook]) -> Unsettled:
-    """Return the error with its cause. No busy host excuses a deadlock."""
+    """Return the error with any deadlocks in the webhook configurations added as its cause.
+
+    A proven deadlock becomes DEADLOCK, which fails the run even if the host was overloaded.
+    """
+    # A pod lacked a node or an image, which is not the webhooks' fault.
     if error.setback is EventFailure.NO_ROOM:
         return error
     deadlocks = [deadlock for webhook in webhooks for deadlock in webhook.find_deadlocks()]
     own_deadlocks = [deadlock for deadlock in deadlocks if deadlock.is_of_own_pods]
     deadlocks = own_deadlocks or deadlocks
     causes = [f"{deadlock.what}; fix: {deadlock.fix}" for deadlock in deadlocks]
-    # Only a Deployment tells why it gets no pods.
+    # The API's message proves a deadlock, but only a Deployment reports that message. For other
+    # kinds, rely on a configuration that certainly intercepts the webhook's own pods.
     is_proven = any(
         _UNREACHABLE in str(error) or (deadlock.is_of_own_pods and not deadlock.unknown)
         for deadlock in deadlocks
@@ -87,11 +104,13 @@ def _blame_webhooks(error: Unsettled, webhooks: Sequence[Webhook]) -> Unsettled:
 
 def _start_a_pod(lab: Lab, app: Application) -> None:
     """Start a pod outside the application, which the webhooks may have to admit."""
+    # The pod runs the sample application `hello`. The scheduler picks its node.
     pod = adjustments.outside_events(_NEW_POD, "", {"name": "hello", "image": HELLO})
     create = partial(lab.kubectl, "create", "--filename=-", stdin=adjustments.as_yaml([pod]))
     obstacle = objects.Obstacle()
 
     def read_state() -> CheckResult:
+        """Return whether the pod is ready, or create it if it is missing. A denial passes, too."""
         nonlocal obstacle
         path = f"/api/v1/namespaces/{namespaces.PROBES}/pods"
         for new_pod in lab.api.items(path, fieldSelector=f"metadata.name={_NEW_POD}"):

@@ -1,4 +1,10 @@
-"""Note what was going on when the first requests of a release failed."""
+"""Collect errors from the pods' logs while requests fail during a release.
+
+The `rehearse` command can upgrade an application while it measures its Services. A row is one line
+of the result table: a Service, route or workload that is measured. If a row's requests fail, the
+report quotes an error that the row's pods logged at that time, such as one that a database
+migration has caused.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +35,17 @@ class Witness:
         self._lab = lab
         self._application = application
         self._part = part
+        # The objects from before the release. The new Jobs are kept in a dict as an ordered set.
         self._earlier_uids = {item["metadata"]["uid"] for item in lab.read(application.list_own)}
         self._new_jobs: dict[str, None] = {}
         self._log_reads: Counter[str] = Counter()
 
     def look(self, items: Sequence[Object] = ()) -> list[str]:
-        """Return the rows that fail now. `items` are the application's objects, if known."""
+        """Save an error from the logs of each failing row, and return the rows that fail now.
+
+        Args:
+            items: the application's current objects, if known. They are searched for new Jobs.
+        """
         for item in items:
             if item["kind"] == "Job" and item["metadata"]["uid"] not in self._earlier_uids:
                 self._new_jobs[named(item)] = None
@@ -50,11 +61,13 @@ class Witness:
         return failing
 
     def _find_error(self, pods: Sequence[Object]) -> str:
+        """Return a sentence with the last error that one of the pods has logged; '' if none has."""
         old_first = sorted(pods, key=lambda pod: pod["metadata"]["uid"] not in self._earlier_uids)
         for pod in old_first[:_MAX_PODS]:
             metadata = pod["metadata"]
             seconds = round(self._lab.now() - self._part.start) + 1
             lines = quotes.read_log(self._lab, pod, f"--since={seconds}s", "--tail=100")
+            # Skip indented lines, which belong to stack traces.
             errors = [line for line in lines if _ERROR.search(line) and not line[:1].isspace()]
             if errors:
                 quote = quotes.one_line(errors[-1:], self._application.secrets)
@@ -64,7 +77,8 @@ class Witness:
     def _describe(self, metadata: Object, quote: str) -> str:
         """Return the sentence that quotes a pod's error.
 
-        Only a pod that worked before a Job can show that the Job has broken something.
+        It mentions the release's new Jobs only for an old pod. That pod worked before, so its error
+        suggests that a Job has broken something.
         """
         is_earlier = metadata["uid"] in self._earlier_uids
         text = f"the {'old' if is_earlier else 'new'} pod {metadata['name']} logged: {quote}"

@@ -1,1 +1,1 @@
-"""Step 5: write and print the result. Start with `result_files.py`."""
+"""Step 5 of a rehearsal: write and print the result. See `result_files.py`."""

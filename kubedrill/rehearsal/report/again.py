@@ -1,4 +1,11 @@
-"""`report --again` for a rehearsal: steps 4 and 5, from the files of its run."""
+"""Judge a saved rehearsal again and rewrite its report, for `report --again`.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. Its directory
+keeps the run (report.json), the result of each request (the samples), and the other facts for the
+verdict (the evidence, in rehearsal.json). So the verdict and the result table can be computed again
+without a cluster.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +21,12 @@ from kubedrill.scenario import rejudge
 
 
 def has_evidence(directory: Path) -> bool:
-    """Return whether a run is part of a rehearsal, and has the values to judge its cells again."""
+    """Return whether a directory holds a rehearsal's evidence."""
     return (directory / evidence_file.FILE).exists()
 
 
 def judge_again(directory: Path) -> tuple[Run, Run]:
-    """Judge a saved rehearsal again and rewrite its report. Return it as it was, and as it is.
+    """Judge a saved rehearsal again and rewrite its report. Return the old and the new run.
 
     Raises:
         KubedrillError: the run, its evidence or its samples cannot be read. Nothing is changed.
@@ -30,9 +37,13 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
         evidence = evidence_file.load(directory)
     except (OSError, ValueError) as error:
         raise KubedrillError(problem, evidence=[f"{evidence_file.FILE} is not readable"]) from error
+    # Each row of the table has its samples under the name `row.lane`. A run that was aborted before
+    # its events has none, which is no error.
     missing = [row.name for row in evidence.rows if row.lane not in samples]
     if missing and evidence.played.events:
         raise KubedrillError(problem, evidence=[f"the samples of {missing[0]} are missing"])
+    # Drop the requirements (checks) of the table's cells, which `verdict.judge` makes again. Keep
+    # those of a failure scenario that `--event` added, and recalculate them.
     drill_requirements = tuple(
         requirement for requirement in saved.requirements if not table.is_of_a_cell(requirement)
     )

@@ -1,4 +1,14 @@
-"""Step 5: write the report of a rehearsal, its fixes, and the copy for `--out`."""
+"""Write the report files of a rehearsal, its suggested fixes, and the copy for `--out`.
+
+A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
+with events such as a rollout, a drain or a node failure, and measures the downtime. It may consist
+of several runs, each with its own directory. `keep` saves one run, `join` links the later runs to
+the first, and `finish` completes the report.
+
+The "fixes" are patches for the `checkup` findings, written as a kustomize component. With
+`--with-fixes`, the events are run a second time on the patched manifests. "Adaptations" are the
+changes that made the manifests fit the test cluster.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +35,10 @@ from kubedrill.scenario.output import narrator, repeat_command
 from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
 
+# Subdirectories of a report: the kustomize component, and the report of the run with the fixes.
 FIXES = "fixes"
 _WITH_FIXES = "with-fixes"
-# What `--out` gets of a run. Logs and commands stay behind, since CI may publish the directory.
+# The files that are copied to `--out`. Logs and commands are not, since CI may publish the copy.
 _PUBLISHED = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
 
 
@@ -36,7 +47,9 @@ class RehearsalResult:
     """A judged run, with the values that it was judged from, and the directory of its report.
 
     Args:
-        original: the run's own directory, if `directory` is that of `--out`.
+        old_version_failed: whether the old version of `--from` did not start.
+        adaptations: the notes that describe the adaptations.
+        original: the run's own directory, if `directory` is the copy in `--out`.
     """
 
     run: Run
@@ -50,7 +63,7 @@ class RehearsalResult:
 
 @contextlib.contextmanager
 def reserve(out: Path | None) -> Iterator[None]:
-    """Create and lock the directory of `--out` now, so that no rehearsal is lost at its end."""
+    """Create and lock the directory of `--out` before the rehearsal, so that errors show early."""
     if out is None:
         yield
         return
@@ -70,7 +83,10 @@ def reserve(out: Path | None) -> Iterator[None]:
 def keep(
     measured: runner.Measured, run: Run, evidence: Evidence, console: Console
 ) -> RehearsalResult:
-    """Save a judged run, with the logs if it has not passed. Its steps get the requirements."""
+    """Save a judged run, with the cluster's logs if it has not passed.
+
+    The checks of the table's cells are also printed, and appended to the run's event log.
+    """
     steps = list(run.steps)
     for requirement in filter(table.is_of_a_cell, run.requirements):
         text, kind = narrator.describe(requirement)
@@ -89,7 +105,9 @@ def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalR
         page = f"drill-{result.run.drill}.html"
         shutil.copyfile(result.directory / "index.html", first.directory / page)
         pointer = f"its own report is beside this one: {page}"
-        if result.run.drill == NAME:  # the events that follow a release
+        # This is not a drill, but the run of the ordinary events, which follows the run of a
+        # release.
+        if result.run.drill == NAME:
             remarks += [note for note in result.run.notes if note not in first.run.notes]
             remarks.append(f"the timeline of the other events is beside this page: {page}")
         else:
@@ -104,9 +122,10 @@ def finish(
     """Add the fixes and their table to a report, and copy it to `out`.
 
     Args:
-        fixed: the same events with the fixes.
+        fixed: the result of the second run, with the fixes; None if there was none.
     """
     run = _fold_adaptations(result.run, result.adaptations)
+    # Record the command that repeats this run.
     run = repeat_command.stamp(run, result.directory)
     manifests = plan.manifests
     if fixed is not None:
@@ -118,11 +137,13 @@ def finish(
         remark = "no change is safe to make for you, so nothing was played with fixes"
         run = notes.add_notes(run, [remark])
     if plan.settings.with_fixes:
+        # Say which patches were withheld as unsafe.
         run = notes.add_notes(run, describe_held_back(manifests.findings))
     if manifests.has_fixes and run.cells:
         files = component.files(manifests.findings, manifests.inventory)
         component.write(result.directory / FIXES, files)
     result = write(replace(result, run=run))
+    # Update the page that lists all runs.
     report.index(runner.runs())
     if out is None:
         return result
@@ -133,7 +154,10 @@ def finish(
 
 
 def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
-    """If there are several adaptations, give the summary their count instead of each note."""
+    """If there are several adaptations, show only their count in the summary.
+
+    The single notes go to `background`, which only the full report shows.
+    """
     if len(adaptations) < 2:
         return run
     count_note = f"{len(adaptations)} settings were adapted to this cluster; the report lists them"

@@ -18,7 +18,7 @@ def test_a_release_of_the_same_name_is_a_conflict(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(applier, "_find_existing", lambda *_: set())
     installer = applier.Applier(lab, MagicMock(borrowed=True), MagicMock(), plan, stays=True)
     with pytest.raises(Inconclusive, match=r"Helm release .*cart"):
-        installer._reserve([], [], [], helm)
+        installer._register_removal([], [], [], helm)
 
 
 def test_the_api_server_loses_its_admission_flags(monkeypatch: pytest.MonkeyPatch) -> None:

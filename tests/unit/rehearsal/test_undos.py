@@ -51,8 +51,8 @@ def test_conntrack_keeps_a_timeout_of_the_users(
 ) -> None:
     setting = tmp_path / "timeout"
     setting.write_text("120")
-    monkeypatch.setattr(adjustments, "_SYN_SENT", str(setting))
-    monkeypatch.setattr(adjustments, "_SAVED_SYN_SENT", str(tmp_path / "saved"))
+    monkeypatch.setattr(adjustments, "_SYN_SENT_SYSCTL", str(setting))
+    monkeypatch.setattr(adjustments, "_SYSCTL_BACKUP", str(tmp_path / "saved"))
     ((change, undo),) = find_scripts(cluster, str(setting))
     shell.run(["sh", "-ec", change])
     setting.write_text(since)
