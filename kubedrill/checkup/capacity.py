@@ -1,4 +1,12 @@
-"""Whether nodes and quotas have room for more pods of a workload. Pure."""
+"""Tell whether the nodes and the ResourceQuotas have room for more pods of a workload.
+
+The `checkup` command proposes patches such as a second replica or a rolling update. It calls
+`why_no_room` first, because such a patch is harmful if the extra pod can never start.
+
+An inventory is the application's Kubernetes objects, with each workload linked to its pods,
+Services and PodDisruptionBudgets. `workload.fewest` is the number of replicas, or the minimum of
+the workload's autoscaler. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +21,7 @@ from kubedrill.kube.objects import Object
 
 
 def why_no_room(workload: Workload, inventory: Inventory) -> str:
-    """Return why a further pod, beside those that run, might never start; '' if it fits."""
+    """Return why an additional pod of a workload might never start; '' if it fits."""
     return (
         placement.why_own_node(workload)
         or _find_full_quota(workload, inventory)
@@ -41,9 +49,13 @@ def _list_tight_quotas(inventory: Inventory) -> dict[str, list[tuple[str, str]]]
 
 
 def _is_tight(quota: Object, resource: str, inventory: Inventory) -> bool:
-    """Return whether all patches together may exceed a quota: two more pods of each workload."""
+    """Return whether `checkup`'s patches together could exceed a quota for a resource.
+
+    They add up to two pods to each workload with a Service: a second replica, and a surge pod.
+    """
     needed = parse_quantity(quota.get("status", {}).get("used", {}).get(resource))
     for workload in inventory.workload_index.select(quota["metadata"]["namespace"], {}):
+        # Manifests have no status that counts the current usage, so add the workloads' own pods.
         if inventory.of_files:
             needed += workload.fewest * _demand_per_pod(workload, resource)
         if workload.services and workload.replicas:
@@ -55,17 +67,18 @@ def _demand_per_pod(workload: Workload, resource: str) -> float:
     """Return how much one pod takes of a quota's resource, such as limits.cpu."""
     if resource in ("pods", "count/pods"):
         return 1
-    side = "limits" if resource.startswith("limits.") else "requests"
-    # Only a real pod has the defaults of a LimitRange.
+    section = "limits" if resource.startswith("limits.") else "requests"
+    # Prefer a real pod to the template: only the pod has the defaults of a LimitRange.
     spec = workload.pods[0]["spec"] if workload.pods else workload.template
-    return _sum_resources(spec, side).get(resource.removeprefix(f"{side}."), 0)
+    return _sum_resources(spec, section).get(resource.removeprefix(f"{section}."), 0)
 
 
 def _find_full_nodes(workload: Workload, inventory: Inventory) -> str:
-    """Say if the nodes lack room for a surge, and for the second pod of a single one."""
+    """Return which resource the nodes lack for the additional pods; '' if they have room."""
     nodes = _find_candidates(workload, inventory)
     if not nodes:
         return ""
+    # A rolling update needs one surge pod. A workload with a single pod also gets a second replica.
     needed = 2 if workload.fewest == 1 else 1
     for resource, amount in _sum_resources(workload.template, "requests").items():
         slots = sum(_count_free(node, resource, inventory) // amount for node in nodes)
@@ -79,26 +92,26 @@ def _find_candidates(workload: Workload, inventory: Inventory) -> list[Object]:
     in_use = {pod["spec"].get("nodeName") for pod in workload.pods}
     nodes = []
     for node in placement.select_nodes(workload, inventory):
-        is_open = placement.takes_pods(node) or node["metadata"]["name"] in in_use
-        if is_open and "allocatable" in node["status"]:
+        is_usable = placement.takes_pods(node) or node["metadata"]["name"] in in_use
+        if is_usable and "allocatable" in node["status"]:
             nodes.append(node)
     return nodes
 
 
 def _count_free(node: Object, resource: str, inventory: Inventory) -> float:
-    """Return what a node has left. Only the pods that the check-up has read count."""
+    """Return how much of a resource a node has left. Only the pods in the inventory count."""
     free = parse_quantity(node["status"]["allocatable"].get(resource))
     for pod in inventory.on_node(node["metadata"]["name"]):
         free -= _sum_resources(pod["spec"], "requests").get(resource, 0)
     return max(0, free)
 
 
-def _sum_resources(spec: Object, side: str) -> dict[str, float]:
-    """Return the 'requests' or 'limits' of a pod. A limit without a request counts as one."""
+def _sum_resources(spec: Object, section: str) -> dict[str, float]:
+    """Sum the 'requests' or 'limits' of a pod's containers. A missing request equals the limit."""
     totals: dict[str, float] = {}
     for container in pods.running_containers(spec):
         resources = container.get("resources", {})
-        quantities = {**resources.get("limits", {}), **resources.get(side, {})}
+        quantities = {**resources.get("limits", {}), **resources.get(section, {})}
         for resource, quantity in quantities.items():
             totals[resource] = totals.get(resource, 0) + parse_quantity(quantity)
     return {resource: amount for resource, amount in totals.items() if amount}

@@ -1,4 +1,14 @@
-"""Find the values of a chart that fix findings. Each offer has been rendered and examined."""
+"""Find Helm values that fix the findings of `checkup` in a chart.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. The user of a chart would rather set a value than patch the
+rendered output. So this module guesses values from common naming conventions, such as
+`replicaCount` or `pdb.enabled`. It renders the chart with each guess, runs the checks again, and
+keeps the guesses that remove a finding.
+
+A "path" is the sequence of keys that leads to a value in values.yaml, and a "setting" is an
+argument of `--set`.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +24,9 @@ from kubedrill.checkup.findings import Finding
 from kubedrill.errors import InvalidSpec
 
 _Path = tuple[str, ...]
-_REPLICAS = ("replicaCount", "replicas", "minReplicas")
-# By rule, the names that charts give a value, each with what to set.
-_SWITCHES: dict[str, dict[_Path, str]] = {
+_REPLICA_KEYS = ("replicaCount", "replicas", "minReplicas")
+# By rule, the paths of values that commonly fix it, each with the text to append for `--set`.
+_KNOWN_VALUES: dict[str, dict[_Path, str]] = {
     "no-budget": {
         ("podDisruptionBudget", "enabled"): "=true",
         ("podDisruptionBudget", "create"): "=true",
@@ -32,20 +42,23 @@ _SWITCHES: dict[str, dict[_Path, str]] = {
 }
 _SPREAD = "topologySpreadConstraints"
 _RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
-# A number of pods that no chart has by itself. Each value gets another one above it.
+# The first of the distinctive replica counts (100, 101, ...) that `_find_replica_paths` sets. No
+# chart has so many replicas by default.
 _FIRST_MARKER = 100
-# Each try takes a run of Helm.
-_MOST_TRIES = 30
-# A second pod brings these warnings in place of an error.
+# The number of guesses is limited because each one runs Helm.
+_MAX_TRIES = 30
+# These rules apply once a workload has two pods. Fixing `one-replica` may trigger them.
 _RULES_FOR_TWO_PODS = ("no-budget", "one-node", "one-zone", "abrupt-end")
 
 
 @dataclass(frozen=True)
 class ValueFixes:
-    """Values as `--set` takes them, and the findings that they remove together.
+    """The Helm values that were found, and their effect.
 
     Args:
-        left: the findings that a second pod brings, and that no value removes.
+        settings: the arguments for `--set`.
+        findings: the findings that these settings remove.
+        left: new findings that appear with a second replica, and that no value removes.
     """
 
     settings: Sequence[str] = ()
@@ -58,18 +71,22 @@ class ValueFixes:
             return []
         fixed = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.findings)
         flags = shlex.join(word for setting in self.settings for word in ("--set", setting))
+        # A finding is `held_back` if its fix is safe only under a condition that the user must
+        # confirm.
         is_conditional = any(finding.held_back for finding in self.findings)
         condition = ", on the conditions above" if is_conditional else ""
         lines = [f"these values of the chart fix {fixed}{condition}: {flags}"]
-        added = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
-        return [*lines, f"they add {added}; check again with them"] if added else lines
+        new_findings = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
+        return (
+            [*lines, f"they add {new_findings}; check again with them"] if new_findings else lines
+        )
 
 
 def can_fix(finding: Finding) -> bool:
     """Return whether a value may fix a finding, and nothing speaks against its change."""
     is_of_chart = isinstance(finding.subject, Located) and finding.subject.is_of_chart
     is_safe = bool(finding.patch or finding.held_back) and not finding.note
-    return is_of_chart and is_safe and finding.rule in ("one-replica", *_SWITCHES)
+    return is_of_chart and is_safe and finding.rule in ("one-replica", *_KNOWN_VALUES)
 
 
 def find(
@@ -78,11 +95,15 @@ def find(
     values: object,
     render: Callable[[Sequence[str]], Inventory],
 ) -> ValueFixes:
-    """Return each value that removes a wanted finding, and adds none but those of a second pod.
+    """Return the values that remove the `wanted` findings without causing new ones.
+
+    The findings that naturally come with a second replica are tolerated, and fixed if possible.
 
     Args:
-        values: the chart's defaults.
-        render: returns the objects with further settings of `--set`.
+        wanted: the findings to fix.
+        present: all findings of the chart as it is.
+        values: the chart's default values.
+        render: renders the chart with additional settings, and returns its objects.
     """
     leaves = dict(_list_leaves(values, ()))
     replica_paths = _find_replica_paths(leaves, render)
@@ -90,31 +111,34 @@ def find(
     def list_tries(findings: Sequence[Finding]) -> list[tuple[Finding, str]]:
         pairs = []
         for finding in findings:
-            pairs += [(finding, offer) for offer in _propose(finding, leaves, replica_paths)]
+            pairs += [
+                (finding, candidate) for candidate in _propose(finding, leaves, replica_paths)
+            ]
         return pairs
 
-    original = _index(present)
+    original = _index_findings(present)
     current = original
     settings: list[str] = []
     tries = list_tries(wanted)
-    for _ in range(_MOST_TRIES):
-        tries = [(item, offer) for item, offer in tries if _identify(item) in current]
+    for _ in range(_MAX_TRIES):
+        # Drop the guesses for findings that are already fixed.
+        tries = [(item, candidate) for item, candidate in tries if _identify(item) in current]
         if not tries:
             break
-        finding, offer = tries.pop(0)
+        finding, candidate = tries.pop(0)
         try:
-            after = _index(rules.findings_of(render([*settings, offer])))
+            with_candidate = _index_findings(rules.findings_of(render([*settings, candidate])))
         except InvalidSpec:  # the chart refuses the value
             continue
-        added = [after[key] for key in after if key not in current]
-        is_harmless = all(_comes_with_second_pod(new, finding) for new in added)
-        if is_harmless and _identify(finding) not in after:
-            settings.append(offer)
-            current = after
-            tries = list_tries(added) + tries
+        new_findings = [with_candidate[key] for key in with_candidate if key not in current]
+        is_harmless = all(_comes_with_second_pod(new, finding) for new in new_findings)
+        if is_harmless and _identify(finding) not in with_candidate:
+            settings.append(candidate)
+            current = with_candidate
+            tries = list_tries(new_findings) + tries
     fixed = [finding for finding in wanted if _identify(finding) not in current]
-    remaining = [current[key] for key in current if key not in original]
-    return ValueFixes(settings, fixed, remaining)
+    left = [current[key] for key in current if key not in original]
+    return ValueFixes(settings, fixed, left)
 
 
 def _comes_with_second_pod(new: Finding, fixed: Finding) -> bool:
@@ -127,11 +151,12 @@ def _identify(finding: Finding) -> tuple[str, str]:
     return finding.rule, finding.workload
 
 
-def _index(findings: Sequence[Finding]) -> dict[tuple[str, str], Finding]:
+def _index_findings(findings: Sequence[Finding]) -> dict[tuple[str, str], Finding]:
     return {_identify(finding): finding for finding in findings if not finding.accepted}
 
 
 def _list_leaves(value: object, path: _Path) -> Iterator[tuple[_Path, object]]:
+    """Yield the path and the value of everything in nested dicts that has no keys below it."""
     if isinstance(value, dict) and value:
         for key, inner in value.items():
             yield from _list_leaves(inner, (*path, str(key)))
@@ -142,11 +167,12 @@ def _list_leaves(value: object, path: _Path) -> Iterator[tuple[_Path, object]]:
 def _find_replica_paths(
     leaves: Mapping[_Path, object], render: Callable[[Sequence[str]], Inventory]
 ) -> dict[str, _Path]:
-    """Return the path of the value that sets the number of pods, by workload.
+    """Return for each workload the path of the value that sets its number of replicas.
 
-    Each candidate is set to a number of its own. The rendered workloads show which one they took.
+    Each candidate value is set to a different number, its marker. The replica count of a rendered
+    workload then shows which value controls it.
     """
-    paths = [path for path, value in leaves.items() if path[-1] in _REPLICAS and value != 0]
+    paths = [path for path, value in leaves.items() if path[-1] in _REPLICA_KEYS and value != 0]
     paths_by_marker = dict(enumerate(paths, _FIRST_MARKER))
     settings = [f"{_join_path(path)}={marker}" for marker, path in paths_by_marker.items()]
     try:
@@ -163,7 +189,7 @@ def _find_replica_paths(
 def _propose(
     finding: Finding, leaves: Mapping[_Path, object], replica_paths: Mapping[str, _Path]
 ) -> Iterator[str]:
-    """Yield settings to try. A workload's values share parts of their path with its replicas."""
+    """Yield the settings that might fix a finding, the most promising first."""
     replica_path = replica_paths.get(finding.workload, ())
     if not can_fix(finding):
         return
@@ -171,29 +197,34 @@ def _propose(
         if replica_path:
             yield f"{_join_path(replica_path)}=2"
         return
-    # The section of the workload's values. minReplicas stands one level below it.
-    section = replica_path[:-2] if replica_path[-1:] == ("minReplicas",) else replica_path[:-1]
-    # A chart may have its spread only as a comment.
+    # A workload's values are in the same section as its replica count: `web` for
+    # web.replicaCount, and also for web.autoscaling.minReplicas.
+    is_autoscaled = replica_path[-1:] == ("minReplicas",)
+    section = replica_path[:-2] if is_autoscaled else replica_path[:-1]
+    # Always try topologySpreadConstraints: values.yaml may mention it only in a comment.
     candidates = {(*section, _SPREAD): None, **leaves}
     unset_paths = [path for path, value in candidates.items() if not value]
-    # The chart's own values come first, and of these the most specific.
-    for path in sorted(
-        unset_paths, key=lambda path: (path not in leaves, -len(path), _SPREAD in path)
-    ):
+
+    def priority(path: _Path) -> tuple[bool, int, bool]:
+        """Sort the values in values.yaml first, then deeper paths, and a spread last."""
+        return path not in leaves, -len(path), _SPREAD in path
+
+    for path in sorted(unset_paths, key=priority):
         name = tuple(key for key in path if key not in section)
-        setting = _SWITCHES[finding.rule].get(name)
-        if setting:
-            yield f"{_join_path(path)}{setting}"
-        if setting == "=true":  # a budget may have no default for its limit
+        suffix = _KNOWN_VALUES[finding.rule].get(name)
+        if suffix:
+            yield f"{_join_path(path)}{suffix}"
+        if suffix == "=true":  # the chart's PodDisruptionBudget may also need a limit
             yield f"{_join_path(path)}=true,{_join_path(path[:-1])}.maxUnavailable=1"
         if finding.rule == "one-node" and name == (_SPREAD,):
             yield ",".join(_flatten(_join_path(path), [_build_spread(finding)]))
 
 
 def _build_spread(finding: Finding) -> dict[str, object]:
-    """Return a spread over nodes, whose selector lacks the labels of the release.
+    """Return a topologySpreadConstraint that spreads the workload's pods over nodes.
 
-    The user's release may have another name than the one that was rendered.
+    Its selector omits the labels with the release name, because the user's release may have another
+    name than the one that was rendered.
     """
     labels = finding.subject["spec"].get("selector", {}).get("matchLabels", {})
     lasting = {key: value for key, value in labels.items() if key not in _RELEASE_LABELS}
@@ -206,6 +237,7 @@ def _build_spread(finding: Finding) -> dict[str, object]:
 
 
 def _flatten(name: str, value: object) -> Iterator[str]:
+    """Yield a nested value as 'a.b[0]=c' settings for `--set`."""
     if isinstance(value, dict):
         for key, inner in value.items():
             yield from _flatten(f"{name}.{_join_path((key,))}", inner)
@@ -217,4 +249,5 @@ def _flatten(name: str, value: object) -> Iterator[str]:
 
 
 def _join_path(path: _Path) -> str:
+    """Return a path in the syntax of `--set`, with special characters in its keys escaped."""
     return ".".join(re.sub(r"[.,=\[\\]", r"\\\g<0>", key) for key in path)

@@ -1,7 +1,13 @@
-"""How a rule is declared: `@rule` on a function that yields a `Problem` for each case. Pure.
+"""Declare the rules of `checkup`, and turn the problems that they report into findings.
 
-The function may stand in any module of the package `rules`. Nothing else lists it: the formats,
-`--accept` and rehearsals all learn of a rule from its declaration.
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. A rule is a function with `@rule` that gets an `Inventory` of the
+application's objects, and yields a `Problem` for each case. `CheckupRule` then decides whether the
+problem's proposed changes are safe enough to become a patch. The user can "accept" a finding to
+silence it, or "allow" a patch whose safety only the user can confirm.
+
+A rule may be in any module of the package `rules`, and needs no other registration. This module
+does no I/O.
 """
 
 from __future__ import annotations
@@ -27,10 +33,12 @@ from kubedrill.checkup.findings import (
 from kubedrill.checkup.fixes import owners
 from kubedrill.kube.objects import Object
 
-# `checkup --prove` plays a drain, and `measure` watches a rollout that the user starts.
+# The disruptions with which a user can reproduce a finding: `checkup --prove` runs a drain, and
+# `measure` watches a rollout that the user starts.
 _PROVABLE = (Disruption.DRAIN, Disruption.ROLLOUT, None)
-# The `safe_if` of a change that no program can be hurt by.
+# The value of `Problem.safe_if` for a change that is safe for every program.
 ANY_PROGRAM = ""
+# Advice for two objects that seem to belong together, but are in different namespaces.
 ASK_NAMESPACE = "if both are installed into one namespace, name it with --namespace"
 POD_SPEC = ("spec", "template", "spec")
 
@@ -40,21 +48,25 @@ class Problem:
     """One case that a rule has found.
 
     Args:
-        subject: a workload, or else the object that has the problem.
-        what: the problem.
-        hurts: its impact on clients.
-        changes: the fix. It is no patch if it has a hazard, or if a tool owns its objects.
-        hazard: why the changes might hurt, or why there are none.
-        guess: a sign that the changes might hurt. It withholds them until the user allows them.
-        touches: an existing object, besides the subject, that the changes concern.
-        note: whether this case is only worth knowing, whatever the rule's severity.
-        harmless_if_patchable: disruptions that this case does not explain if it has no hazard.
-        safe_if: what must be true of the program. Unless this is ANY_PROGRAM, the changes become a
-            patch only if the user allows them.
-        field: the field of the subject that has the problem, or should be there.
-        culprit: the object and field to edit, if they are not the subject's.
-        before: the object and field in the old version, if a release has the problem.
-        unknown: what the files do not tell, as words after 'whether'. It makes an error a warning.
+        subject: the workload or other object that has the problem.
+        what: the problem, in words.
+        hurts: its impact on clients, in words.
+        changes: the fix, as partial or new objects. It does not become a patch if there is a
+            `hazard`, or if a tool such as Helm manages the objects.
+        hazard: why the changes might do harm; or, without changes, what the user should do.
+        touches: another existing object that the changes concern.
+        note: whether this case is merely informational, whatever the rule's severity.
+        harmless_if_patchable: disruptions in which this case does no harm, provided that it has no
+            hazard.
+        safe_if: what must be true of the program for the changes to be safe. Unless this is
+            ANY_PROGRAM, they become a patch only if the user allows them.
+        field: the path of the subject's field that is wrong or missing.
+        culprit: the object and field to edit, if that is not the subject.
+        before: the object and field in the old version, if the problem arises from an upgrade.
+        guess: a weak sign that the changes might do harm. It withholds them until the user allows
+            them.
+        unknown: a fact that the manifests do not show, as words after 'whether'. It lowers an error
+            to a warning.
     """
 
     subject: Workload | Object
@@ -80,7 +92,7 @@ class Problem:
         return self.subject
 
     def why_no_patch(self) -> str:
-        """Return the hazard, and the tool that would undo a change; '' if there is neither."""
+        """Return the hazard, and which tool would undo a patch; '' if there is neither."""
         may_be_changed = self.changes or isinstance(self.subject, Workload)
         owner = owners.first_owner([self.item, self.touches]) if may_be_changed else ""
         if self.hazard and owner and self.hazard != owner:
@@ -93,7 +105,7 @@ Check = Callable[[Inventory], Iterable[Problem]]
 
 @dataclass(frozen=True)
 class CheckupRule:
-    """A rule of a check-up. `rule` describes the fields."""
+    """A declared rule: its function `check`, and the arguments of `rule`, which explains them."""
 
     name: str
     rank: int
@@ -105,7 +117,7 @@ class CheckupRule:
     check: Check
 
     def findings(self, inventory: Inventory) -> list[Finding]:
-        """Return the rule's findings, with those that the user has accepted."""
+        """Return the rule's findings, including those that the user has accepted."""
         return [self._finding(problem) for problem in self.check(inventory)]
 
     def is_accepted_for(self, workload: Workload) -> bool:
@@ -113,15 +125,18 @@ class CheckupRule:
         return self.name in listed_rules(workload.item, ACCEPT)
 
     def is_allowed_for(self, item: Object) -> bool:
-        """Return whether the user vouches for the condition of this rule's change."""
+        """Return whether the user has confirmed that this rule's patch is safe for an object."""
         return self.name in listed_rules(item, ALLOW)
 
     def _finding(self, problem: Problem) -> Finding:
+        """Return the finding for a problem, with a patch only if its changes are safe."""
         allow_flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
+        # A guess counts as a hazard, unless the user has overruled it.
         if problem.guess and not problem.hazard and not self.is_allowed_for(problem.item):
             problem = replace(problem, hazard=f"{problem.guess}; if that is wrong: {allow_flag}")
         no_patch = problem.why_no_patch()
         needs_consent = problem.safe_if != ANY_PROGRAM and not self.is_allowed_for(problem.item)
+        # A patch is "held back" if only the user's consent is missing.
         held_back = bool(problem.changes) and needs_consent and not no_patch
         if held_back:
             no_patch = (
@@ -174,11 +189,11 @@ def rule(
 
     Args:
         name: lowercase words with hyphens. Users write it in `--accept` and in annotations.
-        rank: the place among all rules; the lowest is the worst, and is listed first.
+        rank: the position in the list of findings. The most serious rule has the lowest rank.
         about: what the rule finds, as a title.
         fix: a few words for what its patch does; '' if it never has a patch.
-        explains: the disruptions during which a rehearsal cites its findings as a cause.
-        provable: DRAIN or ROLLOUT if that shows the problem on a cluster; else None.
+        explains: the disruptions for whose downtime the `rehearse` command may cite this rule.
+        provable: DRAIN or ROLLOUT if that disruption reproduces the problem; otherwise None.
 
     Raises:
         ValueError: an argument has a value that no rule may have.

@@ -1,4 +1,10 @@
-"""A finding of a check-up, with the patch that fixes it, or the reason why there is none. Pure."""
+"""The findings of `checkup`: each is a problem with its patch, or the reason why it has none.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. A finding's "subject" is the Kubernetes object that has the
+problem. With `--from`, `checkup` also compares the manifests with an old version, to find problems
+of the upgrade (the "release"). This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +19,17 @@ from kubedrill.application.objects import FieldPath, Located
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 
-# An annotation with the names of rules whose findings the user accepts for the object.
+# An annotation that lists the rules whose findings the user accepts (silences) for the object.
 ACCEPT = "kubedrill.io/accept"
-# An annotation with the names of rules whose condition the user vouches for, so that they patch.
+# An annotation that lists the rules whose conditional patch the user has confirmed as safe.
 ALLOW = "kubedrill.io/allow"
 
-# These are SARIF's names. An error is an outage, lost data or a blocked drain at an ordinary event.
-# With a warning, some requests fail, or an outage takes bad luck. A note is only worth knowing.
+# The names are those of SARIF. An error means an outage, lost data or a blocked drain during
+# routine operations. A warning means that some requests fail, or that an outage needs bad luck. A
+# note is merely informational.
 Severity = Literal["error", "warning", "note"]
 SEVERITIES: tuple[Severity, ...] = ("error", "warning", "note")
+# An object, and the path of a field in it.
 Culprit = tuple[Object, FieldPath]
 
 
@@ -34,7 +42,7 @@ class Disruption(enum.StrEnum):
     NODE_LOSS = enum.auto()
     ZONE_LOSS = enum.auto()
     RELEASE = enum.auto()  # the step to another version, or back
-    OTHER = enum.auto()  # any other drill in which pods move
+    OTHER = enum.auto()  # any other failure scenario in which pods move
 
 
 @dataclass(frozen=True)
@@ -47,16 +55,17 @@ class Finding:
         what: the problem.
         hurts: its impact on clients.
         patch: the fix: a part of an existing object, or a new object. Empty if no change is safe.
-        proof: always ''. Released programs read it.
-        more: parts of further objects that belong to the patch.
+        proof: always ''. It is kept for programs written against earlier releases.
+        more: the changes to other objects that belong to the same patch.
         no_patch: why there is no patch, and what to do instead.
-        by_hand: changes that are not in the patch. A person may make them after reading `no_patch`.
+        by_hand: changes that are too risky for the patch. The user may apply them after reading
+            `no_patch`.
         subject: the workload's object, or else a Service, PodDisruptionBudget or the like.
         fix: a few words for what the rule's patch does.
-        disruptions: see `explains`.
+        disruptions: the kinds of disruption in which this problem can cause failures.
         provable: the disruption with which a user can see the problem on a cluster, if any.
         held_back: whether there would be a patch if the user allowed it.
-        path: the field of the subject that has the problem, or should be there.
+        path: the path of the subject's field that is wrong or missing.
         culprit: the object and field to edit, if they are not the subject's.
         before: the object and field in the old version, for a finding about a release.
         known: whether the old version has the same finding.
@@ -95,7 +104,7 @@ class Finding:
 
     @property
     def note(self) -> bool:
-        """Whether the finding is only worth knowing."""
+        """Whether the finding is merely informational."""
         return self.severity == "note"
 
     @property
@@ -121,7 +130,7 @@ class Finding:
 
     @property
     def old_place(self) -> str:
-        """The place of `before`; '' if there is none."""
+        """FILE:LINE of the field in the old version; '' if the finding is not about a release."""
         item, path = self.before or ({}, ())
         return item.place(path) if isinstance(item, Located) else ""
 

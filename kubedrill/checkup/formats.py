@@ -1,4 +1,14 @@
-"""Write the result of a check-up as text, JSON, SARIF or Markdown. Pure."""
+"""Format the result of the `checkup` command as text, JSON, SARIF or Markdown.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. A finding says `what` is wrong, how that `hurts` clients, and the
+`remedy`. Its `place` is its file and line.
+
+A finding is "accepted" if the user has silenced it, and a "note" if it is merely informational.
+With `--from`, an old version is compared: a finding is "known" if that version has it, too, and its
+`before` points to the field there. A patch is "held back" until the user confirms that it is safe;
+`by_hand` has the changes that are not patched automatically. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +31,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 from kubedrill.terminal.terminal_text import markdown, printable
 
+# Aligns a continuation line with the text after the severity.
 _INDENT = " " * 11
 
 
@@ -29,11 +40,12 @@ class Checked:
     """The result of a check-up.
 
     Args:
-        everything: all findings, with those that are accepted.
+        inventory: the objects that were examined.
+        everything: all findings, including the accepted ones.
         advice: lines about the patches, and what to do next.
-        proofs: lines with commands that show the findings of a workload, by NAMESPACE/NAME.
-        only_new: whether the formats for people only count the known findings.
-        values: those of a chart that fix findings, as `--set` takes them.
+        proofs: by NAMESPACE/NAME of a workload, commands that reproduce its findings.
+        only_new: whether text and Markdown omit the known findings, and only count them.
+        values: the Helm values that fix findings, as arguments of `--set`.
     """
 
     inventory: Inventory
@@ -50,7 +62,7 @@ class Checked:
 
     @property
     def shown(self) -> list[Finding]:
-        """The findings that the formats for people list."""
+        """The findings that text and Markdown list."""
         return [finding for finding in self.findings if not (finding.known and self.only_new)]
 
     @property
@@ -82,6 +94,7 @@ class Checked:
             notes = len(self.findings) - known_count
             summary = f"nothing new but {several(notes, 'note')}" if notes else "nothing new"
             return f"{summary}; {several(known_count, 'finding')} known from the old version"
+        # There are no errors and no warnings.
         if counts.keys() <= {"note"}:
             if not self.inventory.serving:
                 return "no workload behind a Service was found"
@@ -117,7 +130,7 @@ def _text(result: Checked) -> str:
 
 
 def _list_notes(notes: Sequence[Finding]) -> list[str]:
-    """Return one line for each rule."""
+    """Return one line for each rule, with its first note and a count of the others."""
     by_rule: dict[str, list[Finding]] = {}
     for note in notes:
         by_rule.setdefault(note.rule, []).append(note)
@@ -143,18 +156,18 @@ def _list_findings(result: Checked) -> list[str]:
 
 
 class _Legend:
-    """Texts that findings of a rule share. They stand once, below all findings."""
+    """Collects the texts that a rule's findings share, to print them once below all findings."""
 
     def __init__(self, findings: Sequence[Finding]) -> None:
         self._uses = Counter((finding.rule, finding.remedy) for finding in findings)
         self._texts: dict[str, list[str]] = {}
 
     def take_impact(self, finding: Finding) -> bool:
-        """Keep the first impact of each rule. Return whether the finding has that one."""
+        """Store the first impact of each rule. Return whether the legend covers this finding's."""
         return finding.hurts in self._texts.setdefault(finding.rule, [finding.hurts])
 
     def take_remedy(self, finding: Finding) -> bool:
-        """Keep what a patch does, or the advice of several notes. Return whether it was kept."""
+        """Store the remedy of a patch, or one that notes share. Return whether it is stored."""
         is_shared_note = finding.note and self._uses[finding.rule, finding.remedy] > 1
         if not finding.patch and not is_shared_note:
             return False
@@ -169,9 +182,11 @@ class _Legend:
 
 
 def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator[str]:
+    """Yield the lines for one workload's findings, without the texts that the legend has."""
     shown_remedies = set()
     for finding in findings:
-        # The heading has the first place. Objects of one name are often in several files.
+        # The heading shows the first finding's place. Repeat a place only if it differs, as for a
+        # Service and a Deployment of the same name.
         place = "" if finding.place == findings[0].place else finding.place
         yield f"  {finding.severity:7}  {finding.what} ({_name_rule(finding)})  {place}".rstrip()
         if finding.before:
@@ -197,6 +212,7 @@ def _name_rule(finding: Finding) -> str:
 
 
 def _in_one_line(fields: Object) -> str:
+    """Return fields as YAML in flow style, on a single line."""
     without_aliases = json.loads(json.dumps(fields))
     return yaml.safe_dump(without_aliases, default_flow_style=True, width=1 << 20).strip()
 
@@ -233,6 +249,7 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
     }
     if inventory.previous:
         data |= {"known": finding.known, "before": None}
+    # For a finding about an upgrade, point to the changed field in both versions.
     match finding.before:
         case (Located() as old, path):
             data["before"] = _place_as_data(old, path)

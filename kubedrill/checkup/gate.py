@@ -1,4 +1,11 @@
-"""Decide which findings count: `--accept`, `--allow` and `--fail-on`."""
+"""Apply the options `--accept`, `--allow` and `--fail-on` of the `checkup` command.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. `--accept` silences a finding. `--allow` confirms that a
+conditional patch is safe for a workload. Both can also be written as annotations, and the flags
+work by adding those annotations to the objects in memory. `--fail-on` sets the severity from which
+the exit status is 1.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +20,7 @@ from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
+# The value of `--fail-on` with which no finding fails the command.
 NEVER = "never"
 _LONGEST_LINE = 200
 _EXAMPLE = "write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"
@@ -20,13 +28,13 @@ _EXAMPLE = "write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"
 
 @dataclass(frozen=True)
 class CheckupGate:
-    """What fails a check-up.
+    """The user's options that decide which findings fail the command.
 
     Args:
         accepted: each RULE:NAMESPACE/NAME, RULE:NAME, or RULE for all workloads.
         fail_on: the mildest severity that fails, or NEVER.
         allowed: each RULE:NAMESPACE/NAME or RULE:NAME, for one workload.
-        only_new: whether findings pass that the old version has, too.
+        only_new: whether to ignore "known" findings, which the old version of `--from` has, too.
 
     Raises:
         InvalidSpec: there is no such rule or severity.
@@ -46,17 +54,20 @@ class CheckupGate:
             _require_rule("--accept", text)
         for text in self.allowed:
             _require_rule("--allow", text)
-            if text.partition(":")[2] in ("", "*"):
+            _, _, name = text.partition(":")
+            if name in ("", "*"):
                 raise InvalidSpec(f"--allow {text} names no single workload", todo=[_EXAMPLE])
 
     def annotate(self, inventory: Inventory) -> list[str]:
-        """Annotate what the user accepts and allows, since other findings depend on that.
+        """Add the annotations for `--accept` and `--allow` to the inventory's objects.
+
+        Call this before the rules run, because one rule's findings may depend on another's patch.
 
         Returns:
-            A line for each accepted name that no object has.
+            A warning for each name in `--accept` that no object has.
 
         Raises:
-            InvalidSpec: an allowed name means no workload, or several.
+            InvalidSpec: a name in `--allow` matches no workload, or several.
         """
         for text in self.allowed:
             rule, _, name = text.partition(":")
@@ -78,6 +89,7 @@ class CheckupGate:
         """Return the exit status for findings that are not accepted."""
         if self.fail_on == NEVER:
             return 0
+        # SEVERITIES is sorted from the most severe to the mildest.
         failing = SEVERITIES[: SEVERITIES.index(self.fail_on) + 1]
         counted = [finding for finding in findings if not (finding.known and self.only_new)]
         return int(any(finding.severity in failing for finding in counted))

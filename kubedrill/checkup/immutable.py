@@ -1,6 +1,11 @@
-"""The fields that the API does not let change, and whether two versions differ in them. Pure.
+"""Compare two versions of a Kubernetes object, and find changes that the API would reject.
 
-They are from the functions Validate*Update in Kubernetes' pkg/apis.
+`checkup --from` uses this to predict that an upgrade will fail on an immutable field. The rules
+come from the functions Validate*Update in Kubernetes' pkg/apis.
+
+A `Located` is a Kubernetes object that knows its file and line. A `FieldPath` is a tuple of keys
+and list indexes. An "exported" object was printed by `kubectl get`, so it has all the defaults that
+a handwritten one omits. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -15,8 +20,8 @@ from kubedrill.application.releases import exports
 from kubedrill.config.quantities import is_quantity, parse_quantity
 from kubedrill.kube.objects import Object
 
-# By kind, each field with its default.
-_FIELDS: dict[str, dict[str, object]] = {
+# By kind, each immutable field with its default.
+_IMMUTABLE_FIELDS: dict[str, dict[str, object]] = {
     "Deployment": {"spec.selector": None},
     "DaemonSet": {"spec.selector": None},
     "ReplicaSet": {"spec.selector": None},
@@ -45,12 +50,12 @@ _FIELDS: dict[str, dict[str, object]] = {
     "IngressClass": {"spec.controller": None},
     "CustomResourceDefinition": {"spec.scope": None, "spec.names.kind": None},
 }
-# The same for fields that a cluster fills in, so that only two values can be compared.
+# Immutable fields that the cluster fills in. They can be compared only if both versions set them.
 _IF_BOTH_ARE_SET = {
     "Service": ("spec.clusterIP", "spec.loadBalancerClass"),
     "PersistentVolumeClaim": ("spec.storageClassName", "spec.volumeName"),
 }
-# By kind, the field with its strategy, and the defaults of a rolling update.
+# By kind, the field with the update strategy, and the keys that the API adds to its rollingUpdate.
 _STRATEGIES = {
     "Deployment": ("strategy", {"maxSurge", "maxUnavailable"}),
     "StatefulSet": ("updateStrategy", {"partition"}),
@@ -73,7 +78,7 @@ def is_replaced(item: Object) -> bool:
 
 def find_refused_changes(old: Located, new: Located) -> Iterator[FieldPath]:
     """Yield the fields for which the API would refuse to change an old object into a new one."""
-    for name, default in _FIELDS.get(new["kind"], {}).items():
+    for name, default in _IMMUTABLE_FIELDS.get(new["kind"], {}).items():
         path = tuple(name.split("."))
         if (read(old, path) or default) != (read(new, path) or default):
             yield path
@@ -85,10 +90,12 @@ def find_refused_changes(old: Located, new: Located) -> Iterator[FieldPath]:
 
 
 def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
+    """Yield the rejected changes that depend on a condition, or need a special comparison."""
     match new["kind"]:
         case "StatefulSet":
             if _read_claim_templates(old) != _read_claim_templates(new):
                 yield "spec", "volumeClaimTemplates"
+        # A Job with a TTL is gone by the next release, so it is created anew.
         case "Job" if read(old, ("spec", "ttlSecondsAfterFinished")) is None:
             if differs(old, new, ("spec", "template")):
                 yield "spec", "template"
@@ -98,14 +105,16 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
                 yield _COMPLETIONS
         case "Pod":
             changes = find_differences(read(old, ("spec",)), read(new, ("spec",)))
-            is_fixed = any(_MUTABLE_IN_PODS.isdisjoint(change) for change in changes)
-            if is_fixed and not exports.is_exported(old):
+            changes_immutable_field = any(_MUTABLE_IN_PODS.isdisjoint(change) for change in changes)
+            if changes_immutable_field and not exports.is_exported(old):
                 yield ("spec",)
         case "Service":
+            # A Service that has been given a cluster IP cannot become headless.
             had_address = read(old, ("spec", "type")) != "ExternalName"
             was_ordinary = had_address and not read(old, ("spec", "clusterIP"))
             if was_ordinary and read(new, ("spec", "clusterIP")) == "None":
                 yield "spec", "clusterIP"
+            # An existing load balancer cannot be given a class.
             types = {read(item, ("spec", "type")) for item in (old, new)}
             if (
                 types == {"LoadBalancer"}
@@ -114,6 +123,7 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             ):
                 yield _LOAD_BALANCER_CLASS
         case "PersistentVolumeClaim":
+            # A claim cannot shrink.
             if parse_quantity(read(new, _SIZE)) < parse_quantity(read(old, _SIZE)):
                 yield _SIZE
         case "ConfigMap" | "Secret" if old.get("immutable"):
@@ -122,6 +132,7 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             elif not new.get("immutable"):
                 yield ("immutable",)
         case "CustomResourceDefinition":
+            # The version in which objects are stored cannot be removed.
             versions = [read(entry, ("name",)) for entry in read(new, ("spec", "versions")) or ()]
             for entry in read(old, ("spec", "versions")) or ():
                 if read(entry, ("storage",)) and read(entry, ("name",)) not in versions:
@@ -129,16 +140,18 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
 
 
 def find_leftover(old: Located, new: Located) -> FieldPath:
-    """Return a strategy that the defaults of the old one contradict; () if there is none.
+    """Return the path of a new update strategy that leftover defaults conflict with, or ().
 
-    Server-side apply removes only fields that a manifest has set.
+    The API adds default `rollingUpdate` settings to a rolling strategy. Server-side apply removes
+    only fields that a manifest has set, so these defaults stay, and make another strategy invalid.
     """
     if new["kind"] not in _STRATEGIES:
         return ()
     key, defaults = _STRATEGIES[new["kind"]]
     before = read(old, ("spec", key)) or {}
     after = read(new, ("spec", key)) or {}
-    if new["kind"] == "StatefulSet" and "type" in before:  # then it gets no defaults
+    # A StatefulSet with an explicit type gets no default rollingUpdate.
+    if new["kind"] == "StatefulSet" and "type" in before:
         return ()
     was_rolling = before.get("type", "RollingUpdate") == "RollingUpdate"
     is_rolling = after.get("type", "RollingUpdate") == "RollingUpdate"
@@ -157,7 +170,7 @@ def read(item: object, path: FieldPath) -> Any:
 
 
 def read_compared(item: Located, path: FieldPath) -> Any:
-    """Return a field as `read` does, but claim templates without what the API ignores."""
+    """Return a field as `read` does, but with volumeClaimTemplates normalized as by the API."""
     if path != ("spec", "volumeClaimTemplates"):
         return read(item, path)
     templates = []
@@ -177,24 +190,25 @@ def _drop_empty(value: Any) -> Any:
 
 
 def differs(old: Located, new: Located, path: FieldPath) -> bool:
-    """Return whether a field changes. What only an exported object has may be a default."""
+    """Return whether a field changes. Extra keys of an exported old object count as defaults."""
     if exports.is_exported(old):
-        return not _is_within(read(new, path), read(old, path))
+        return not _is_subset(read(new, path), read(old, path))
     return bool(read(old, path) != read(new, path))
 
 
-def _is_within(part: Any, whole: Any) -> bool:
+def _is_subset(part: Any, whole: Any) -> bool:
+    """Return whether `whole` has everything that `part` has. Quantities compare by value."""
     if isinstance(part, dict) and isinstance(whole, dict):
-        return all(_is_within(field, whole.get(key)) for key, field in part.items())
+        return all(_is_subset(field, whole.get(key)) for key, field in part.items())
     if isinstance(part, list) and isinstance(whole, list):
-        return len(part) == len(whole) and all(map(_is_within, part, whole))
+        return len(part) == len(whole) and all(map(_is_subset, part, whole))
     if is_quantity(part) and is_quantity(whole):
         return parse_quantity(part) == parse_quantity(whole)
     return bool(part == whole or not (part or whole))
 
 
 def read_data(item: Located) -> dict[str, str]:
-    """Return the content of a ConfigMap or a Secret, by key."""
+    """Return the content of a ConfigMap or a Secret by key, with stringData in base64."""
     data: dict[str, str] = {}
     for field in ("data", "binaryData", "stringData"):
         entries = item.get(field)
@@ -208,6 +222,7 @@ def read_data(item: Located) -> dict[str, str]:
 
 
 def _read_claim_templates(item: Located) -> list[object]:
+    """Return a StatefulSet's volumeClaimTemplates for comparison, with sizes as numbers."""
     templates: list[object] = []
     for template in read_compared(item, ("spec", "volumeClaimTemplates")):
         spec = {**template["spec"], "resources": parse_quantity(read(template, _SIZE))}

@@ -1,4 +1,9 @@
-"""Read the objects that a check-up examines from a running cluster."""
+"""Read the objects that the `checkup` command examines from a running cluster.
+
+The objects are listed with kubectl, and returned as an `Inventory`, which links each workload to
+its pods, Services and PodDisruptionBudgets. Kinds that the user may not read are skipped if
+possible, and recorded as `unread`.
+"""
 
 from __future__ import annotations
 
@@ -15,15 +20,17 @@ from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
 from kubedrill.remote.rights import Kubectl
 
-# The kinds that a check-up cannot do without, as kubectl names them.
+# The kinds that `checkup` requires, as kubectl names them.
 KINDS = ("deployments", "statefulsets", "services", "pods", "poddisruptionbudgets")
-# Roles that older releases printed do not allow reading all of these.
-_OPTIONAL = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas", "ingresses", "nodes")
-_OF_WEBHOOKS = (*webhooks.RESOURCES, "namespaces")
+# These are optional because the RBAC roles that older kubedrill releases suggested lack some.
+_OPTIONAL_KINDS = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas", "ingresses", "nodes")
+_WEBHOOK_KINDS = (*webhooks.RESOURCES, "namespaces")
 
 
 def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
-    """Read one namespace, or all but the system's. Of these only the cluster's DNS is read.
+    """Read one namespace, or all if `namespace` is ''.
+
+    When all are read, the system namespaces are skipped, except for the cluster's DNS.
 
     Raises:
         CommandFailed: the API does not respond, or the user may not read one of KINDS.
@@ -40,13 +47,13 @@ def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
             examined.append(item)
     inventory = workloads.inventory(examined)
     inventory = replace(inventory, unread=tuple(unread), skipped=tuple(sorted(skipped)))
-    # A webhook in a namespace of the system blocks the user's pods all the same.
+    # Include webhooks in the system namespaces: they can block the user's pods, too.
     served = [hook for hook in webhooks.list_webhooks(items) if namespace in ("", hook.namespace)]
     return replace(inventory, webhooks=tuple(served))
 
 
 def read_workloads(kubectl: Kubectl, namespace: str = "") -> list[Workload]:
-    """Return the workloads that serve users. See `read_inventory`."""
+    """Return the workloads that are behind a Service. See `read_inventory`."""
     return read_inventory(kubectl, namespace).serving
 
 
@@ -67,12 +74,14 @@ def find_workload(workloads: Sequence[Workload], name: str) -> Workload:
 
 def _list_permitted(kubectl: Kubectl, namespace: str) -> tuple[list[Object], list[str]]:
     """Return the objects that the user may read, and the optional kinds that are forbidden."""
-    everything = _list_unless_forbidden(kubectl, KINDS + _OPTIONAL + _OF_WEBHOOKS, namespace)
+    everything = _list_unless_forbidden(
+        kubectl, KINDS + _OPTIONAL_KINDS + _WEBHOOK_KINDS, namespace
+    )
     if everything is not None:
         return everything, []
     items = _list_objects(kubectl, KINDS, namespace)
     forbidden = []
-    for kind in _OPTIONAL + _OF_WEBHOOKS:
+    for kind in _OPTIONAL_KINDS + _WEBHOOK_KINDS:
         optional = _list_unless_forbidden(kubectl, [kind], namespace)
         if optional is None:
             forbidden.append(kind)
@@ -110,6 +119,6 @@ def _concerns_dns(item: Object) -> bool:
     return any(labels.get("k8s-app") == "kube-dns" for labels in label_sets)
 
 
-# Names of earlier releases.
+# Aliases for programs written against earlier releases.
 find = find_workload
 read = read_workloads

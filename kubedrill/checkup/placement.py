@@ -1,4 +1,10 @@
-"""Where a workload's pods may run: what keeps them together or apart. Pure."""
+"""Analyze where a workload's pods may be scheduled, and build patches that spread them.
+
+The rules of the `checkup` command use this to find pods that share one node or one zone. A "place"
+is a node or a zone, and `key` is the node label that identifies it: `HOST` or `ZONE`.
+`workload.template` is the pod spec in the workload's template. The `Inventory` has the objects that
+are examined; if it is `of_files`, the nodes are unknown. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +18,7 @@ from kubedrill.kube.objects import Object
 
 HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"
+# The word for each kind of place, for messages.
 PLACE = {HOST: "node", ZONE: "zone"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -20,8 +27,10 @@ _HASH = "pod-template-hash"
 
 def takes_pods(node: Object) -> bool:
     """Return whether a node takes pods that tolerate no taints."""
-    is_open = all(taint.endswith("PreferNoSchedule") for taint in objects.taints(node))
-    return is_open and objects.is_ready(node)
+    has_no_blocking_taint = all(
+        taint.endswith("PreferNoSchedule") for taint in objects.taints(node)
+    )
+    return has_no_blocking_taint and objects.is_ready(node)
 
 
 def places(nodes: Iterable[Object], key: str) -> set[str]:
@@ -61,7 +70,7 @@ def why_own_node(workload: Workload) -> str:
 
 
 def find_host_port(workload: Workload) -> str:
-    """Name the port or the network of its node that a pod uses; '' if it uses none."""
+    """Return 'host port N' or 'the host network' if the pods use one; otherwise ''."""
     for container in workload.template["containers"]:
         for port in container.get("ports") or ():
             if port.get("hostPort"):
@@ -75,7 +84,7 @@ def _affinity(workload: Workload, kind: str) -> Object:
 
 
 def is_confined(workload: Workload, key: str) -> bool:
-    """Return whether the pod template allows only one value of a label of nodes."""
+    """Return whether the pod template allows only one value of the node label `key`."""
     pod = workload.template
     if key in (pod.get("nodeSelector") or {}):
         return True
@@ -128,16 +137,18 @@ def selects_own_pods(term: Object, workload: Workload) -> bool:
 
 
 def spread_fields(workload: Workload, inventory: Inventory, key: str) -> Object:
-    """Return the fields of a pod's spec that spread the pods over the values of a label."""
-    # On a cluster, a new constraint would be merged into the user's own of that key.
+    """Return the fields to add to a pod spec so that its pods spread over nodes or zones."""
+    # A patch cannot add a second constraint with the same topologyKey: it would be merged into the
+    # user's.
     is_taken = any(constraint["topologyKey"] == key for constraint in constraints(workload))
     if inventory.of_files or is_taken:
-        # The cluster may have zones or not. A constraint for nodes alone would end the default
-        # spread over zones. One for zones is ignored, with all others, on nodes without a zone.
-        # Anti-affinity does neither.
+        # Use anti-affinity, which is safe whether or not the cluster has zones. A constraint for
+        # nodes alone would disable the scheduler's default spread over zones. A constraint for
+        # zones would make the scheduler ignore all constraints on nodes without a zone.
         return {"affinity": {"podAntiAffinity": {_PREFERRED: _preferences(workload, key)}}}
     keys = [key]
-    # The scheduler spreads over nodes and zones by default, but only pods without any constraint.
+    # The first constraint disables the scheduler's default spread over nodes and zones, so add
+    # both.
     has_zones = len(places(inventory.nodes, ZONE)) > 1
     if has_zones and not constraints(workload):
         keys = [HOST, ZONE]
@@ -145,7 +156,7 @@ def spread_fields(workload: Workload, inventory: Inventory, key: str) -> Object:
 
 
 def _preferences(workload: Workload, key: str) -> list[Object]:
-    """Return the user's preferred anti-affinities and a new one: a patch replaces this list."""
+    """Return the existing preferred anti-affinities plus a new one. A patch replaces the list."""
     existing = copy.deepcopy(_affinity(workload, "podAntiAffinity").get(_PREFERRED, []))
     term = {"topologyKey": key, **_own_pods(workload)}
     return [*existing, {"weight": 100, "podAffinityTerm": term}]
@@ -162,9 +173,9 @@ def _constraint(workload: Workload, key: str) -> Object:
 
 def _own_pods(workload: Workload) -> Object:
     """Return the fields that select a workload's pods; for a Deployment, those of one revision."""
-    # A copy, so that YAML has no aliases.
+    # Copy the selector, because YAML would write a shared value as an alias.
     fields: dict[str, object] = {"labelSelector": copy.deepcopy(workload.selector)}
-    # The API refuses a key that the selector has, too.
+    # The API rejects a key in matchLabelKeys that the selector also has.
     if workload.kind == "Deployment" and _HASH not in str(workload.selector):
         fields["matchLabelKeys"] = [_HASH]
     return fields

@@ -1,4 +1,13 @@
-"""The drill of `checkup --prove`: drain the node of a workload's pod while clients use it."""
+"""Run `checkup --prove`: show on a live cluster whether a workload survives a node drain.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. This drill (a failure scenario with measurements) tests one
+workload for real. It sends requests to the workload's Service, cordons the node of one of its pods,
+evicts only this workload's pods from there, and requires that no request fails.
+
+`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+Raising `Unmet` fails the drill.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +34,10 @@ from kubedrill.system.wait import CheckResult
 
 # Seconds that the first eviction may wait for a PodDisruptionBudget.
 _EVICTION_TIMEOUT = 60.0
-# Seconds for a new pod to get its node and its image, and to start. Only then may a budget allow
-# the next eviction.
+# Seconds for a replacement pod to be scheduled, pull its image and start. A PodDisruptionBudget may
+# allow the next eviction only after that.
 _REPLACEMENT_TIMEOUT = 300.0
-# Seconds after which a pod that fits on no other node ends the drill: its clients wait for it.
+# Seconds after which an unschedulable pod ends the drill, because real clients are waiting for it.
 _SCHEDULING_TIMEOUT = 15.0
 # The API's words for a pod that is gone, or that another pod of the same name has replaced.
 _GONE = ("NotFound", "not found", "Conflict")
@@ -72,6 +81,7 @@ def _find_local_data(target: Workload, node: str) -> list[str]:
         for volume in volumes.declared(pod["spec"]):
             if volume.type == volumes.EMPTY_DIR:
                 signs.append(f"{pod['metadata']['name']}: emptyDir volume {volume.name}")
+    # Each of these returns a phrase or '': for data that ends with the pod, and in a hostPath.
     signs += [state.volatile(target), state.left_behind(target)]
     return [sign for sign in signs if sign]
 
@@ -81,11 +91,11 @@ def _pods_on(workload: Workload, node: str) -> list[Object]:
 
 
 def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) -> Scenario:
-    """Return a drill on a workload of the user's. It changes nothing else, and uncordons the node.
+    """Return the drill for one workload. It uncordons the node afterwards.
 
     Args:
-        name: NAMESPACE/NAME.
-        findings: the workload's findings. If the drill fails, the report names them.
+        name: NAMESPACE/NAME of the workload.
+        findings: the workload's findings. If the drill fails, the report lists their fixes.
         delete_data: evict pods even if they have local data.
     """
 
@@ -99,6 +109,7 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
             _report_fixes(lab, findings)
 
     title = f"Drain the node of a pod of {name} while clients send requests: no request may fail."
+    # `shared` lets the drill run on a shared cluster, which has other users.
     return Scenario("checkup", title, "", body, {"workers": 1}, shared=True)
 
 
@@ -121,22 +132,25 @@ class _Drain:
         """Probe the workload, evict its pods from one node, and require that no request failed."""
         lab = self.lab
         workload = self._read_workload()
-        self._choose_node(workload)  # refuses before anything is installed
+        self._choose_node(workload)  # raises before anything is installed, if no pod can be moved
         probe = lab.add_service(own_service.of_request(workload.request))
-        lab.apply(deployment("hello", 2), service("hello"))
-        await_hello(lab, 2, within=300, every=1)
-        # In the manual this drill follows `kubectl apply`, and it is meant for the new pods.
+        # The drill's standard probes call kubedrill's sample application `hello`.
+        hello_replicas = 2
+        lab.apply(deployment("hello", hello_replicas), service("hello"))
+        await_hello(lab, hello_replicas, within=300, every=1)
+        # Users often run this right after applying a fix, and want to test the new pods.
         self._await(f"no rollout of {self.name} is under way", _check_settled)
-        lab.baseline(5)
+        lab.baseline(seconds=5)  # measure the healthy state first
 
-        workload = self._read_workload()  # the probe's pods may have taken minutes
+        # Read the workload again: starting the probes may have taken minutes.
+        workload = self._read_workload()
         node = self._choose_node(workload)
         with lab.fault(Cordon(node), role=f"runs a pod of {self.name}"):
             self._evict_pods(workload, node)
             moved = f"{self.name} has all of its pods on other nodes"
             self._await(moved, lambda current: _check_moved(current, node))
-        lab.hold(3)
-        lab.verify()
+        lab.hold(seconds=3)  # keep measuring, in case requests fail late
+        lab.verify()  # stop measuring
         lab.require_no_failure(probe)
 
     def _read_workload(self) -> Workload:
@@ -162,7 +176,11 @@ class _Drain:
         self.lab.expect(what, read, check, within=_REPLACEMENT_TIMEOUT, every=1)
 
     def _require_node(self, pod: Object, unschedulable_since: dict[str, float]) -> None:
-        """Raise if a pod has been unschedulable for too long, as one with a local volume is."""
+        """Raise if a pod has been unschedulable for too long, for example due to a local volume.
+
+        Args:
+            unschedulable_since: by pod name, when it was first seen unschedulable. Updated here.
+        """
         obstacle = objects.find_obstacle(pod)
         if obstacle.lacks != "node":
             return
@@ -172,7 +190,7 @@ class _Drain:
             raise Unmet(f"{name} fits on no other node: {obstacle.why}")
 
     def _evict_pods(self, workload: Workload, node: str) -> None:
-        """Evict the workload's pods from a node at once, as `kubectl drain` does."""
+        """Evict the workload's pods from a node, and retry refusals, as `kubectl drain` does."""
         blocker = _why_never_evicted(workload)
         if blocker:
             raise Unmet(f"{node} cannot be drained: {blocker}")
@@ -198,7 +216,7 @@ class _Drain:
             "apiVersion": "policy/v1",
             "kind": "Eviction",
             "metadata": {"name": name, "namespace": namespace},
-            # Another pod of the same name, as in a StatefulSet, is left alone.
+            # The UID protects a replacement pod of the same name, as in a StatefulSet.
             "deleteOptions": {"preconditions": {"uid": pod["metadata"]["uid"]}},
         }
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/eviction"

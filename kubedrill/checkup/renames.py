@@ -1,4 +1,10 @@
-"""Find the objects that a release only renames. Pure."""
+"""Detect which objects were merely renamed between two versions of an application.
+
+`checkup --from` compares manifests with their old version, and reports which problems are new. A
+problem of a renamed object should not count as new. An object counts as renamed if it is removed,
+and a similar one is added: same kind, namespace and fingerprint, and the closest name. This module
+does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +15,9 @@ from collections import defaultdict
 from kubedrill.application.workloads import CONTROLLERS, CUSTOM_CONTROLLERS, Inventory
 from kubedrill.kube.objects import Object
 
-# Names that are compared with an old one. A release mostly keeps the order of its objects.
-_COMPARED = 20
+# Compare an old name with only this many new ones, for speed. That suffices because a new version
+# mostly keeps the order of its objects.
+_MAX_CANDIDATES = 20
 
 
 def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]:
@@ -26,14 +33,16 @@ def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]
         candidates = added_names[_fingerprint(item)]
         if candidates:
             old_name = item["metadata"]["name"]
-            closest = difflib.get_close_matches(old_name, candidates[:_COMPARED], n=1, cutoff=0)[0]
+            closest = difflib.get_close_matches(
+                old_name, candidates[:_MAX_CANDIDATES], n=1, cutoff=0
+            )[0]
             new_names[key] = closest
             candidates.remove(closest)
     return new_names
 
 
 def _fingerprint(item: Object) -> tuple[object, ...]:
-    """Return what a renamed object keeps: a workload its programs, and a Service its ports."""
+    """Return what survives a rename: a workload's images and commands, or a Service's ports."""
     kind = item["kind"]
     spec = item["spec"]
     traits: set[object] = set()
@@ -41,6 +50,7 @@ def _fingerprint(item: Object) -> tuple[object, ...]:
         traits.update(port["port"] for port in spec.get("ports", ()))
     elif kind in (*CONTROLLERS, *CUSTOM_CONTROLLERS) and "template" in spec:
         for container in spec["template"]["spec"]["containers"]:
+            # Reduce the image to its bare name, without registry, tag and digest.
             image = re.split("[:@]", str(container.get("image")).rpartition("/")[2])[0]
             traits.add((image, *container.get("command", ())))
     return kind, item["metadata"]["namespace"], frozenset(traits)

@@ -1,4 +1,10 @@
-"""Findings in SARIF, which code scanning shows in a pull request."""
+"""Write the findings of `checkup` as SARIF, which code scanning shows in a pull request.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. Each finding becomes a SARIF result at the file and line that the
+user should edit. A `Located` is a Kubernetes object that knows its file and line. Objects from a
+live cluster are not `Located`, and get only a logical location.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +25,7 @@ from kubedrill.kube.objects import Object
 
 _STANDARD = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
 # In a message, brackets begin a link, and braces a placeholder (section 3.11 of the standard).
-_PLAIN = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
+_ESCAPES = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
 
 
 def build_log(findings: Sequence[Finding]) -> Object:
@@ -58,26 +64,30 @@ def _build_result(finding: Finding, charts: Charts) -> Object:
         "ruleId": finding.rule,
         "ruleIndex": list(RULES).index(finding.rule),
         "level": finding.severity,
+        # A `known` finding is also in the old version that `--from` names.
         **({"baselineState": "unchanged"} if finding.known else {}),
-        "message": {"text": message.translate(_PLAIN)},
+        "message": {"text": message.translate(_ESCAPES)},
         "locations": [_locate(finding, charts)],
         "partialFingerprints": {
             "workload/v1": f"{finding.rule}:{finding.workload}",
-            # GitHub reads only this one.
+            # GitHub uses only this fingerprint to recognize a finding across runs.
             "primaryLocationLineHash": f"{hashlib.sha256(identity.encode()).hexdigest()[:16]}:1",
         },
     }
 
 
 def _locate(finding: Finding, charts: Charts) -> Object:
+    """Return the SARIF location of the field to edit."""
     item, field = finding.culprit or (finding.subject, finding.path)
     logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}
     if not isinstance(item, Located):
         return logical
     path = Path("stdin" if item.file == STDIN else item.file).expanduser()
     line = item.line_of(field)
-    if item.template:  # the rendered file is seldom in the repository
+    # Point to the Helm template, because the rendered file is seldom in the repository.
+    if item.template:
         path, line = charts.locate(item, field)
+    # kustomize has rendered the object. Point to its kustomization.
     elif item.source:
         path = Path(item.source)
         line = 1

@@ -1,4 +1,14 @@
-"""Say what a check-up has examined, and what it has left out. Pure."""
+"""Write the closing lines of a `checkup` report: what was examined, and what was not.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. These lines keep a report without findings from promising too
+much. They also warn of the annotations `ACCEPT` (silence a rule) and `ALLOW` (confirm a patch)
+where those have no effect.
+
+An inventory is the application's Kubernetes objects, with each workload linked to its pods,
+Services and PodDisruptionBudgets. With `--from`, `inventory.previous` is the old version. This
+module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +34,14 @@ _NEVER_EXAMINED = (
 
 
 def examined(inventory: Inventory) -> str:
-    """Return a line that names what all rules have seen."""
+    """Return the line that lists the examined workloads."""
     names = [str(workload) for workload in inventory.serving]
     workloads = f"{several(len(names), 'workload')} behind a Service ({join_some(names) or 'none'})"
     return f"examined: {workloads}, and {several(len(inventory.budgets), 'PodDisruptionBudget')}"
 
 
 def count_common(inventory: Inventory) -> int:
-    """Return the number of objects that both versions have."""
+    """Return the number of objects that both the old and the new version have."""
     if not inventory.previous:
         return 0
     return len(_list_keys(inventory.previous) & _list_keys(inventory))
@@ -42,7 +52,12 @@ def _list_keys(inventory: Inventory) -> set[tuple[str, ...]]:
 
 
 def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) -> Iterator[str]:
-    """Yield a line that says what was compared, if there is an old version."""
+    """Yield a line that says what was compared, if there is an old version.
+
+    Args:
+        old: the sources of the old version, as the user named them.
+        release: the name of the Helm release; '' if there is none.
+    """
     if inventory.previous:
         common = count_common(inventory)
         added = len(_list_keys(inventory)) - common
@@ -102,6 +117,7 @@ def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
 
 
 def _leads_elsewhere(service: Object, inventory: Inventory) -> bool:
+    """Return whether a Service has no selector, or selects pods that belong to no workload."""
     if named(service) == "default/kubernetes":
         return False
     if not service["spec"].get("selector"):
@@ -118,6 +134,7 @@ def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
 
 
 def _find_misplaced_consent(inventory: Inventory) -> Iterator[str]:
+    """Yield a warning for each `ALLOW` annotation that is not on a workload itself."""
     places = []
     for item in inventory.items:
         if "template" not in item["spec"]:

@@ -1,6 +1,12 @@
-"""Signs that a workload's pods hold data. Pure.
+"""Detect signs that a workload's pods hold data, such as a database's.
 
-`kept` and `is_stateful` are facts of its manifest. The others guess, and may only withhold a patch.
+The `checkup` command proposes patches that add a replica or restart pods. That can corrupt or lose
+data, so its rules ask here first. Despite their names, the public functions return a phrase for the
+user, or '' if they find nothing.
+
+`kept` and `is_stateful` state facts from the manifest. Most others guess from image names, ports
+and volumes, and a guess should only ever withhold a patch. A "store" is any program that holds
+data: a database, a cache or a queue. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -13,10 +19,11 @@ from kubedrill.kube.objects import Object
 
 
 def _words(text: str) -> frozenset[str]:
+    """Split a text into lowercase words without digits, except for the '4j' of neo4j."""
     return frozenset(re.findall("[a-z]+(?:4j)?", text.lower()))
 
 
-# Two pods of these behind one Service are two databases, unless they are set up to replicate.
+# Two pods of one of these are two separate databases, unless they are set up to replicate.
 _DATABASES = _words(
     "redis valkey keydb postgres postgresql postgis mysql mariadb mongo mongodb mssql",
 )
@@ -27,9 +34,9 @@ _STORES = _DATABASES | _words(
     openldap opensearch percona pgvector prometheus pulsar qdrant rabbitmq redpanda rethinkdb scylla
     solr sqlite timescaledb typesense weaviate zookeeper"""
 )
-# These words count in the names of workloads and containers, but not in those of images.
+# Generic words that suggest a store in the name of a workload or container, but not of an image.
 _ROLES = _words("broker cache database db queue")
-_PORTS = {
+_STORE_PORTS = {
     1433: "SQL Server",
     1521: "Oracle",
     1883: "MQTT",
@@ -55,12 +62,13 @@ _PORTS = {
 }
 # Words in the names of programs that work with a store, and hold no data themselves.
 _STORE_COMPANIONS = _words("exporter operator proxy haproxy adapter ui client commander admin")
-# An image named shop-with-jaeger only sends traces. One named shop-with-sqlite holds data.
-_MONITORED = re.compile(r"[-_]with[-_](jaeger|loki|prometheus)")
-_REPLICATING = _words(
+# Ignored in image names: shop-with-jaeger only sends traces, whereas shop-with-sqlite holds data.
+_MONITORING_SUFFIX = re.compile(r"[-_]with[-_](jaeger|loki|prometheus)")
+_REPLICATION_WORDS = _words(
     "replica replicas replicaof replication slave slaveof follower cluster sentinel ha galera",
 )
-_SCRATCH = _words("tmp temp cache run log logs shm scratch socket sockets")
+# Words in the mount paths of temporary files.
+_SCRATCH_WORDS = _words("tmp temp cache run log logs shm scratch socket sockets")
 
 
 def holds(workload: Workload) -> str:
@@ -78,13 +86,14 @@ def is_stateful(workload: Workload) -> str:
 
 
 def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
-    """Return a claim of all pods that the files let attach to only one node; '' for none."""
+    """Describe a claim that all pods share, but that attaches to only one node; '' if none."""
     for volume in volumes.declared(workload.template):
-        key = ("PersistentVolumeClaim", workload.namespace, volume.source.get("claimName", ""))
+        name = volume.source.get("claimName", "")
+        key = ("PersistentVolumeClaim", workload.namespace, name)
         claim = inventory.others_by_key.get(key, {}) if volume.type == volumes.CLAIM else {}
         modes = (claim.get("spec") or {}).get("accessModes") or ()
         if modes and not any(mode.endswith("Many") for mode in modes):
-            return f"the {modes[0]} PersistentVolumeClaim {key[2]}"
+            return f"the {modes[0]} PersistentVolumeClaim {name}"
     return ""
 
 
@@ -94,10 +103,10 @@ def volatile(workload: Workload) -> str:
     mounts = volumes.written_while_running(workload.template)
     has_claims = workload.item["spec"].get("volumeClaimTemplates")
     if has_claims or any(mount.volume.keeps_data for mount in mounts):
-        # Beside a volume that lasts, an emptyDir is for sockets, plugins and generated files.
+        # The data is on the persistent volume. Any emptyDir is then for sockets or generated files.
         return ""
     for mount in mounts:
-        is_scratch = not store and _words(mount.path) & _SCRATCH
+        is_scratch = not store and _words(mount.path) & _SCRATCH_WORDS
         if mount.volume.ends_with_pod and not is_scratch:
             sign = f"its volume '{mount.volume.name}' at {mount.path} is deleted with the pod"
             return f"{store}, and {sign}" if store else sign
@@ -128,11 +137,12 @@ def left_behind(workload: Workload) -> str:
 
 def unreplicated(workload: Workload) -> str:
     """Return the database that each pod runs alone; '' if there is none, or it may replicate."""
+    # The container that responds on the Service's main port; empty if that is unknown.
     server = workload.ports[0].server
     if not server:
         return ""
     settings = [server.get(key) for key in ("name", "image", "command", "args", "env")]
-    if _words(f"{workload.name} {settings}") & _REPLICATING:
+    if _words(f"{workload.name} {settings}") & _REPLICATION_WORDS:
         return ""
     return min(_list_program_words(server) & _DATABASES, default="")
 
@@ -158,8 +168,8 @@ def _store_by_port(workload: Workload) -> str:
         numbers += [port["containerPort"] for port in ports.tcp(container)]
     numbers += [port.target for port in workload.ports]
     for number in numbers:
-        if number in _PORTS:
-            return f"it has port {number}, that of {_PORTS[number]}"
+        if number in _STORE_PORTS:
+            return f"it has port {number}, that of {_STORE_PORTS[number]}"
     return ""
 
 
@@ -175,11 +185,12 @@ def _store_by_name(workload: Workload) -> str:
 
 
 def _list_program_words(container: Object) -> frozenset[str]:
-    """Return the words that name what a container runs; none if it only works with a store."""
+    """Return the words in a container's name, image and command; none for a store's companion."""
+    # Reduce the image to its bare name, without registry, tag and digest.
     image = re.split("[:@]", str(container.get("image", "")).rpartition("/")[2])[0]
-    image = _MONITORED.sub("", image)
+    image = _MONITORING_SUFFIX.sub("", image)
     command = str((container.get("command") or [""])[0]).rpartition("/")[2]
     if _words(f"{container['name']} {image} {command}") & _STORE_COMPANIONS:
         return frozenset()
-    # A container named redis-master is Redis; one named php-redis is a client.
+    # Use only the first part of the name: redis-master is Redis, but php-redis is a client.
     return _words(f"{container['name'].partition('-')[0]} {image} {command}")

@@ -1,4 +1,12 @@
-"""Teams: all workloads behind one Service. Clients depend on the team, not on a member. Pure."""
+"""Group workloads into "teams": all the workloads behind one Service.
+
+The rules of the `checkup` command judge availability by team. For example, two Deployments with one
+pod each are no single point of failure if they serve the same Service.
+
+An inventory is the application's Kubernetes objects, with each workload linked to its pods,
+Services and PodDisruptionBudgets. A Service's port is `for_clients` unless it is for metrics or a
+placeholder. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -44,14 +52,14 @@ def with_clients(inventory: Inventory) -> list[Workload]:
     return [workload for workload in inventory.serving if has_clients(workload)]
 
 
-# Rules ask for the team of each member of each team.
+# Cached, because the rules look up the team of every member of every team.
 @functools.lru_cache(maxsize=1)
 def _find_teams(inventory: Inventory) -> dict[int, Team]:
     return {id(workload): _choose_team(workload, inventory) for workload in inventory.serving}
 
 
 def team_of(workload: Workload, inventory: Inventory) -> Team:
-    """Return the team of the Service for clients that depends most on a workload."""
+    """Return a workload's team. If it has several Services, that of the one with fewest pods."""
     return _find_teams(inventory)[id(workload)]
 
 
@@ -62,7 +70,10 @@ def _choose_team(workload: Workload, inventory: Inventory) -> Team:
 
 
 def speaks_for_team(workload: Workload, inventory: Inventory) -> bool:
-    """Return whether findings about a whole team name this member, so that each is made once."""
+    """Return whether this is the member under whose name the team's findings are reported.
+
+    That is the first member for which this is its own team, so each finding appears only once.
+    """
     members = team_of(workload, inventory).members
     for member in members:
         if has_clients(member) and team_of(member, inventory).members == members:

@@ -1,4 +1,9 @@
-"""Find the template of a Helm chart from which an object was rendered, and a field's line in it."""
+"""Find the file and line in a Helm chart from which a field of an object was rendered.
+
+The SARIF output of the `checkup` command uses this to point at the template that the user must
+edit. Helm only reports the template's path, as CHART/templates/FILE (`item.template`), so the line
+is a guess.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ from pathlib import Path
 
 from kubedrill.application.objects import FieldPath, Located
 
-_NAME = re.compile(r"""^name:\s*["']?([\w.-]+)""", re.MULTILINE)
+_CHART_NAME = re.compile(r"""^name:\s*["']?([\w.-]+)""", re.MULTILINE)
 # Levels of directories below the current one in which charts are searched.
 _MAX_DEPTH = 5
 
@@ -21,29 +26,32 @@ class Charts:
     def locate(self, item: Located, field: FieldPath) -> tuple[Path, int]:
         """Return the template of an object, and the line that most likely renders a field.
 
-        Helm names a template after its chart, whose directory may have another name. Without such
-        a chart, the path is Helm's own.
+        Helm's path begins with the chart's name, which may differ from that of its directory. If no
+        such chart is found, return Helm's path and line 1.
         """
         name, _, inner = item.template.partition("/")
         for directory in self._directories.get(name, ()):
             file = directory / inner
             if file.resolve().is_relative_to(directory.resolve()) and file.is_file():
                 return file, _find_line(_read(file).splitlines(), item["kind"], field)
-            # The chart has only an archive of this dependency, so its values are the place.
+            # The object is from a subchart that exists only as an archive. Point to that
+            # subchart's section in values.yaml instead.
             if inner.startswith("charts/") and (directory / "values.yaml").is_file():
                 values = directory / "values.yaml"
-                return values, _find_line(_read(values).splitlines(), "", (inner.split("/")[1],))
+                subchart = inner.split("/")[1]
+                return values, _find_line(_read(values).splitlines(), kind="", field=(subchart,))
         return Path(item.template), 1
 
     @cached_property
     def _directories(self) -> dict[str, list[Path]]:
+        """The directories of the charts, by the name in their Chart.yaml."""
         by_name: dict[str, list[Path]] = {}
         for path, children, files in os.walk("."):
             directory = Path(path)
             visible = sorted(child for child in children if not child.startswith("."))
             children[:] = visible if len(directory.parts) < _MAX_DEPTH else []
             if "Chart.yaml" in files:
-                for name in _NAME.findall(_read(directory / "Chart.yaml")):
+                for name in _CHART_NAME.findall(_read(directory / "Chart.yaml")):
                     by_name.setdefault(name, []).append(directory)
         return by_name
 
@@ -56,9 +64,10 @@ def _read(file: Path) -> str:
 
 
 def _find_line(lines: Sequence[str], kind: str, field: FieldPath) -> int:
-    """Return the number of the line that most likely has a field.
+    """Return the number of the line that most likely has a field of an object of this kind.
 
-    A template is no YAML, so this looks for the keys one after another, each indented further.
+    A template is not valid YAML, so this searches for the keys one after another, each indented
+    further than the last. If a key is missing, it returns the line of the last one found.
     """
     kind_lines = [index for index, line in enumerate(lines) if line.strip() == f"kind: {kind}"]
     position = kind_lines[0] if kind_lines else 0

@@ -1,1 +1,1 @@
-"""Fixes for findings: whether a change is safe, and the files that hold it."""
+"""Fixes for the findings of `checkup`: whether a change is safe, and how it is written."""

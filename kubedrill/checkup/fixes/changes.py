@@ -1,4 +1,8 @@
-"""Build the changes that rules propose: parts of objects, with only the changed fields. Pure."""
+"""Build the patches that the rules of the `checkup` command propose.
+
+A "change" is a partial Kubernetes object, as in a strategic merge patch: it identifies the object,
+and has only the fields that should be set. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -22,5 +26,5 @@ def change_pods(workload: Workload, fields: Object) -> Object:
 
 
 def in_template(fields: Object) -> Object:
-    """Return fields of a pod's spec as fields of its workload's spec."""
+    """Nest fields of a pod's spec under `template.spec`, as a workload's spec has them."""
     return {"template": {"spec": dict(fields)}}

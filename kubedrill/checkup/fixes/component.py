@@ -1,4 +1,14 @@
-"""The fixes for manifests in files, as a kustomize component that has only the changed fields."""
+"""Write the patches of `checkup` as a kustomize component, for manifests in files.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. Many findings have a patch: either a partial object with the
+fields to change, or a whole new object. The component has a JSON patch for each changed object, and
+a file for each new one. `apply` gives the same result in memory, without kustomize.
+
+A `Located` is a Kubernetes object that knows its file and line. Its `written` is the object exactly
+as the file has it, and `names_namespace` tells whether the file gives it a namespace. `key_of` is
+an object's kind, namespace and name.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +29,21 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.system import dry_run, writable
 
+# The comment at the top of kustomization.yaml.
 _HEAD = f"""\
 {FIXES}
 # List this directory under `components` of a kustomization \
 whose resources are the examined objects.
 """
+# The longest file name, without its suffix.
 _LONGEST_STEM = 200
-# The `file` of an object that a fix adds.
+# The pseudo file name (`Located.file`) of an object that a patch adds.
 FILE_OF_NEW = "the fixes"
 
 
 def as_written(patch: Object, finding: Finding, inventory: Inventory) -> dict[str, Any]:
     """Return a copy of a patch, with a namespace only if the user's file names one."""
-    # Unlike deepcopy, this shares no value, so that YAML has no aliases.
+    # Copy through JSON. deepcopy would keep shared values, which YAML writes as aliases.
     copy: dict[str, Any] = json.loads(json.dumps(patch))
     target = inventory.by_key.get(key_of(patch), finding.subject)
     if isinstance(target, Located) and not target.names_namespace:
@@ -66,7 +78,7 @@ def files(findings: Sequence[Finding], inventory: Inventory) -> dict[str, str]:
     if not contents:
         return {}
     names = _name_files(contents)
-    index = {
+    kustomization = {
         "apiVersion": "kustomize.config.k8s.io/v1alpha1",
         "kind": "Component",
         "resources": [names[key] for key in fixes.new],
@@ -74,13 +86,13 @@ def files(findings: Sequence[Finding], inventory: Inventory) -> dict[str, str]:
             _build_patch_entry(names[key], inventory.by_key[key]) for key in fixes.operations
         ],
     }
-    filled = {key: value for key, value in index.items() if value}
+    without_empty_lists = {key: value for key, value in kustomization.items() if value}
     texts = {names[key]: to_yaml([content]) for key, content in contents.items()}
-    return {"kustomization.yaml": _HEAD + to_yaml([filled]), **texts}
+    return {"kustomization.yaml": _HEAD + to_yaml([without_empty_lists]), **texts}
 
 
 def _build_patch_entry(file: str, item: Any) -> Object:
-    """Return an entry of `patches`. kustomize reads the names in a target as patterns."""
+    """Return an entry of `patches`. Dots in the name are escaped: kustomize takes it as a regex."""
     target = {
         "group": api_group(item),
         "kind": item["kind"],
@@ -96,8 +108,10 @@ def apply(
     findings: Sequence[Finding],
     inventory: Inventory,
 ) -> list[Located]:
-    """Return the objects of an inventory as kustomize makes them with the component."""
+    """Return the objects with all patches applied, as kustomize would produce them."""
     fixes = _collect_fixes(findings, inventory)
+    # The inventory has copies of `objects`, perhaps with another namespace or name. An object and
+    # its copy share the same `written`, so match them by its identity.
     by_origin = {}
     for key, operations in fixes.operations.items():
         target: Any = inventory.by_key[key]
@@ -114,7 +128,7 @@ def apply(
 
 
 def _name_files(keys: Iterable[tuple[str, ...]]) -> dict[tuple[str, ...], str]:
-    """Return a file name for each object. Its own name is the user's text, and may be a path."""
+    """Return a unique, safe file name for each object, whose own name could contain '/'."""
     stems = {key: re.sub(r"[^\w-]", "_", "_".join(key).lower())[:_LONGEST_STEM] for key in keys}
     if len(set(stems.values())) < len(stems):
         stems = {key: f"{stem}_{number}" for number, (key, stem) in enumerate(stems.items())}
@@ -122,7 +136,7 @@ def _name_files(keys: Iterable[tuple[str, ...]]) -> dict[tuple[str, ...], str]:
 
 
 def write(directory: Path, texts: Mapping[str, str]) -> None:
-    """Write a component to a directory that is new or empty, or has this component already.
+    """Write the files of a component. The directory must be new, empty, or have the same files.
 
     Raises:
         KubedrillError: the directory has other content, which may be earlier fixes that are in use.

@@ -1,4 +1,15 @@
-"""Reasons why a change of a workload might hurt. A function returns one, or ''. Pure."""
+"""Find reasons why a patch that `checkup` would propose could harm a workload.
+
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. Before a rule proposes a second replica or a change of the pod
+template, it asks the functions here. Most return the reason as a phrase for the user, or '' if
+there is none.
+
+A hazard follows from the manifest, and rules the patch out. A "guess" is only a heuristic sign,
+which the user can overrule with `--allow`. The functions of `state` return such phrases, too: signs
+that the pods hold data. `workload.fewest` is the number of replicas, or the minimum of the
+workload's autoscaler. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -12,38 +23,39 @@ from kubedrill.checkup import capacity, placement, state
 
 _NO_ELECTION = re.compile(r"leader.?elect\w*[= ]false", re.IGNORECASE)
 _IN_MEMORY = re.compile(r"=(in[-_]?memory|memory|jdbc:h2:mem.*)$|in[-_]?memory\w*=true$", re.I)
-_WRITING = frozenset(("*", "create", "update", "patch", "delete"))
-# Any program may create these. They change nothing in the cluster.
-_HARMLESS = frozenset(("events", "tokenreviews", "subjectaccessreviews"))
+_WRITE_VERBS = frozenset(("*", "create", "update", "patch", "delete"))
+# Permission to create these resources does not make a program a controller: they change nothing.
+_HARMLESS_RESOURCES = frozenset(("events", "tokenreviews", "subjectaccessreviews"))
 _ZERO = (0, "0%")
-_OTHER_DATA = "a second pod might have other data, or write the same files"
+_DATA_RISK = "a second pod might have other data, or write the same files"
 
 
 def second_pod(workload: Workload, inventory: Inventory) -> str:
     """Return why a workload with one pod must not get a second one."""
     if sign := state.is_stateful(workload):
-        return f"{sign}; {_OTHER_DATA}"
+        return f"{sign}; {_DATA_RISK}"
     if never_two(workload):
         return f"{never_two(workload)}, so probably only one pod may run"
     if _has_no_election(workload, inventory):
         return f"{why_no_leader(workload, inventory)}, so probably only one pod may run"
     if AUTOSCALERS in inventory.unread:
         return "you may not read autoscalers, and one may own the number of pods"
+    # `pinned` says why both pods would end up on the same node.
     pinned = placement.why_pinned(workload, inventory, placement.HOST)
     return capacity.why_no_room(workload, inventory) or pinned
 
 
 def guess_against_second_pod(workload: Workload, inventory: Inventory) -> str:
-    """Return a sign that a second pod might hurt, which only the user can confirm."""
+    """Return a heuristic sign that a second pod might do harm."""
     if sign := state.holds(workload) or _find_memory_setting(workload, inventory):
-        return f"{sign}; {_OTHER_DATA}"
+        return f"{sign}; {_DATA_RISK}"
     if sign := why_no_leader(workload, inventory):
         return f"{sign}, so perhaps only one pod may run"
     return ""
 
 
 def guess_against_restart(workload: Workload, inventory: Inventory) -> str:
-    """Return a sign that a new pod template might lose data, which only the user can confirm."""
+    """Return a heuristic sign that restarting the pods might lose data."""
     if sign := state.volatile(workload) or _find_memory_setting(workload, inventory):
         return f"a change would restart its pods, and might lose data: {sign}"
     if sign := state.holds(workload):
@@ -63,20 +75,20 @@ def _find_memory_setting(workload: Workload, inventory: Inventory) -> str:
 
 
 def why_no_leader(workload: Workload, inventory: Inventory) -> str:
-    """Return the sign that a workload is a controller whose pods would all act at once."""
+    """Return a sign that a workload is a controller without leader election."""
     if _has_no_election(workload, inventory):
         return "its leader election is switched off"
     written: set[str] = set()
     for permission in settings.list_permissions(workload, inventory):
-        if not _WRITING.isdisjoint(permission["verbs"]):
+        if not _WRITE_VERBS.isdisjoint(permission["verbs"]):
             written.update(permission.get("resources") or ())
-    if written - _HARMLESS and written.isdisjoint(("leases", "*")):
+    if written - _HARMLESS_RESOURCES and written.isdisjoint(("leases", "*")):
         return "it may change objects of the cluster, but take no Lease to elect a leader"
     return ""
 
 
 def never_two(workload: Workload) -> str:
-    """Return the setting with which a Deployment ends its old pods before it starts new ones."""
+    """Return the setting that keeps an old and a new pod from running at the same time."""
     strategy = workload.item["spec"].get("strategy", {})
     if strategy.get("type") == "Recreate":
         return "its strategy is Recreate"
@@ -86,11 +98,16 @@ def never_two(workload: Workload) -> str:
 
 
 def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed: bool) -> str:
-    """Return why a change of the pod template, which replaces all pods, might hurt."""
+    """Return why a change of the pod template, which replaces all pods, might do harm.
+
+    Args:
+        strategy_is_fixed: whether the same patch also gives the workload a safe update strategy.
+    """
     if sign := state.is_stateful(workload):
         return f"a new pod template restarts its pods, and {sign}"
     if workload.item["spec"].get("paused"):
         return "its rollout is paused, so a new pod template would not reach its pods"
+    # Argo Rollouts or Flagger replaces the pods.
     if workload.has_custom_updates:
         return "a new pod template starts a release, which may need your promotion"
     if strategy_is_fixed:
@@ -121,6 +138,7 @@ def count_unavailable(workload: Workload) -> int:
     if workload.kind != "Deployment":
         return math.ceil(resolve_percent(rolling.get("maxUnavailable", 1), workload.fewest))
     unavailable = math.floor(resolve_percent(rolling.get("maxUnavailable", "25%"), workload.fewest))
-    if rolling.get("maxSurge") in _ZERO:  # the update could not begin otherwise
+    # Without a surge, Kubernetes allows one unavailable pod, or the update could never begin.
+    if rolling.get("maxSurge") in _ZERO:
         return max(unavailable, 1)
     return unavailable

@@ -1,7 +1,8 @@
-"""Turn a change into a JSON patch (RFC 6902) of the object in the user's file. Pure.
+"""Convert a fix of `checkup` to a JSON patch (RFC 6902) for the object in the user's file.
 
-A strategic merge patch would not do: kustomize then moves the patched container to the front, and
-merges ports of one number (kubernetes-sigs/kustomize, issues 5904 and 3426).
+A fix is given as a "change": a partial Kubernetes object with only the fields to set. It is not
+used as a strategic merge patch, because kustomize would then move the patched container to the
+front, and merge ports that have the same number (kubernetes-sigs/kustomize, issues 5904 and 3426).
 """
 
 from __future__ import annotations
@@ -14,15 +15,16 @@ from kubedrill.kube.objects import Object
 
 
 def list_operations(written: Object, change: Object) -> list[Object]:
-    """Return the operations that put the spec of a change into an object.
+    """Return the operations that apply a change's spec to `written`, the object in the file.
 
-    Each one follows a test of the old value. If the user edits that field later, kustomize fails
-    instead of overwriting it.
+    A `test` of the old value precedes each operation that sets a field. If the user edits that
+    field later, kustomize fails instead of overwriting it.
     """
     return list(_compare(written["spec"], change["spec"], "/spec"))
 
 
 def _compare(old: Any, new: Any, path: str) -> Iterator[Object]:
+    """Yield the operations that merge `new` into `old`, which is at the JSON pointer `path`."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in new.items():
             yield from _compare(old.get(key), value, f"{path}/{key}")
@@ -32,7 +34,8 @@ def _compare(old: Any, new: Any, path: str) -> Iterator[Object]:
             index = names.index(container["name"])
             yield {"op": "test", "path": f"{path}/{index}/name", "value": container["name"]}
             yield from _compare(old[index], container, f"{path}/{index}")
-    elif isinstance(old, list):  # a change repeats the user's entries before its own
+    # A change's list starts with the existing entries, so append only the rest.
+    elif isinstance(old, list):
         for entry in new[len(old) :]:
             yield {"op": "add", "path": f"{path}/-", "value": entry}
     elif old != new:
@@ -42,7 +45,7 @@ def _compare(old: Any, new: Any, path: str) -> Iterator[Object]:
 
 
 def apply(item: Object, operations: Sequence[Object]) -> Object:
-    """Return a copy of the object for which `list_operations` wrote operations, after them."""
+    """Return a patched copy of an object. Supports only what `list_operations` produces."""
     patched: Object = json.loads(json.dumps(item))
     for operation in operations:
         if operation["op"] == "test":

@@ -1,4 +1,8 @@
-"""Find the tool that owns an object. It would undo a patch, or fail on it. Pure."""
+"""Find out whether a tool such as Helm, Argo CD or an operator manages an object.
+
+The `checkup` command offers no patch for such an object, because the tool would undo the patch or
+fail on it. It tells the user where to make the change instead. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from kubedrill.application.objects import Located
 from kubedrill.kube.objects import Object
 
 _MANAGED_BY = "app.kubernetes.io/managed-by"
-# Labels and annotations of such tools.
+# The labels and annotations by which these tools mark their objects.
 _MARKS = {
     "argocd.argoproj.io/tracking-id": "Argo CD",
     "argocd.argoproj.io/instance": "Argo CD",
@@ -18,21 +22,24 @@ _MARKS = {
     "kapp.k14s.io/app": "kapp",
     "objectset.rio.cattle.io/hash": "k3s or Fleet",
 }
-# Field managers of tools that leave no label.
+# Tools that leave no label, by the prefix of their name in `managedFields`.
 _MANAGERS = {"helm": "Helm", "argocd": "Argo CD", "terraform": "Terraform", "pulumi": "Pulumi"}
 
 
 def first_owner(items: Iterable[Object | None]) -> str:
-    """Say which tool owns one of some objects, and where changes belong; '' if none does."""
+    """Return advice for the first object that a tool manages; '' if no tool manages any."""
     owners = (_describe_owner(item) for item in items if item)
     return next(filter(None, owners), "")
 
 
 def _describe_owner(item: Object) -> str:
+    """Return why an object cannot be patched directly, and what to do instead; '' if it can."""
     title = f"the {item['kind']} {item['metadata']['name']}"
     for owner in item["metadata"].get("ownerReferences") or ():
         return f"the operator of the {owner['kind']} {owner['name']} owns {title}: change it there"
-    if isinstance(item, Located):  # a patch of a file changes the source, which these tools read
+    # The object comes from a file. Patching the file is safe, because that is what the tools read.
+    # But it makes no sense if the API would reject the object, or if it is defined twice.
+    if isinstance(item, Located):
         if item.refusals or item.replaces:
             return f"correct the definition of {title} first"
         return ""
@@ -47,6 +54,7 @@ def _describe_owner(item: Object) -> str:
 
 
 def _find_tool(item: Object, marks: Mapping[str, str]) -> str:
+    """Return the name of the managing tool, or ''. `marks` are the labels and annotations."""
     for mark, tool in _MARKS.items():
         if mark in marks:
             return tool

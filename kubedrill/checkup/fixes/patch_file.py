@@ -1,16 +1,19 @@
-"""The file of `checkup --patch`: only the changed fields, in a form safe for `kubectl apply`.
+"""Write the file of `checkup --patch`, which fixes a live cluster with `kubectl apply`.
 
-A whole object would bring back the image and the replicas of the day on which the file was written.
-A plain part of an object would not do either: `kubectl apply` deletes the fields that its last file
-had, and records the part as that file. kubectl builds its request by merging the changes into those
-deletions, and two directives of strategic merge patches steer this merge (k8s.io/apimachinery,
-CreateThreeWayMergePatch):
+The file has only the changed fields. A whole object would reset the image and the replicas to those
+of the day on which the file was written. But a plain partial object is dangerous, too: `kubectl
+apply` deletes every field that is in the last-applied annotation and not in the file, and then
+overwrites that annotation.
 
-    spec: {$patch: replace}       the changes replace the deletions
-    metadata: {$patch: delete}    the request has no metadata, so the user's own record stays
+kubectl builds its request by merging the file's changes into those deletions. Two directives of
+strategic merge patches control this merge (k8s.io/apimachinery, CreateThreeWayMergePatch):
 
-Neither directive reaches the API server. If another tool sends them, the API server refuses the
-object, since it then lacks a name.
+- `$patch: replace` in the spec makes the changes replace the deletions.
+- `$patch: delete` in the metadata removes the metadata from the request, so the last-applied
+  annotation stays as it is.
+
+Neither directive reaches the API server. If another tool sends them, the API server rejects the
+object, because it then has no name.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ _HEAD = """\
 leave all other fields alone.
 # Copy the fields, but not these lines, into your own manifests.
 """
-# The keys by which Kubernetes merges the lists that patches have.
+# The merge keys of the lists that occur in our patches: containers and spread constraints.
 _MERGE_KEYS = ("name", "topologyKey")
 
 
@@ -54,7 +57,7 @@ def text(findings: Sequence[Finding], inventory: Inventory) -> str:
 
 
 def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
-    """Return one patch for each object, by `key_of`."""
+    """Merge the findings' patches into one for each object, by kind, namespace and name."""
     patches: dict[tuple[str, ...], Object] = {}
     for finding in findings:
         for patch in finding.patches:
@@ -63,12 +66,13 @@ def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
 
 
 def write(file: Path, content: str) -> Path | None:
-    """Write a file that only its owner may read. If it had other content, return its copy."""
+    """Write a file with mode 0600. If it had other content, return the path of a backup."""
     try:
         writable.require_file(file)
         dry_run.stop_before_change()
         backup = _back_up(file, content)
         with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:
+            # Only a regular file can be truncated. The path may be /dev/stdout or a pipe.
             if stat.S_ISREG(os.fstat(sink.fileno()).st_mode):
                 os.fchmod(sink.fileno(), 0o600)
                 sink.truncate()
@@ -80,7 +84,7 @@ def write(file: Path, content: str) -> Path | None:
 
 
 def _back_up(file: Path, content: str) -> Path | None:
-    """Copy what would be lost: `--patch shop.yaml` may name a manifest, or an edited patch."""
+    """Back up a file that has other content: it may be a manifest, or a patch with edits."""
     if not file.is_file() or file.read_bytes() in (b"", content.encode()):
         return None
     names = (file.with_name(f"{file.name}.orig{number or ''}") for number in itertools.count())
@@ -89,13 +93,15 @@ def _back_up(file: Path, content: str) -> Path | None:
 
 
 def _for_apply(patch: Object, live: Object) -> Object:
+    """Return the patch of a live object with the directives that make `kubectl apply` safe."""
     spec = dict(patch["spec"])
+    # Without a last-applied annotation, there are no deletions to replace, and kubectl would drop
+    # a spec that has the directive.
     if APPLIED in annotations_of(live):
         spec = {"$patch": "replace", **spec}
-    # Without a record there are no deletions, and kubectl would drop a spec with the directive.
-    # If a record comes before this file is applied, the API refuses a workload without its
-    # selector, but would accept such a budget.
     elif patch["kind"] == "PodDisruptionBudget":
+        # The object may get the annotation before this file is applied, and kubectl would then
+        # delete its selector. The API rejects that for a workload, but not for a budget.
         spec["selector"] = live["spec"]["selector"]
     return {**patch, "metadata": {**patch["metadata"], "$patch": "delete"}, "spec": spec}
 

@@ -1,8 +1,12 @@
-"""Apply all rules of a check-up, which the modules of this package declare. Pure.
+"""Collect the rules of `checkup` from the modules of this package, and run them.
 
-A rule first asks why a workload is as it is (hazards.py, state.py). If a change might hurt, the
-finding has no patch. Each rule with a patch has a test in which a workload fails the drill, gets
-the patch, and passes (tests/cluster/checkup/test_checkup.py).
+The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
+reports each problem as a finding. A finding has a patch only if the change is safe (see
+`hazards.py` and `state.py`). Each rule with a patch has a test in
+tests/cluster/checkup/test_checkup.py, in which a workload has downtime, gets the patch, and then
+has none.
+
+With `--from`, `inventory.previous` holds the old version of the manifests. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -32,7 +36,7 @@ RULES: Mapping[str, CheckupRule] = by_name(_declared_rules())
 
 
 def findings_of(inventory: Inventory) -> list[Finding]:
-    """Return all findings, worst first and notes last, with those that the user has accepted."""
+    """Return all findings, including accepted ones, by the rules' rank and with notes last."""
     findings = []
     for rule in RULES.values():
         findings += rule.findings(inventory)
@@ -42,12 +46,14 @@ def findings_of(inventory: Inventory) -> list[Finding]:
 
 
 def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> Iterator[Finding]:
-    """Mark the findings that the old version has, too, and that have not got worse."""
+    """Mark as `known` the findings that the old version has, too, unless they got worse."""
     new_names = renames.find_new_names(old, new)
+    # The old and the new names of all renamed objects.
     renamed = {*new_names.values(), *(name for _, _, name in new_names)}
 
     def identify(finding: Finding) -> tuple[str, ...]:
         """Return what stays the same when a finding moves to another file, line or name."""
+        # Remove file positions ('at FILE:LINE') and renamed names from the message.
         message = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
         words = [word for word in re.findall(r"[\w.-]+", message) if word not in renamed]
         key = key_of(finding.subject)
@@ -60,7 +66,7 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
         is_known = any(
             (identify(finding), severity) in old_findings for severity in at_least_as_bad
         )
-        # A finding about the step between both versions is new, even if each step has it.
+        # A finding about the upgrade itself (it has `before`) always counts as new.
         yield replace(finding, known=is_known and not finding.before)
 
 

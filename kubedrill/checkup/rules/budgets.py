@@ -1,4 +1,17 @@
-"""Rules about PodDisruptionBudgets: missing ones, and ones with which no drain can end. Pure."""
+"""Rules about PodDisruptionBudgets that are missing, duplicated, or block every drain.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
+`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
+`guess` speaks against it, the user must confirm it with `--allow`.
+
+A "team" is all workloads behind one Service. A "stray" is a pod that belongs to no workload. A
+budget is `hopeless` if it allows no eviction even while all its pods are healthy. `workload.fewest`
+is the number of replicas, or the minimum of the workload's autoscaler. `inventory.other_homes`
+lists the namespaces that may turn out to be the same as an object's, because only some manifests
+name one.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +36,9 @@ _DRAIN_BLOCKS = (
     "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
 )
 _ALL_EVICTED = "a drain may evict all of the workload's pods at once"
-# Fewer members of a store have no quorum without one of them.
+# A replicated database needs this many members to keep its quorum when one is evicted.
 _QUORUM = 3
-# A name may have 253 characters. This leaves room for a number.
+# A name may have 253 characters. This leaves room for a numeric suffix.
 _LONGEST_STEM = 240
 _LABELS = ("spec", "template", "metadata", "labels")
 
@@ -47,6 +60,7 @@ def two_budgets(inventory: Inventory) -> Iterator[Problem]:
         if len(workload.budgets) > 1:
             what = f"its pods have several PodDisruptionBudgets: {_join_names(workload.budgets)}"
             yield Problem(workload, what, hurts, hazard=advice, field=_LABELS)
+    # The same check for stray pods. Report each combination of budgets once.
     budgets_of: dict[int, list[Budget]] = {}
     for budget in inventory.budgets:
         for pod in inventory.stray_index.selected_by(budget.item):
@@ -86,6 +100,7 @@ def never_evicted(inventory: Inventory) -> Iterator[Problem]:
         strays = inventory.stray_index.selected_by(budget.item)
         if covered:
             yield from _blocked_workloads(budget, covered, inventory)
+        # `count_pods` is 0 for an operator's predicted pods if their number is unknown.
         elif budget.hopeless and strays and all(map(operators.count_pods, strays)):
             yield Problem(
                 budget.item,
@@ -104,9 +119,11 @@ def _blocked_workloads(
     covered: Sequence[Workload],
     inventory: Inventory,
 ) -> Iterator[Problem]:
+    """Yield a problem if a budget blocks the eviction of the workloads that it covers."""
     if not budget.hopeless and not _blocks_when_scaled_down(budget, covered):
         return
     spec = budget.item["spec"]
+    # Take into account that the patch of the rule `one-replica` may add a second pod.
     gets_two_pods = len(covered) == 1 and gets_second_pod(covered[0], inventory)
     if gets_two_pods and spec.get("minAvailable") == 1:
         return  # the second pod fixes this, too
@@ -115,6 +132,7 @@ def _blocked_workloads(
     if not budget.hopeless:
         what += f" with {pod_count} pods"
     fix = {"maxUnavailable": 1} if "maxUnavailable" in spec else {"minAvailable": pod_count - 1}
+    # If the budget already has the value that we would propose, the cause is elsewhere.
     if fix.items() <= spec.items():
         changes = []
         hazard = "Kubernetes cannot count the pods that it selects; see its events"
@@ -135,6 +153,7 @@ def _blocked_workloads(
 
 
 def _blocks_when_scaled_down(budget: Budget, covered: Sequence[Workload]) -> bool:
+    """Return whether minAvailable leaves no pod to evict at the autoscalers' minimum."""
     wanted = budget.item["spec"].get("minAvailable")
     return isinstance(wanted, int) and wanted >= _fewest_pods(budget, covered)
 
@@ -152,6 +171,7 @@ def _fewest_pods(budget: Budget, covered: Sequence[Workload]) -> int:
 def _eviction_hazard(covered: Sequence[Workload], pods: int) -> str:
     """Return why a budget may be meant to allow no eviction."""
     for workload in covered:
+        # `state.volatile` and `state.holds` return a phrase if the pods seem to hold data.
         sign = state.volatile(workload)
         if sign:
             return f"the PodDisruptionBudget may be what protects its data: {sign}"
@@ -178,7 +198,7 @@ def _eviction_hazard(covered: Sequence[Workload], pods: int) -> str:
 )
 def no_budget(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose pods a drain may end all at once."""
-    # A proposed budget counts for later workloads, so that no pod and no name gets two.
+    # Track the budgets that this rule proposes, too, so that no pod gets two, and no name repeats.
     taken_names = {str(budget) for budget in inventory.budgets}
     covered = {id(workload) for workload in inventory.workloads if workload.budgets}
     elsewhere = _find_budgets_elsewhere(inventory)
@@ -214,7 +234,7 @@ def _find_useless_budgets(workload: Workload) -> Iterator[Problem]:
 
 
 def _find_budgets_elsewhere(inventory: Inventory) -> dict[int, Budget]:
-    """Return for each workload's id a budget that may be installed into its namespace."""
+    """Return by `id(workload)` a budget that would cover it if both were in the same namespace."""
     budgets = {}
     for budget in inventory.budgets:
         for namespace in inventory.other_homes(budget.item):
@@ -224,6 +244,12 @@ def _find_budgets_elsewhere(inventory: Inventory) -> dict[int, Budget]:
 
 
 def _needs_budget(workload: Workload, inventory: Inventory, covered: set[int]) -> bool:
+    """Return whether to report a missing budget for this workload.
+
+    Args:
+        covered: the `id` of each workload that has a budget, or a proposed one.
+    """
+    # Report it only once for each team.
     if not speaks_for_team(workload, inventory):
         return False
     team = team_of(workload, inventory)
@@ -233,13 +259,14 @@ def _needs_budget(workload: Workload, inventory: Inventory, covered: set[int]) -
 
 
 def _missing_budget(workload: Workload, inventory: Inventory, taken: set[str]) -> Problem:
+    """Return the problem with a new budget as its patch. `taken` are the budgets' names in use."""
     team = team_of(workload, inventory)
     what = "it has no PodDisruptionBudget"
-    namesake = workload.item
+    named_after = workload.item
     selector = workload.selector
     if team.is_shared:
         what = f"the pods of the Service {named(team.service)} have no PodDisruptionBudget"
-        namesake = team.service
+        named_after = team.service
         selector = {"matchLabels": team.service["spec"]["selector"]}
     elif workload.canary:
         what = "the pods that Flagger runs for it have no PodDisruptionBudget"
@@ -253,11 +280,12 @@ def _missing_budget(workload: Workload, inventory: Inventory, taken: set[str]) -
         if other_match:
             advice = "give its pods a label of their own first"
             return replace(problem, hazard=f"its selector also covers the {other_match}; {advice}")
-    # The budget belongs to whoever owns the pods, or adds the second one.
+    # If a tool such as Helm manages the workloads, or the autoscaler that would add the second pod,
+    # then the budget belongs in that tool's source, too.
     sources: list[Object | None] = [member.item for member in team.members]
     if workload.fewest == 1:
         sources.append(workload.autoscaler)
-    name = _find_free_name(namesake["metadata"]["name"], namespaces, taken)
+    name = _find_free_name(named_after["metadata"]["name"], namespaces, taken)
     return replace(
         problem,
         changes=[_new_budget(name, workload.namespace, selector)],

@@ -1,4 +1,17 @@
-"""Rules about what Helm does with a chart: its hooks, its directory crds, its versions. Pure."""
+"""Rules about Helm's pitfalls: hooks, the crds/ directory, random passwords, version labels.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
+automatic fix. `note` marks a case as merely informational. `unknown` names a fact that the
+manifests do not show, and lowers an error to a warning.
+
+With `--from`, `inventory.previous` holds the old version, and a problem's `before` points into it.
+A `Located` is a Kubernetes object that knows its file and line. Its `template` is the chart file
+that rendered it, `is_never_upgraded` means that it is from crds/, and `refusals` are the reasons
+why the API would reject it. An "ordinary" object is neither a hook nor from crds/. `list_hooks`
+returns its hook events as one string, such as 'pre-install,pre-upgrade'.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +28,15 @@ from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.checkup.findings import Disruption
 from kubedrill.kube.objects import Object
 
-_SERVING = (*CONTROLLERS, "Service", "Ingress")
+_SERVING_KINDS = (*CONTROLLERS, "Service", "Ingress")
 _CERTIFICATE = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)
-# What Helm's functions bcrypt and htpasswd return. Each call takes another salt.
+# The output of Helm's functions bcrypt and htpasswd. It differs in each call even for the same
+# password.
 _SALTED = re.compile(rb"\$2[abxy]\$\d\d\$[./A-Za-z0-9]{53}")
 _CHART_LABELS = ("helm.sh/chart", "chart")
 _CHART_VERSION = re.compile(r"-(v?\d+\.\d+\.\d+.*)")
 _OLD_VALUE_NEEDED = "anything still needs the old value"
-_HOOK = ("metadata", "annotations", "helm.sh/hook")
+_HOOK_ANNOTATION = ("metadata", "annotations", "helm.sh/hook")
 
 
 def _list_written(inventory: Inventory | None) -> list[Located]:
@@ -32,6 +46,7 @@ def _list_written(inventory: Inventory | None) -> list[Located]:
 
 
 def _list_dependencies(item: Located) -> list[references.Reference]:
+    """Return the Secrets, ConfigMaps, claims and ServiceAccount that an object's pods need."""
     spec = {} if item.refusals else references.find_pod_spec(item)
     return references.list_with_account(spec, item["metadata"]["namespace"])
 
@@ -60,23 +75,30 @@ def deleted_by_helm(inventory: Inventory) -> Iterator[Problem]:
     old = {key_of(item): item for item in _list_written(inventory.previous) if not list_hooks(item)}
     hooks = [item for item in (*written, *inventory.later_hooks) if list_hooks(item)]
     for hook in hooks:
-        user = _find_dependent_workload(hook, inventory)
-        hurts = f"the pods of {user} cannot start without it" if user else "its clients lose it"
+        dependent = _find_dependent_workload(hook, inventory)
+        hurts = (
+            f"the pods of {dependent} cannot start without it"
+            if dependent
+            else "its clients lose it"
+        )
         advice = "keep it an ordinary object, and give the hook a copy under another name"
         policy = annotations_of(hook).get("helm.sh/hook-delete-policy", "")
         old_item = old.get(key_of(hook))
+        # The hook is only a copy of an ordinary object, which stays.
         if key_of(hook) in ordinary:
             continue
-        if user and "hook-succeeded" in policy:
+        if dependent and "hook-succeeded" in policy:
             what = f"Helm deletes this {hook['kind']} once the hooks have succeeded"
-            yield Problem(hook, what, hurts, hazard=advice, field=_HOOK)
+            yield Problem(hook, what, hurts, hazard=advice, field=_HOOK_ANNOTATION)
         elif (
             old_item
-            and (user or hook["kind"] in _SERVING)
+            and (dependent or hook["kind"] in _SERVING_KINDS)
             and _is_deleted_in_upgrade(old_item, hook)
         ):
             what = f"this {hook['kind']} becomes a hook, so the upgrade deletes it"
-            yield Problem(hook, what, hurts, hazard=advice, field=_HOOK, before=(old_item, ()))
+            yield Problem(
+                hook, what, hurts, hazard=advice, field=_HOOK_ANNOTATION, before=(old_item, ())
+            )
 
 
 def _is_deleted_in_upgrade(old: Located, hook: Located) -> bool:
@@ -97,6 +119,7 @@ def not_owned(inventory: Inventory) -> Iterator[Problem]:
     """Find ordinary objects that the old version has created as hooks, or from crds."""
     previous = inventory.previous
     old = [*_list_written(previous), *(previous.later_hooks if previous else ())]
+    # Helm also adopts an object whose manifest has the annotation with the release's name.
     owned = {key_of(item) for item in old if _is_ordinary(item) or _names_its_release(item)}
     new = {key_of(item): item for item in _list_written(inventory) if _is_ordinary(item)}
     for old_item in old:
@@ -104,6 +127,7 @@ def not_owned(inventory: Inventory) -> Iterator[Problem]:
         policy = annotations_of(old_item).get("helm.sh/hook-delete-policy", "")
         expires = immutable.read(old_item, ("spec", "ttlSecondsAfterFinished")) is not None
         is_crd = old_item["kind"] == "CustomResourceDefinition"
+        # A hook that was deleted after its run is no obstacle.
         is_gone = ("hook-succeeded" in policy or expires) and not is_crd
         if item is None or not item.template or key_of(item) in owned or is_gone:
             continue
@@ -142,7 +166,7 @@ def _names_its_release(item: Located) -> bool:
 def early_hook(inventory: Inventory) -> Iterator[Problem]:
     """Find hooks whose pod names a Secret, ConfigMap, claim or account that comes later."""
     written = [*_list_written(inventory), *inventory.later_hooks]
-    # By Helm's event: the objects that exist before it.
+    # For each hook event, the objects that already exist when it runs.
     existing: dict[str, set[tuple[str, ...]]] = {"pre-install": set()}
     if inventory.previous:
         existing["pre-upgrade"] = {key_of(item) for item in _list_written(inventory.previous)}
@@ -169,14 +193,17 @@ def _find_late_objects(
                     what=f"this {event} hook needs the {kind} {name}, which comes later",
                     hurts=f"its pod cannot start, so helm {event.removeprefix('pre-')} fails",
                     hazard=f"give it a {kind} that is a hook with a lower weight",
-                    field=_HOOK,
+                    field=_HOOK_ANNOTATION,
                 )
 
 
 def _find_new_keys(
     hook: Located, written: list[Located], inventory: Inventory
 ) -> Iterator[Problem]:
-    """A pre-upgrade hook sees the ConfigMaps and Secrets of the old version."""
+    """Yield a problem if a pre-upgrade hook needs a key that only the new version has.
+
+    Such a hook still sees the ConfigMaps and Secrets of the old version.
+    """
     old = {key_of(item): item for item in _list_written(inventory.previous)}
     spec = references.find_pod_spec(hook)
     for reference, keys in references.list_required_keys(spec, hook["metadata"]["namespace"]):
@@ -194,16 +221,17 @@ def _find_new_keys(
                 what=f"this pre-upgrade hook needs the new key {key} of the {kind} {name}",
                 hurts="its pod cannot start, so helm upgrade fails",
                 hazard=f"give it a {kind} that is a hook with a lower weight",
-                field=_HOOK,
+                field=_HOOK_ANNOTATION,
             )
             return
 
 
 def _comes_later(item: Located, hook: Located, event: str) -> bool:
-    """Helm sorts hooks by their weight and then by their name."""
+    """Return whether Helm creates `item` only after it has run `hook` for an event."""
     if event not in list_hooks(item):
-        # A file beside a chart is there before Helm begins.
+        # A plain manifest beside a chart is applied before Helm begins.
         return item.is_of_chart or not hook.is_of_chart
+    # Helm sorts hooks by their weight, and then by their name.
     return (_read_weight(item), item.name) > (_read_weight(hook), hook.name)
 
 
@@ -264,14 +292,16 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
     """Find values of Secrets that a chart makes up in each upgrade, and that pods need."""
     old = {key_of(item): item for item in _list_written(inventory.previous)}
     for secret in _list_written(inventory):
+        # `random_keys` are the keys whose values the chart generates anew in each upgrade.
         keys = list(secret.random_keys)
+        # New certificates and newly salted hashes are harmless, unless the Secret is immutable.
         if keys and not secret.get("immutable"):
             data = immutable.read_data(secret)
             keys = [key for key in keys if not _CERTIFICATE.search(key)]
             keys = [key for key in keys if not _is_salted(data.get(key, ""))]
         if not keys:
             continue
-        harm = _find_harm(secret, keys, inventory)
+        harm = _describe_password_harm(secret, keys, inventory)
         before = old.get(key_of(secret))
         yield Problem(
             secret,
@@ -294,10 +324,14 @@ def _is_salted(encoded: str) -> bool:
 
 
 def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
-    """Under a new name, `lookup` finds no Secret, and the chart makes up another password."""
+    """Yield a problem if a workload with persistent data gets its password from a renamed Secret.
+
+    Under the new name, Helm's `lookup` finds no Secret, so the chart generates another password.
+    """
     previous = inventory.previous
     old = {key_of(workload.item): workload for workload in previous.workloads} if previous else {}
     for workload in inventory.workloads:
+        # `state.kept` tells whether the pods write to a persistent volume.
         if previous is None or key_of(workload.item) not in old or not state.kept(workload):
             continue
         before = _read_passwords(old[key_of(workload.item)], previous)
@@ -317,10 +351,12 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _read_passwords(workload: Workload, inventory: Inventory) -> dict[str, tuple[Located, str]]:
-    """Return the variables that are passwords, each with its Secret and its value."""
+    """Return by name the environment variables that hold a password, with Secret and value."""
     secrets = {key_of(item): item for item in _list_written(inventory) if item["kind"] == "Secret"}
     passwords = {}
     for container in pods.all_containers(workload.template):
+        # Pairs of a variable's name and its Secret reference. With envFrom, the name is '', because
+        # each key becomes a variable.
         sources = [("", entry.get("secretRef")) for entry in container.get("envFrom") or ()]
         for entry in container.get("env") or ():
             sources.append((entry["name"], (entry.get("valueFrom") or {}).get("secretKeyRef")))
@@ -335,7 +371,8 @@ def _read_passwords(workload: Workload, inventory: Inventory) -> dict[str, tuple
     return passwords
 
 
-def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
+def _describe_password_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
+    """Return how new values for these keys would do harm; '' if no harm is evident."""
     if secret.get("immutable"):
         return "the Secret is immutable, so the API refuses the upgrade"
     for workload in inventory.workloads:
@@ -348,18 +385,20 @@ def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
             return f"the pods of {workload} keep the old value, and later ones get the new one"
     for hook in (*_list_written(inventory), *_list_written(inventory.previous)):
         runs_once = "install" in list_hooks(hook) and "upgrade" not in list_hooks(hook)
-        is_user = runs_once and key_of(secret) in _list_dependencies(hook)
-        if is_user and _uses_password(references.find_pod_spec(hook), secret, keys):
+        uses_secret = runs_once and key_of(secret) in _list_dependencies(hook)
+        if uses_secret and _uses_password(references.find_pod_spec(hook), secret, keys):
             return f"the hook {hook.name} has set up the old value, and runs in no upgrade"
     return ""
 
 
 def _uses_password(spec: Object, secret: Located, keys: list[str]) -> bool:
     uses = references.list_uses(spec).get(("Secret", secret.name), {})
+    # The key '' in `uses` means that the pod uses all keys of the Secret.
     return any(references.is_password(key) for key in keys if key in uses or "" in uses)
 
 
 def _restarts_each_time(workload: Workload) -> bool:
+    """Return whether each upgrade changes the workload's pod template, and so restarts its pods."""
     return isinstance(workload.item, Located) and workload.item.has_random_pods
 
 
@@ -402,9 +441,10 @@ def versioned_field(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _is_version(value: str, item: Located) -> bool:
+    """Return whether a label's value ends with the version of the object's chart or program."""
     versions = _list_versions(item)
     if any(version.replace(".", "-") in item.name.replace(".", "-") for version in versions):
-        return False  # each release has an object of its own
+        return False  # the name has the version, too, so each release creates a new object
     return any(re.search(rf"(^|-)v?{re.escape(version)}$", value) for version in versions)
 
 
@@ -420,6 +460,7 @@ def _list_versions(item: Located) -> list[str]:
 
 
 def _list_fixed_labels(workload: Workload) -> Iterator[tuple[FieldPath, str]]:
+    """Yield the path and value of each immutable label: in the selector and the claim templates."""
     for key, value in workload.selector.get("matchLabels", {}).items():
         yield ("spec", "selector", "matchLabels", key), value
     for number, template in enumerate(workload.item["spec"].get("volumeClaimTemplates", ())):

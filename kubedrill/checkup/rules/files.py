@@ -1,4 +1,16 @@
-"""Rules about files that cannot be installed as they are. Pure."""
+"""Rules about manifests that cannot be installed as they are.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
+automatic fix. `note` marks a case as merely informational. `unknown` names a fact that the
+manifests do not show, and lowers an error to a warning.
+
+A `Located` is a Kubernetes object that knows its file and line. Objects from a live cluster are not
+`Located`. Its `refusals` are the fields that the API would reject, each with the reason. Its
+`template` is the Helm template that rendered it, and `replaces` lists earlier definitions of the
+same object.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +21,7 @@ from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import Problem, rule
 
-_REFUSALS_AT_MOST = 10
+_MAX_REFUSALS_PER_OBJECT = 10
 
 
 @rule(
@@ -26,8 +38,10 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
     for item in (*inventory.everything, *inventory.later_hooks):
         if not isinstance(item, Located):
             continue
-        for field, why in item.refusals[:_REFUSALS_AT_MOST]:
+        for field, why in item.refusals[:_MAX_REFUSALS_PER_OBJECT]:
             advice = "correct it"
+            # The user has rendered this chart beforehand, perhaps without the cluster's API
+            # versions.
             if item.template and not item.is_of_chart and field == ("apiVersion",):
                 flag = f"--api-versions GROUP/VERSION/{item['kind']}"
                 advice += f"; if the chart chooses by the cluster, render it with {flag}"
@@ -40,6 +54,8 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
             )
     if not inventory.of_files:
         return
+    # Duplicate list entries, such as two variables of one name, fail only with server-side apply.
+    # Helm 4 uses that, so for anything but a chart this is just a note.
     for workload in inventory.workloads:
         for field, why in validation.find_repeated_keys(workload.template):
             yield Problem(

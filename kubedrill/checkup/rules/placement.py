@@ -1,4 +1,16 @@
-"""Rules about where pods run: all on one node, or all in one zone. Pure."""
+"""Rules about workloads whose pods all run on one node or in one zone.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
+`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
+`guess` speaks against it, the user must confirm it with `--allow`.
+
+A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST` or `ZONE`. A
+"team" is all workloads behind one Service; it `is_shared` if there are several. A problem of a team
+is reported once, for the member that `speaks_for_team`. `workload.fewest` is the number of
+replicas, or the minimum of the workload's autoscaler.
+"""
 
 from __future__ import annotations
 
@@ -79,13 +91,14 @@ def _nodes_of(team: Team) -> list[str | None]:
 
 
 def _only_place(places: list[str | None]) -> str | None:
-    """Return the place that several pods all share, given the place of each."""
+    """Return the pods' common place, given each pod's; None if they differ, or there is one pod."""
     if len(places) > 1 and len(set(places)) == 1:
         return places[0]
     return None
 
 
 def _shared_place(workload: Workload, inventory: Inventory, key: str, where: str) -> Problem:
+    """Return the problem that all pods run `where`, with a patch that spreads them if possible."""
     team = team_of(workload, inventory)
     what = f"all of its pods are {where}"
     if team.is_shared:
@@ -120,7 +133,8 @@ def _may_share_place(workload: Workload, inventory: Inventory, key: str) -> Iter
     """Judge by the pod template, since files do not say where the pods will run."""
     if workload.kind == "DaemonSet" or workload.fewest < 2:
         return
-    # With such a claim, no spread would help, and `shared-volume` says so.
+    # Skip a Service with several workloads. Also skip pods that share a ReadWriteOnce claim: no
+    # spread would help them, and the rule `shared-volume` reports that.
     if team_of(workload, inventory).is_shared or state.find_claim_for_one_node(workload, inventory):
         return
     pinned = placement.why_pinned(workload, inventory, key)
@@ -143,6 +157,7 @@ def _may_share_place(workload: Workload, inventory: Inventory, key: str) -> Iter
 
 
 def _keeps_pods_apart(workload: Workload) -> bool:
+    # Any spread counts, except one over regions: a cluster usually has only one region.
     spreads = any(not key.endswith("/region") for key in placement.spread_keys(workload))
     return spreads or bool(placement.find_host_port(workload))
 
@@ -188,6 +203,7 @@ def wrong_spread(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _selects_no_pod(term: Object, workload: Workload, inventory: Inventory) -> bool:
+    """Return whether an anti-affinity term certainly matches no examined pod."""
     if term.get("namespaces") or "namespaceSelector" in term:
         return False
     selector = term.get("labelSelector")

@@ -1,4 +1,17 @@
-"""Rules about the pods that serve clients: whether they are ready, and how many there are. Pure."""
+"""Rules about the pods behind a Service: whether they are ready, and whether there are enough.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
+`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
+`guess` speaks against it, the user must confirm it with `--allow`. `note` marks a case as merely
+informational.
+
+A "team" is all workloads behind one Service. A workload "has clients" unless its Services are only
+for metrics or are placeholders. `workload.fewest` is the number of replicas, or the minimum of the
+workload's autoscaler. `workload.rollout` is the Argo Rollout that runs its pods, if there is one.
+The functions of `hazards` return a reason against a change, or ''.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +36,7 @@ from kubedrill.kube.objects import Object
 # Seconds after which a pod that is not ready no longer counts as starting.
 _STARTUP_SECONDS = 60
 # The type and status of conditions with which a controller reports that it cannot get its pods.
-_FAILING = (("Progressing", "False"), ("ReplicaFailure", "True"))
+_FAILURE_CONDITIONS = (("Progressing", "False"), ("ReplicaFailure", "True"))
 _REPLICAS = ("spec", "replicas")
 
 
@@ -41,14 +54,14 @@ def not_ready(inventory: Inventory) -> Iterator[Problem]:
     for workload in inventory.serving:
         if inventory.of_files:
             yield from _find_impossible_probes(workload)
-        elif not workload.ready() or _stuck_pods(workload) or _failures(workload):
+        elif not workload.ready() or _stuck_pods(workload) or _list_failure_messages(workload):
             yield _missing_pods(workload, inventory)
-        elif workload.item["spec"].get("paused") and _outdated_pods(workload) > 0:
+        elif workload.item["spec"].get("paused") and _count_outdated_pods(workload) > 0:
             yield _paused_rollout(workload)
 
 
 def _find_impossible_probes(workload: Workload) -> Iterator[Problem]:
-    """The kubelet looks for a probe's named port in that container alone."""
+    """Yield a problem for each probe that names a port which its own container lacks."""
     for index, container in enumerate(workload.template["containers"]):
         declared = [port.get("name") for port in container.get("ports", ())]
         for probe in ("startupProbe", "readinessProbe"):
@@ -77,16 +90,16 @@ def _seconds_unready(pod: Object) -> float:
     return time.time() - objects.moment(since)
 
 
-def _failures(workload: Workload) -> list[str]:
+def _list_failure_messages(workload: Workload) -> list[str]:
     """Return the message of each condition that says that the controller cannot get its pods."""
     messages = []
     for condition in workload.item.get("status", {}).get("conditions") or ():
-        if (condition["type"], condition["status"]) in _FAILING:
+        if (condition["type"], condition["status"]) in _FAILURE_CONDITIONS:
             messages.append(condition.get("message", ""))
     return messages
 
 
-def _outdated_pods(workload: Workload) -> int:
+def _count_outdated_pods(workload: Workload) -> int:
     updated: int = workload.item.get("status", {}).get("updatedReplicas", 0)
     return workload.replicas - updated
 
@@ -103,13 +116,13 @@ def _missing_pods(workload: Workload, inventory: Inventory) -> Problem:
     if team_of(workload, inventory).ready_pods():
         hurts = "a rollout may hang, and fewer pods serve than should"
     causes = [objects.why_waiting(pod) for pod in stuck or _unready_pods(workload)]
-    causes += _failures(workload)
+    causes += _list_failure_messages(workload)
     cause = next(filter(None, causes), "see the events and logs of its pods")
     return Problem(workload, what, hurts, hazard=cause)
 
 
 def _paused_rollout(workload: Workload) -> Problem:
-    outdated = _outdated_pods(workload)
+    outdated = _count_outdated_pods(workload)
     return Problem(
         workload,
         what=f"its rollout is paused, and {outdated} of its pods have an older template",
@@ -133,6 +146,7 @@ def split_store(inventory: Inventory) -> Iterator[Problem]:
         count = max(workload.replicas, workload.fewest)
         if workload.kind != "Deployment" or count < 2:
             continue
+        # The name of the database, if the pods run one without any sign of replication.
         database = state.unreplicated(workload)
         if database:
             pods = f"its {count} pods each run {database}"
@@ -174,7 +188,7 @@ def one_replica(inventory: Inventory) -> Iterator[Problem]:
 
 
 def gets_second_pod(workload: Workload, inventory: Inventory) -> bool:
-    """Return whether the user allows a second pod, and nothing speaks against it."""
+    """Return whether the patch of `one-replica` will add a second pod. Other rules depend on it."""
     if not has_clients(workload) or not is_single(workload, inventory):
         return False
     if one_replica.is_accepted_for(workload) or not one_replica.is_allowed_for(workload.item):
@@ -183,11 +197,12 @@ def gets_second_pod(workload: Workload, inventory: Inventory) -> bool:
 
 
 def _single_server(workload: Workload, inventory: Inventory) -> Problem:
+    """Return the problem of a single pod that clients use, with a patch if a second pod is safe."""
     what = _describe_single_pod(workload)
     hurts = "the Service is down at each drain or crash, until the pod runs on another node"
     hazard = hazards.second_pod(workload, inventory) or _find_stray_autoscaler(workload, inventory)
     guess = hazards.guess_against_second_pod(workload, inventory)
-    culprit = _find_number_of_pods(workload)
+    culprit = _find_replica_field(workload)
     problem = Problem(workload, what, hurts, field=_REPLICAS, culprit=culprit)
     if hazard or (guess and not one_replica.is_allowed_for(workload.item)):
         return replace(problem, hazard=hazard, guess=guess)
@@ -196,12 +211,13 @@ def _single_server(workload: Workload, inventory: Inventory) -> Problem:
         changes=_add_second_pod(workload, inventory),
         touches=workload.autoscaler or workload.rollout,
         safe_if="it keeps no data in memory and needs no leader",
-        # If nothing speaks against a second pod, a rolling update starts the new one first.
+        # A workload that can run two pods gets through a rollout: the new pod starts first.
         harmless_if_patchable={Disruption.ROLLOUT},
     )
 
 
-def _find_number_of_pods(workload: Workload) -> Culprit:
+def _find_replica_field(workload: Workload) -> Culprit:
+    """Return the object and the field that set the workload's minimum number of pods."""
     if workload.autoscaler:
         minimum_field, _ = autoscalers.FIELDS[workload.autoscaler["kind"]]
         return workload.autoscaler, ("spec", minimum_field)
@@ -209,6 +225,7 @@ def _find_number_of_pods(workload: Workload) -> Culprit:
 
 
 def _single_worker(workload: Workload, inventory: Inventory) -> Problem:
+    """Return the note for a single pod that no client uses."""
     twice = "two pods of a controller or worker may do the same work twice"
     hazard = hazards.second_pod(workload, inventory)
     return Problem(
@@ -222,7 +239,8 @@ def _single_worker(workload: Workload, inventory: Inventory) -> Problem:
 
 
 def _find_stray_autoscaler(workload: Workload, inventory: Inventory) -> str:
-    """Name an autoscaler that would scale a workload if both were in one namespace."""
+    """Return advice if an autoscaler in another namespace may be meant for this workload, or ''."""
+    # If only some manifests name a namespace, `other_homes` lists those that may be the same.
     for namespace in inventory.other_homes(workload.item):
         autoscaler = inventory.autoscalers_by_target.get((workload.kind, namespace, workload.name))
         if autoscaler:

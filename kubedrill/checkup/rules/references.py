@@ -1,4 +1,14 @@
-"""Rules about objects that name others: routes, autoscalers and StatefulSets. Pure."""
+"""Rules about references between objects: from routes, autoscalers and StatefulSets.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
+automatic fix. `note` marks a case as merely informational.
+
+A "route" is an Ingress or an HTTPRoute. An object's key is its kind, namespace and name.
+`inventory.other_homes` lists the namespaces that may turn out to be the same as an object's,
+because only some manifests name one.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +48,7 @@ def no_target(inventory: Inventory) -> Iterator[Problem]:
 
 def _missing_backends(inventory: Inventory) -> Iterator[Problem]:
     for route in inventory.routes:
+        # Several paths may lead to the same backend. Report each message once.
         problems: dict[str, Problem] = {}
         for backend in routes.find_backends(route):
             problem = _check_backend(route, backend, inventory)
@@ -47,6 +58,7 @@ def _missing_backends(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory) -> Problem | None:
+    """Return the problem if a route's Service, ReferenceGrant or port is missing; else None."""
     hurts = "each request for that path fails"
     key = ("Service", backend.namespace, backend.name)
     service = inventory.by_key.get(key)
@@ -73,7 +85,8 @@ def _missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
     field = ("spec", "scaleTargetRef")
     for autoscaler in inventory.autoscalers:
         key = target_key(autoscaler, "scaleTargetRef")
-        if key[0] in examined_kinds and key not in inventory.by_key:
+        target_kind, _, _ = key
+        if target_kind in examined_kinds and key not in inventory.by_key:
             yield _missing_object(autoscaler, key, field, "nothing is scaled under load", inventory)
 
 
@@ -99,6 +112,7 @@ def _missing_object(
     hurts: str,
     inventory: Inventory,
 ) -> Problem:
+    """Return the problem that `item` refers, in `field`, to the missing object `key`."""
     kind, _, name = key
     where = " in these files" if inventory.of_files else ""
     doubt = _why_it_may_exist(item, key, inventory)
@@ -113,7 +127,7 @@ def _missing_object(
 
 
 def _why_it_may_exist(item: Object, key: tuple[str, ...], inventory: Inventory) -> str:
-    """Return why a cluster may have an object that the files lack."""
+    """Return why the missing object may exist after all; '' if there is no such reason."""
     kind, namespace, name = key
     if namespace != item["metadata"]["namespace"]:
         return f"it may belong to another application, in the namespace {namespace}"
@@ -151,6 +165,7 @@ def fixed_replicas(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _manifest_sets_replicas(workload: Workload, inventory: Inventory) -> bool:
+    # A live object always has `replicas`, so look at the manifest that was last applied.
     manifest = workload.scaled if inventory.of_files else _last_applied(workload.item)
     match manifest:
         case {"spec": {"replicas": replicas}}:

@@ -1,4 +1,15 @@
-"""Rules about the step from an old version to a new one: `checkup --from`. Pure."""
+"""Rules about the upgrade (the "release") from an old version of the manifests to the new one.
+
+Each function with `@rule` is one check of `checkup --from`. `inventory` holds the new version, and
+`inventory.previous` the old one. The check yields a `Problem` for each case: `what` is wrong, how
+that `hurts` clients, and the advice in `hazard`. `field` points into the new version, and `before`
+into the old one. `note` marks a case as merely informational. `unknown` names a fact that the
+manifests do not show, and lowers an error to a warning.
+
+A `Located` is a Kubernetes object that knows its file and line. Its `template` is the Helm template
+that rendered it, and `is_never_upgraded` means that it is from a chart's crds/ directory. `key_of`
+is an object's kind, namespace and name.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +30,13 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 
-_LONGEST_VALUE = 80
+_MAX_QUOTED_LENGTH = 80
 _STILL_CALLED = "old pods or other clients still call it"
 _REPLICAS = ("spec", "replicas")
 
 
-def _index_lasting(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
-    """Return the objects that outlast a release, by `key_of`. Hooks are created anew each time."""
+def _index_persistent(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
+    """Return the objects that persist between releases, by key: no hooks or generated names."""
     if inventory is None:
         return {}
     lasting = {}
@@ -40,30 +51,30 @@ def _index_lasting(inventory: Inventory | None) -> Mapping[tuple[str, ...], Loca
 
 def _pair_objects(inventory: Inventory) -> Iterator[tuple[Located, Located]]:
     """Yield the old and the new version of each object that both versions have."""
-    old = _index_lasting(inventory.previous)
+    old = _index_persistent(inventory.previous)
     if not old:
         return
-    for key, new in _index_lasting(inventory).items():
+    for key, new in _index_persistent(inventory).items():
         if key in old:
             yield old[key], new
 
 
 def _list_removed(inventory: Inventory) -> list[Located]:
     """Return the objects that a release deletes. Helm also deletes those that move to crds."""
-    new = _index_lasting(inventory)
+    new = _index_persistent(inventory)
     removed = []
-    for key, old in _index_lasting(inventory.previous).items():
+    for key, old in _index_persistent(inventory.previous).items():
         if key not in new or (new[key].is_never_upgraded and "/templates/" in old.template):
             removed.append(old)
     return removed
 
 
-def _doubt_removal(inventory: Inventory) -> str:
-    """Return the `unknown` of a problem that depends on the deletion of a removed object.
+def _unknown_if_pruned(inventory: Inventory) -> str:
+    """Return the `unknown` for a problem that arises only if a removed object is deleted.
 
-    Helm deletes what a release lacks. kubectl does so only with --prune.
+    Helm always deletes such objects, so nothing is unknown. kubectl does so only with --prune.
     """
-    is_helm = any(item.template for item in _index_lasting(inventory).values())
+    is_helm = any(item.template for item in _index_persistent(inventory).values())
     return "" if is_helm else "your tool deletes what the files no longer have"
 
 
@@ -87,6 +98,7 @@ def _pair_workloads(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]
 def immutable_field(inventory: Inventory) -> Iterator[Problem]:
     """Find changes of selectors, volume templates and other fields that must stay as they are."""
     for old, new in _pair_objects(inventory):
+        # `is_replaced`: Argo CD or Flux is told to delete and recreate the object.
         if new.is_never_upgraded or immutable.is_replaced(new):
             continue
         for field in immutable.find_refused_changes(old, new):
@@ -114,7 +126,7 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _find_changed_parts(old: object, new: object) -> Iterator[FieldPath]:
-    """Yield the fields that differ. If only one version has labels, yield each label."""
+    """Yield the paths that differ. Added or removed labels and annotations are yielded singly."""
     for part in find_differences(old, new):
         if part[-1:] in (("labels",), ("annotations",)):
             before = immutable.read(old, part) or {}
@@ -128,8 +140,10 @@ def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
     """Name the first part of a field that differs, with both values unless they may be secret."""
     old_value = immutable.read_compared(old, field)
     new_value = immutable.read_compared(new, field)
+    # Never quote the data of a ConfigMap or Secret.
     parts = [] if field == ("data",) else list(_find_changed_parts(old_value, new_value))
-    if field == ("spec", "template") and exports.is_exported(old):  # it has defaults, too
+    # An object exported with `kubectl get` has defaults that the new manifest merely omits.
+    if field == ("spec", "template") and exports.is_exported(old):
         parts = [part for part in parts if immutable.read(new_value, part) is not None]
     if not parts:
         return f"{dotted(field)} of this {new['kind']} changes"
@@ -138,7 +152,7 @@ def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
     text = f"{dotted((*field, *first_part))} of this {new['kind']} changes"
     before = _quote(immutable.read(old_value, first_part))
     after = _quote(immutable.read(new_value, first_part))
-    are_short = max(len(before), len(after)) <= _LONGEST_VALUE
+    are_short = max(len(before), len(after)) <= _MAX_QUOTED_LENGTH
     if are_short and not _may_be_secret(first_part):
         text += f" from {before} to {after}"
     if other_parts:
@@ -167,21 +181,23 @@ def _may_be_secret(path: FieldPath) -> bool:
 )
 def lost_data(inventory: Inventory) -> Iterator[Problem]:
     """Find claims, StatefulSets, CRDs and namespaces that the new version removes or renames."""
-    old_keys = _index_lasting(inventory.previous).keys()
-    added = [item for key, item in _index_lasting(inventory).items() if key not in old_keys]
+    old_keys = _index_persistent(inventory.previous).keys()
+    added = [item for key, item in _index_persistent(inventory).items() if key not in old_keys]
     used: set[tuple[str, ...]] = set()
     for workload in inventory.workloads:
         used.update(references.list_required(workload.template, workload.namespace))
     for old in _list_removed(inventory):
         fate, is_deleted = _describe_fate(old)
+        # Skip objects without data, and retained claims that the new version still mounts.
         if not fate or (not is_deleted and key_of(old) in used):
             continue
-        unknown = _doubt_removal(inventory) if is_deleted else "the data is still needed"
-        if moved := _index_lasting(inventory).get(key_of(old)):
+        unknown = _unknown_if_pruned(inventory) if is_deleted else "the data is still needed"
+        if moved := _index_persistent(inventory).get(key_of(old)):
             what = f"this {old['kind']} moves from templates to crds, so Helm deletes it"
             advice = "first release it with the annotation helm.sh/resource-policy: keep"
             yield Problem(moved, what, fate, hazard=advice, before=(old, ()))
             continue
+        # The added objects of the same kind and namespace. A single one is probably a rename.
         successors = [item for item in added if key_of(item)[:2] == key_of(old)[:2]]
         if len(successors) == 1 and old["kind"] != "CustomResourceDefinition":
             yield Problem(
@@ -237,6 +253,7 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
     previous = inventory.previous
     if previous is None:
         return
+    # The old versions of the workloads that the new version still has.
     staying = [old for old, _ in _pair_workloads(inventory) if old.replicas]
     for old, new in _pair_objects(inventory):
         if new["kind"] == "Service" and (serving := _list_serving(old, previous)):
@@ -274,13 +291,18 @@ def _find_service_changes(
     staying: list[Workload],
     inventory: Inventory,
 ) -> Iterator[Problem]:
-    """`serving` are the old workloads behind a Service, and `staying` all old ones that stay."""
+    """Yield the problems of a Service that both versions have.
+
+    Args:
+        serving: the old workloads behind the old Service.
+        staying: the old versions of all workloads that the new version still has.
+    """
     until_ready = "requests fail until the first new pod is ready"
     selector = ("spec", "selector")
     if not new["spec"].get("selector"):
         return
-    remaining = [workload for workload in staying if sends_to(new, workload.serving_pod)]
-    if not remaining and not any(sends_to(old, workload.serving_pod) for workload in staying):
+    still_selected = [workload for workload in staying if sends_to(new, workload.serving_pod)]
+    if not still_selected and not any(sends_to(old, workload.serving_pod) for workload in staying):
         yield Problem(
             new,
             what=f"its {serving[0].kind} {serving[0].name} is removed or renamed",
@@ -288,15 +310,15 @@ def _find_service_changes(
             hazard="keep the old workload beside the new one for one release",
             field=selector,
             before=(serving[0].item, ("metadata", "name")),
-            unknown=_doubt_removal(inventory),
+            unknown=_unknown_if_pruned(inventory),
         )
         return
-    if not remaining:
+    if not still_selected:
         old_labels = labels_of(serving[0].serving_pod)
         what, advice = _describe_selector(new["spec"]["selector"], old_labels)
         yield Problem(new, what, until_ready, hazard=advice, field=selector, before=(old, selector))
         return
-    yield from _find_port_changes(old, new, remaining[0].template)
+    yield from _find_port_changes(old, new, still_selected[0].template)
 
 
 def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Problem]:
@@ -305,6 +327,7 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
     for number, entry in enumerate(old["spec"]["ports"]):
         port = Port(old, entry, pod)
         name = _name_port(entry)
+        # Skip ports for metrics, debugging or health checks.
         if port.for_operations:
             continue
         before = (old, ("spec", "ports", number))
@@ -320,6 +343,7 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
             )
             continue
         changed = Port(new, entries[name], pod)
+        # The targetPort has changed to one that no container of the old pods declares.
         if changed.target not in port.names and not changed.container:
             yield Problem(
                 new,
@@ -342,6 +366,7 @@ def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -
     what = f"this Service's new selector misses the old pods, by {', '.join(keys)}"
     if all(key not in labels for key in keys):
         return what, "take two releases: first give the pods the new labels, then select them"
+    # The labels that differ hold version numbers.
     if len(keys) < len(selector) and all(re.search(r"\d\.\d", selector[key]) for key in keys):
         return what, f"remove {', '.join(keys)} from the selector: each release has other versions"
     return what, "select labels that the old and the new pods share, and no other pod has"
@@ -350,6 +375,7 @@ def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -
 def _find_route_changes(
     old: Located, new: Located, inventory: Inventory, previous: Inventory
 ) -> Iterator[Problem]:
+    """Yield a problem for each path that moves to a Service which has only new pods."""
     old_backends = {
         (route_rule.host, route_rule.path): route_rule.backend
         for route_rule in routes.find_rules(old)
@@ -425,8 +451,8 @@ def _overrides_autoscaler(old: Workload, new_count: int) -> bool:
 )
 def lost_config(inventory: Inventory) -> Iterator[Problem]:
     """Find what pods name in the new version, and only the old version has."""
-    old = _index_lasting(inventory.previous)
-    new = _index_lasting(inventory)
+    old = _index_persistent(inventory.previous)
+    new = _index_persistent(inventory)
     written = {key_of(item) for item in (*inventory.everything, *inventory.later_hooks)}
     for workload in inventory.workloads:
         for reference, keys in references.list_required_keys(workload.template, workload.namespace):
@@ -454,7 +480,7 @@ def lost_config(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _may_create(inventory: Inventory, name: str) -> bool:
-    """Return whether a Job or a custom object names an object."""
+    """Return whether a Job or a custom resource mentions `name`, and so may create that object."""
     items = (*inventory.everything, *inventory.later_hooks)
     creators = [item for item in items if item["kind"] == "Job" or not schemas.is_built_in(item)]
     return any(
@@ -494,6 +520,12 @@ def stale_config(inventory: Inventory) -> Iterator[Problem]:
 def _find_stale(
     workload: Workload, old: Located, new: Located, uses: Mapping[str, bool]
 ) -> Iterator[Problem]:
+    """Yield a problem if a workload uses a changed key of a ConfigMap or Secret.
+
+    Args:
+        uses: for each key that the pods use ('' for all keys), whether its value is fixed at the
+            container's start, as in an environment variable.
+    """
     before = immutable.read_data(old)
     after = immutable.read_data(new)
     keys = {key for key in (*before, *after) if before.get(key) != after.get(key)}
@@ -508,7 +540,7 @@ def _find_stale(
         what=f"its {new['kind']} {new.name} changes, but its pods do not restart",
         hurts=hurts,
         hazard="put a checksum of the content into an annotation of the pod template",
-        # In files that Helm has rendered without a cluster, a password may be random.
+        # A chart's Secret may differ only because Helm, without a cluster, made up a password.
         note=not any(are_fixed) or (new["kind"] == "Secret" and bool(new.template)),
         field=("spec", "template"),
         culprit=(new, ("data",)),

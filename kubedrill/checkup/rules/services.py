@@ -1,4 +1,15 @@
-"""Rules about Services whose selector or ports lead nowhere. Pure."""
+"""Rules about Services whose selector or ports lead nowhere.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
+automatic fix. `note` marks a case as merely informational.
+
+A `Port` links one port of a Service to the pods: `target` is its targetPort, `container` the
+container that declares that port, and `probed` tells whether a kubelet probe uses it. A "stray" is
+a pod that belongs to no workload. `inventory.other_homes` lists the namespaces that may turn out to
+be the same as an object's, because only some manifests name one.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +28,8 @@ from kubedrill.kube.objects import Object
 # The controller of StatefulSets adds these labels to each pod.
 _POD_NAME = "statefulset.kubernetes.io/pod-name"
 _POD_INDEX = "apps.kubernetes.io/pod-index"
-_FAILS = "each request to it fails"
-_COMPARE = "compare it with the pods that you mean"
+_REQUESTS_FAIL = "each request to it fails"
+_COMPARE_ADVICE = "compare it with the pods that you mean"
 
 
 @rule(
@@ -35,13 +46,13 @@ def no_endpoints(inventory: Inventory) -> Iterator[Problem]:
     for service in _list_selecting(inventory):
         workloads = _find_workloads(service, inventory)
         if workloads:
-            yield from _find_unknown_names(service, workloads)
+            yield from _find_unknown_port_names(service, workloads)
         else:
             yield _no_pods(service, inventory)
 
 
 def _list_selecting(inventory: Inventory) -> Iterator[Object]:
-    """Yield the Services with a selector, except those whose pods have unknown ports."""
+    """Yield the Services with a selector, except those that select only stray pods."""
     for service in inventory.services:
         if not selector_of(service) or service["spec"].get("type") == "ExternalName":
             continue
@@ -50,16 +61,18 @@ def _list_selecting(inventory: Inventory) -> Iterator[Object]:
 
 
 def _find_workloads(service: Object, inventory: Inventory) -> list[Workload]:
-    # Workloads that are scaled to zero count only if no other one serves.
+    """Return the workloads that a Service selects, from the first lookup that finds any."""
+    # In order: workloads with replicas, workloads scaled to zero, workloads whose running pods have
+    # the labels although their template does not, and single pods of a StatefulSet.
     return (
         inventory.behind(service)
         or inventory.workload_index.selected_by(service)
         or inventory.owner_index.selected_by(service)
-        or _find_numbered(service, inventory)
+        or _find_by_pod_ordinal(service, inventory)
     )
 
 
-def _find_numbered(service: Object, inventory: Inventory) -> list[Workload]:
+def _find_by_pod_ordinal(service: Object, inventory: Inventory) -> list[Workload]:
     """Return the StatefulSets in files that have the one pod which a Service selects."""
     labels = dict(service["spec"]["selector"])
     name, _, number = labels.pop(_POD_NAME, "").rpartition("-")
@@ -82,8 +95,8 @@ def _no_pods(service: Object, inventory: Inventory) -> Problem:
     return Problem(
         service,
         what=f"this Service selects no pod{where}: {labels}",
-        hurts=f"without such pods, {_FAILS}" if doubt else _FAILS,
-        hazard=doubt or _COMPARE,
+        hurts=f"without such pods, {_REQUESTS_FAIL}" if doubt else _REQUESTS_FAIL,
+        hazard=doubt or _COMPARE_ADVICE,
         note=bool(doubt),
         field=("spec", "selector"),
     )
@@ -95,6 +108,8 @@ def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
     for namespace in inventory.other_homes(service):
         for workload in _select(selector, namespace, inventory):
             return f"it would select the pods of {workload}; {ASK_NAMESPACE}"
+    # If all labels but one match, the program may set that label at run time, as a database does
+    # for its primary. A similar label in the template suggests a typo instead.
     for key in selector:
         other_labels = {name: value for name, value in selector.items() if name != key}
         if key in (_POD_NAME, _POD_INDEX):
@@ -111,14 +126,15 @@ def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
 
 
 def _has_label_like(workload: Workload, key: str, selector: Object) -> bool:
-    """Return whether pods have a selector's key, or its value under a similar key: a typo."""
+    """Return whether a workload's pods have the label `key`, or its value under a similar key."""
     labels = labels_of(workload.new_pod)
     unselected = labels.keys() - selector.keys()
     with_value = [name for name in unselected if labels[name] == selector[key]]
     return key in labels or bool(difflib.get_close_matches(key, with_value))
 
 
-def _find_unknown_names(service: Object, workloads: Sequence[Workload]) -> Iterator[Problem]:
+def _find_unknown_port_names(service: Object, workloads: Sequence[Workload]) -> Iterator[Problem]:
+    """Yield a problem for each named targetPort that no container declares."""
     declared = set()
     for workload in workloads:
         declared |= {(port.get("name"), protocol_of(port)) for port in _list_ports(workload)}
@@ -132,7 +148,7 @@ def _find_unknown_names(service: Object, workloads: Sequence[Workload]) -> Itera
             service,
             what=f"no container behind this Service has a {missing}",
             hurts=f"each request to its port {entry['port']} fails",
-            hazard="an injected sidecar may have it" if is_injected else _COMPARE,
+            hazard="an injected sidecar may have it" if is_injected else _COMPARE_ADVICE,
             # Clients of a headless Service choose the port themselves.
             note=is_injected or port.for_metrics or ports.is_headless(service),
             field=("spec", "ports", index, "targetPort"),
@@ -146,6 +162,7 @@ def _list_ports(workload: Workload) -> Iterator[Object]:
 
 
 def _may_get_sidecar(workload: Workload) -> bool:
+    """Return whether a template asks for sidecar injection, and no real pod shows the result."""
     template = workload.item["spec"]["template"]
     marks = {**labels_of(template), **annotations_of(template)}
     injection_settings = {value for key, value in marks.items() if "inject" in key}
@@ -172,6 +189,7 @@ def wrong_port(inventory: Inventory) -> Iterator[Problem]:
             if not workloads or protocol_of(entry) != "TCP":
                 continue
             port = Port(service, entry, workloads[0].template)
+            # Only a numeric targetPort for clients that no container declares is suspect.
             if port.container or isinstance(port.target, str) or not port.for_clients:
                 continue
             unused = _find_unused_port(workloads[0])
@@ -197,7 +215,8 @@ def _find_unused_port(workload: Workload) -> Port | None:
     used = {port.target for port in workload.ports}
     is_reached = any(port.container and port.for_clients for port in workload.ports)
     for declared in _list_ports(workload):
-        if is_reached and "name" not in declared:  # it may be for health checks
+        # If clients already reach a declared port, an unnamed one is probably for health checks.
+        if is_reached and "name" not in declared:
             continue
         port = Port(workload.services[0], {"port": declared["containerPort"]}, workload.template)
         if port.container and used.isdisjoint(port.names) and not port.for_operations:
@@ -206,7 +225,7 @@ def _find_unused_port(workload: Workload) -> Port | None:
 
 
 def _mentions(workload: Workload, port: Port, inventory: Inventory) -> bool:
-    """Return whether the number of a port stands in a pod's ports, probes, settings or files."""
+    """Return whether a targetPort's number occurs in the pods' ports, probes, settings or files."""
     workload_port = Port(port.service, port.port, workload.template)
     texts = [str(declared["containerPort"]) for declared in _list_ports(workload)]
     texts += settings.list_settings_and_files(workload, inventory)

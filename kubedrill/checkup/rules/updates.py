@@ -1,4 +1,17 @@
-"""Rules about how pods are replaced: the update strategy, and how a pod starts and ends. Pure."""
+"""Rules about how pods are replaced: the update strategy, and how a pod starts and stops.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
+`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
+`guess` speaks against it, the user must confirm it with `--allow`.
+
+`workload.fewest` is the number of replicas, or the minimum of the workload's autoscaler.
+`workload.ports[0]` is the Service port that clients most likely use: its `container` declares the
+port, its `server` is the container that responds (empty if unknown), and `probed` tells whether any
+kubelet probe uses it. A "team" is all workloads behind one Service. The functions of `state` and
+`hazards` mostly return a reason as a phrase, or ''.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +30,12 @@ from kubedrill.checkup.fixes.changes import change_pods, change_spec
 from kubedrill.checkup.teams import is_single, team_of, with_clients
 from kubedrill.kube.objects import Object
 
-# Seconds for which a pod goes on serving after it is told to end. Until then, all nodes have
-# removed it from Services.
-_LINGER = 5
+# Seconds for which a terminating pod should go on serving. By then, every node has removed it from
+# the Service's endpoints.
+_PRE_STOP_SECONDS = 5
 _LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost):(?P<port>\d+)")
-# The settings of CoreDNS, Traefik and Kubernetes' API servers that delay their end.
-_OWN_DELAY = re.compile(
+# The settings with which CoreDNS, Traefik and Kubernetes API servers delay their own shutdown.
+_SHUTDOWN_DELAY = re.compile(
     r"(lameduck|requestAcceptGraceTimeout|shutdown-delay-duration)[ =:]+[1-9]",
     re.IGNORECASE,
 )
@@ -50,6 +63,7 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
                 hazard="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
                 field=("spec", "replicas"),
             )
+        # Second case: a rolling update of a single pod runs two pods on the same persistent volume.
         if workload.kind != "Deployment" or workload.fewest != 1 or hazards.never_two(workload):
             continue
         sign = state.kept(workload)
@@ -94,20 +108,26 @@ def all_at_once(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _strategy_problem(workload: Workload, inventory: Inventory) -> Problem | None:
+    """Return the problem if an update may stop all pods together; otherwise None."""
+    # Argo Rollouts and Flagger (`has_custom_updates`) have strategies of their own.
     if workload.kind == "StatefulSet" or workload.has_custom_updates:
         return None
     if not hazards.all_at_once(workload):
         return None
+    # The Service's other workloads go on serving.
     if team_of(workload, inventory).is_shared:
         return None
     if workload.kind == "DaemonSet":
+        # A DaemonSet with one pod is down during an update only because there is one node. A
+        # percentage is reported, since it may affect all pods on a larger cluster, too.
         if workload.fewest == 1 and "%" not in str(workload.item["spec"].get("updateStrategy")):
             return None
         return _ends_all_pods(workload, {"updateStrategy": _rolling(unavailable=1, surge=0)})
     sign = hazards.never_two(workload) or state.is_stateful(workload)
     no_room_reason = capacity.why_no_room(workload, inventory)
     if workload.fewest == 1 and (sign or no_room_reason):
-        return None  # the finding about its only pod says so
+        return None  # the rule `one-replica` reports this
+    # Start the new pod first, unless the cluster has no room for it.
     strategy = (
         _rolling(unavailable=1, surge=0) if no_room_reason else _rolling(unavailable=0, surge=1)
     )
@@ -137,11 +157,10 @@ def _rolling(*, unavailable: int, surge: int) -> Object:
 
 
 def template_hazard(workload: Workload, inventory: Inventory) -> str:
-    """Return why a new pod template might hurt, given the fix of the strategy that comes along."""
+    """Return why a new pod template might do harm, allowing for the patch of `all-at-once`."""
     problem = _strategy_problem(workload, inventory)
-    is_fix_wanted = all_at_once.is_allowed_for(workload.item) and not all_at_once.is_accepted_for(
-        workload
-    )
+    is_allowed = all_at_once.is_allowed_for(workload.item)
+    is_fix_wanted = is_allowed and not all_at_once.is_accepted_for(workload)
     is_fixed = is_fix_wanted and problem is not None and not problem.hazard
     return hazards.new_template(workload, inventory, strategy_is_fixed=is_fixed)
 
@@ -165,18 +184,20 @@ def no_readiness(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _is_probed(workload: Workload) -> bool:
+    """Return whether a readiness or startup probe covers the container that serves clients."""
     port = workload.ports[0]
     # No container is ready before its startup probe has passed.
     if port.probes("readinessProbe", "startupProbe"):
         return True
     if port.server:
         return "readinessProbe" in port.server or "startupProbe" in port.server
-    # If the server is unknown, a command in any container may check it.
+    # If the serving container is unknown, an exec probe in any container may be checking it.
     containers = workload.template["containers"]
     return any("exec" in container.get("readinessProbe", {}) for container in containers)
 
 
 def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
+    """Return the problem of a missing readiness probe, with a TCP probe as patch if possible."""
     port = workload.ports[0]
     containers = [*workload.template["containers"], port.container]
     if any("readinessProbe" in container for container in containers):
@@ -184,9 +205,10 @@ def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
     else:
         what = "its pods have no readiness probe"
     hurts = "a new pod gets requests before it listens, so some fail at each update, drain or crash"
-    field = _locate(workload, port.server, "readinessProbe")
+    field = _path_in_container(workload, port.server, "readinessProbe")
     doubt = ports.why_not_probed(workload.ports)
     is_undeclared = not port.container and isinstance(port.target, int)
+    # Offer no patch if the serving container is unknown, or if another container has the port.
     if not port.server or not (is_undeclared or port.container == port.server):
         hazard = f"{doubt}; a wrong probe would hang the rollout"
         return Problem(workload, what, hurts, hazard=hazard, field=field)
@@ -194,7 +216,8 @@ def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
     server = {"name": port.server["name"], "readinessProbe": probe}
     change = change_pods(workload, {"containers": [server]})
     safe_if = f"it listens on port {port.target} as soon as it has started"
-    # Behind a headless Service, pods may open their port only once they have found each other.
+    # The patch needs no confirmation if a probe already uses the port, or if it is declared. But
+    # pods behind a headless Service may open it only once they have found each other.
     has_peers = any(map(ports.is_headless, workload.services))
     if not port.probed:
         doubt = doubt or _find_loopback(workload, inventory)
@@ -207,7 +230,7 @@ def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
 
 
 def add_template_hazards(problem: Problem, inventory: Inventory) -> Problem:
-    """Return a problem with what speaks against a new pod template."""
+    """Return the problem with the hazard and the guess that speak against restarting its pods."""
     workload = problem.subject
     assert isinstance(workload, Workload), "only a workload has a pod template"
     guess = hazards.guess_against_restart(workload, inventory)
@@ -215,7 +238,7 @@ def add_template_hazards(problem: Problem, inventory: Inventory) -> Problem:
 
 
 def _find_loopback(workload: Workload, inventory: Inventory) -> str:
-    """Name a setting with which a server may be out of the kubelet's reach; or return ''."""
+    """Return a warning if the server seems to listen only on localhost; otherwise ''."""
     names = [str(name) for name in workload.ports[0].names]
     for setting in settings.list_settings(workload, inventory):
         address = _LOOPBACK.search(setting)
@@ -224,7 +247,7 @@ def _find_loopback(workload: Workload, inventory: Inventory) -> str:
     return ""
 
 
-def _locate(workload: Workload, container: Object, key: str) -> FieldPath:
+def _path_in_container(workload: Workload, container: Object, key: str) -> FieldPath:
     """Return the path of a container's field; of all containers if that one is unknown."""
     if not container:
         return (*POD_SPEC, "containers")
@@ -243,17 +266,17 @@ def _locate(workload: Workload, container: Object, key: str) -> FieldPath:
 def abrupt_end(inventory: Inventory) -> Iterator[Problem]:
     """Find pods that stop serving before all nodes have removed them from Services."""
     for workload in with_clients(inventory):
-        if _lingers(workload, inventory) or _stays_alone(workload, inventory):
+        if _delays_own_shutdown(workload, inventory) or _stays_alone(workload, inventory):
             continue
-        if not _has_pre_stop(workload) or pods.grace_period(workload.template) <= _LINGER:
+        if not _has_pre_stop(workload) or pods.grace_period(workload.template) <= _PRE_STOP_SECONDS:
             yield _early_end(workload, inventory)
 
 
-def _lingers(workload: Workload, inventory: Inventory) -> bool:
+def _delays_own_shutdown(workload: Workload, inventory: Inventory) -> bool:
     """Return whether the program is set up to go on serving after SIGTERM."""
     texts = list(settings.list_settings_and_files(workload, inventory))
-    has_time = pods.grace_period(workload.template) > _LINGER
-    return workload.is_dns or (has_time and any(_OWN_DELAY.search(text) for text in texts))
+    has_time = pods.grace_period(workload.template) > _PRE_STOP_SECONDS
+    return workload.is_dns or (has_time and any(_SHUTDOWN_DELAY.search(text) for text in texts))
 
 
 def _stays_alone(workload: Workload, inventory: Inventory) -> bool:
@@ -269,26 +292,27 @@ def _has_pre_stop(workload: Workload) -> bool:
 
 
 def _early_end(workload: Workload, inventory: Inventory) -> Problem:
+    """Return the problem of pods that stop too early, with a preStop sleep as its patch."""
     grace = pods.grace_period(workload.template)
     what = "its pods have no preStop hook"
     server = workload.ports[0].server
     if server and len(workload.template["containers"]) > 1:
         what = f"its container {server['name']} has no preStop hook"
-    field = _locate(workload, server, "lifecycle")
-    if grace <= _LINGER:
+    field = _path_in_container(workload, server, "lifecycle")
+    if grace <= _PRE_STOP_SECONDS:
         field = (*POD_SPEC, "terminationGracePeriodSeconds")
         what = f"its pods have {grace} s to end"
     hurts = (
         "requests still arrive for a moment after SIGTERM; "
         "they fail unless the server keeps accepting them"
     )
-    # The hook's time is a part of the grace period, and the server keeps what it had.
-    fields: dict[str, object] = {"terminationGracePeriodSeconds": max(grace, 1) + _LINGER}
+    # The sleep counts toward the grace period. Extend that, so the server keeps its time to stop.
+    fields: dict[str, object] = {"terminationGracePeriodSeconds": max(grace, 1) + _PRE_STOP_SECONDS}
     if not _has_pre_stop(workload):
         if not server:
             hazard = ports.why_not_probed(workload.ports)
             return Problem(workload, what, hurts, hazard=hazard, field=field)
-        hook = {"preStop": {"sleep": {"seconds": _LINGER}}}
+        hook = {"preStop": {"sleep": {"seconds": _PRE_STOP_SECONDS}}}
         fields["containers"] = [{"name": server["name"], "lifecycle": hook}]
     change = change_pods(workload, fields)
     safe_if = ANY_PROGRAM
@@ -315,7 +339,7 @@ def same_probes(inventory: Inventory) -> Iterator[Problem]:
             yield Problem(
                 workload,
                 what="its liveness and readiness probes are the same",
-                field=_locate(workload, container, "livenessProbe"),
+                field=_path_in_container(workload, container, "livenessProbe"),
                 hurts=(
                     "if the check fails under load or with a dependency, "
                     "all pods are restarted at once"

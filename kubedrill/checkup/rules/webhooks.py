@@ -1,4 +1,14 @@
-"""The rule about admission webhooks. Pure."""
+"""The rule about admission webhooks that can block their own recovery.
+
+Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
+cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
+wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
+automatic fix. `unknown` names a fact that the manifests do not show, and lowers an error to a
+warning.
+
+A webhook with `failurePolicy: Fail` rejects requests while its pods are down. If those requests
+include the creation of its own pods, it never comes back: a deadlock.
+"""
 
 from __future__ import annotations
 
