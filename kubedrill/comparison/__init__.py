@@ -1,1 +1,4 @@
-"""Repeat a drill, and compare variants of its cluster or its endpoint. Start with `series.py`."""
+"""Repeat a drill, and compare variants of its cluster: `--repeat` and `--compare`.
+
+A drill is a failure scenario with measurements. Start reading with `series.py`.
+"""

@@ -1,4 +1,12 @@
-"""Reduce one run of a series to the figures that can be compared. Pure."""
+"""Extract from one run of a drill the figures by which runs are compared.
+
+With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
+several times. These runs are a "series", and each setting that is compared is a "variant".
+
+A "figure" is one measured number, such as the longest outage after a fault. Its `Quantity` is its
+name and unit, and its `Measurement` is the value with a lower and an upper bound. A probe repeats
+one request during the run; stored data calls it a "lane". This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +23,16 @@ from kubedrill.results.run import ProbeFigures, Run, Window
 
 
 def list_figures(run: Run) -> dict[Quantity, Measurement]:
-    """Return the figures of the table that the drill itself prints."""
+    """Return the figures of a run: those of the drill's own table, or else those of its probes.
+
+    The probes of the user's own services are always included.
+    """
     table = {}
+    # Values that the drill has measured itself.
     for reading in run.readings:
         quantity = Quantity(f"{reading.fault}: {reading.name}", reading.unit)
         table[quantity] = Measurement.exact(reading.value)
+    # The recovery times of failovers. The undo of a fault is named after that fault.
     title = ""
     for failover in run.failovers:
         title = f"{title}, undone" if failover.is_return else failover.title
@@ -27,21 +40,23 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
             table[Quantity(f"{title}: {probe}")] = figure
     has_table = bool(table)
     for figures in run.figures:
-        # The probe of one API server shows only which node the drill has hit.
+        # Skip the probes of single API servers ('cp-'): they only show which node the drill has
+        # hit.
         is_shown = not has_table and not figures.lane.startswith("cp-")
         if figures.samples and (is_shown or words.is_users(run, figures.lane)):
             for name, figure in _measure_probe(figures):
                 table[Quantity(f"{words.subject(run, figures.lane)}: {name}")] = figure
-    if run.ended:  # the worst may have been still to come
+    # The run was aborted, so the worst may have been still to come: there is no upper bound.
+    if run.ended:
         return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
     return table
 
 
 def _measure_probe(figures: ProbeFigures) -> Iterator[tuple[str, Measurement]]:
-    """Yield the recovery from each fault, and the longest outage from its start to the next."""
+    """Yield the recovery time of each fault, and the longest outage until the next fault."""
     faults = [recovery for recovery in figures.recoveries if recovery.after == "fault"]
     if not faults:
-        yield "longest outage", _measure_outage(figures, None, 0)
+        yield "longest outage", _measure_outage(figures, window=None, fault=0)
     ends = [later.start for later in faults[1:]] + [math.inf]
     for recovery, end in zip(faults, ends, strict=False):
         if recovery.samples:
@@ -51,6 +66,12 @@ def _measure_probe(figures: ProbeFigures) -> Iterator[tuple[str, Measurement]]:
 
 
 def _measure_outage(figures: ProbeFigures, window: Window | None, fault: int) -> Measurement:
+    """Return a probe's longest outage; infinite if one lasted until the sampling ended.
+
+    Args:
+        window: the time span to look at; None for the whole run.
+        fault: the number of the fault, from 1; 0 for none.
+    """
     gaps = outages.counted(figures, window)
     longest = outages.measure_longest(gaps, fault)
     if any(gap.bad and figures.is_unfinished(gap.end) for gap in gaps):

@@ -1,4 +1,10 @@
-"""Write the page and the JSON of a series."""
+"""Write the HTML page and the JSON file that compare the runs of a drill.
+
+With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
+several times. These runs are a "series", and each setting that is compared is a "variant". The
+`Ranking` holds the results: each run (an "attempt") with its figures, each figure's spread by
+variant, and the "leads", in which one variant was better than another in every run.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +21,31 @@ from kubedrill.judge.ranking import Quantity, Ranking
 from kubedrill.report.page import asset, policy, template
 from kubedrill.system import paths
 
+# The version of the JSON format, and the names of the two files.
 SCHEMA = 1
 PAGE = "index.html"
 JSON = "comparison.json"
-# Positions on a row's strip, in percent of its width: of 0, the largest finite value, and 'never'.
-_ZERO = 3
-_LARGEST = 85
-_NEVER = 97
+# The page plots each run's value on a horizontal strip. These are the positions, in percent of its
+# width, of 0, of the largest finite value, and of an infinite one (no recovery).
+_ZERO_POSITION = 3
+_LARGEST_POSITION = 85
+_NEVER_POSITION = 97
 
 
 def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> None:
-    """Write both files into a directory beside those of the runs."""
+    """Write both files into `directory`, which must be beside the directories of the runs."""
 
     def place(quantity: Quantity, value: float) -> float:
+        """Return the position of a value on its strip, in percent."""
         figures = [run.figures[quantity] for run in ranking.attempts if quantity in run.figures]
         largest = max([1, *(figure.value for figure in figures if math.isfinite(figure.value))])
-        return round(min(_ZERO + (_LARGEST - _ZERO) * value / largest, _NEVER), 1)
+        return round(
+            min(
+                _ZERO_POSITION + (_LARGEST_POSITION - _ZERO_POSITION) * value / largest,
+                _NEVER_POSITION,
+            ),
+            1,
+        )
 
     values = {
         "drill": drill,
@@ -41,6 +56,7 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
         "json": JSON,
     }
     style = Markup(asset("style.css"))
+    # `policy` is the page's Content-Security-Policy, here without any script.
     html = template("comparison.html").render(values, style=style, policy=policy([]))
     paths.write_whole(directory / PAGE, html.encode("ascii", "xmlcharrefreplace").decode())
     content = {
@@ -54,19 +70,21 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
 
 
 def _as_data(ranking: Ranking) -> dict[str, Any]:
+    """Return the ranking as the content of the JSON file."""
     runs = []
     for attempt in ranking.attempts:
         values = {}
         bounds = {}
         for quantity, figure in attempt.figures.items():
             values[quantity.name] = _round(figure.value)
-            bounds[quantity.name] = _select(figure, "at_least", "at_most")
+            bounds[quantity.name] = _round_attributes(figure, "at_least", "at_most")
         runs.append({**vars(attempt), "figures": values, "bounds": bounds})
     figures = []
     for quantity, row in ranking.figures.items():
         for variant, spread in row.items():
-            numbers = _select(spread, "median", "low", "high", "at_least", "at_most")
+            numbers = _round_attributes(spread, "median", "low", "high", "at_least", "at_most")
             figures.append({**quantity._asdict(), "variant": variant, **numbers})
+    # Name winners only if chance cannot explain the leads.
     leads = ranking.leads if ranking.is_decided else ()
     winners = [
         {"figure": lead.quantity.name, "better": lead.better, "worse": lead.worse} for lead in leads
@@ -80,9 +98,10 @@ def _as_data(ranking: Ranking) -> dict[str, Any]:
     }
 
 
-def _select(figure: object, *keys: str) -> dict[str, float | None]:
+def _round_attributes(figure: object, *keys: str) -> dict[str, float | None]:
     return {key: _round(getattr(figure, key)) for key in keys}
 
 
 def _round(value: float) -> float | None:
+    """Round a value for JSON, which has no infinity: that becomes null."""
     return round(value, 3) if math.isfinite(value) else None

@@ -1,4 +1,10 @@
-"""Plan the runs of `--repeat` and `--compare`: the variants, and their order."""
+"""Plan the runs of `--repeat` and `--compare`: the variants, and the order in which they run.
+
+With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
+several times. These runs are a "series", and each setting that is compared is a "variant".
+`--compare KEY=A,B` varies either a cluster setting or the API endpoint, that is, the load balancer
+set-up in front of the control plane.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +15,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario, endpoint_swap
 from kubedrill.scenario import settings as cluster_settings
 
+# The key of `--compare` that varies the API endpoint.
 ENDPOINT = "endpoint"
 DEFAULT_RUNS = 5
 MOST_RUNS = 100
@@ -26,9 +33,11 @@ class Variant:
 
 @dataclass(frozen=True)
 class RunSeries:
-    """All runs of one command: `repeat` of each variant.
+    """All runs of one command.
 
-    They differ in `key`, which is '' for `--repeat` alone.
+    Args:
+        key: the setting in which the variants differ; '' for `--repeat` alone.
+        repeat: the number of runs of each variant.
     """
 
     key: str
@@ -43,8 +52,10 @@ class RunSeries:
     def list_turns(self) -> list[Variant]:
         """Return the variant of each run: A B A B, or A B B A if all runs share one cluster.
 
-        Runs on one cluster are more alike than others, so no two runs of a variant may have a
-        cluster to themselves. On a shared cluster, no variant may always follow the same other.
+        If the variants need different clusters, they alternate, so that each run gets a new
+        cluster. Two runs on the same cluster would be more alike than independent runs. On a shared
+        cluster, every second round is reversed, so that no variant always runs after the same other
+        one.
         """
         turns: list[Variant] = []
         for number in range(self.repeat):
@@ -53,9 +64,11 @@ class RunSeries:
         return turns
 
     def widen(self, drill: Scenario) -> Scenario:
-        """Return the drill with the nodes that any endpoint needs, so that all get one cluster."""
+        """Return the drill with enough nodes for every variant's endpoint, to share one cluster."""
         for variant in self.variants:
             if variant.endpoint:
+                # Take the node requirements of the drill behind this endpoint, but keep the
+                # original body.
                 drill = replace(endpoint_swap.behind(drill, variant.endpoint), body=drill.body)
         return drill
 
@@ -63,7 +76,7 @@ class RunSeries:
 def plan(
     repeat: str | None, compare: str | None, settings: Sequence[str], endpoint: str
 ) -> RunSeries:
-    """Return the series of these flags, or raise InvalidSpec."""
+    """Return the series for the values of these four flags, or raise InvalidSpec."""
     runs = str(DEFAULT_RUNS) if repeat is None else repeat
     if runs not in map(str, range(1, MOST_RUNS + 1)):
         raise InvalidSpec(f"--repeat takes a number from 1 to {MOST_RUNS}, not '{runs}'")
@@ -78,15 +91,17 @@ def plan(
             f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'",
             todo=[example],
         )
+    # The settings that `--setting` has fixed cannot be compared, too.
     fixed = [cluster_settings.path_of(pair) for pair in settings]
     if (key == ENDPOINT and endpoint) or cluster_settings.path_of(key) in fixed:
         raise InvalidSpec(f"{key} is both set and compared", todo=["name it only in --compare"])
     variants = []
     for number, value in enumerate(values, 1):
+        # A value may be listed twice, to compare it with itself. Number it then.
         name = value if values.count(value) == 1 else f"{value} #{number}"
         if key == ENDPOINT:
             variants.append(Variant(name, tuple(settings), value))
         else:
-            cluster_settings.parse([*settings, f"{key}={value}"])
+            cluster_settings.parse([*settings, f"{key}={value}"])  # raises if it is invalid
             variants.append(Variant(name, (*settings, f"{key}={value}"), endpoint))
     return RunSeries(key, tuple(variants), int(runs))

@@ -1,4 +1,18 @@
-"""The table and the sentences of a series, for the screen and the page. Pure."""
+"""Put the comparison of a drill's runs into a table and sentences, for terminal and HTML.
+
+With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
+several times. These runs are a "series", and each setting that is compared is a "variant". The
+`Ranking` holds the results:
+
+- A "figure" or `Quantity` is one measured number, such as the longest outage. Less is better.
+- Its "spread" for a variant is the `median`, `low` and `high` over the runs, and `at_most`, the
+  upper bound if every doubtful request had failed.
+- A `Lead` means that every run of one variant had a lower figure than every run of another.
+- The ranking `is_decided` if chance cannot explain the leads.
+
+`UNSEEN` is the uncertainty in seconds that is not worth showing. `STEP` is the smallest difference
+that counts.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +32,7 @@ _LEGEND = (
 
 
 def list_shown(ranking: Ranking) -> list[Quantity]:
-    """Return the quantities that were not 0 in every run, or may have been far more."""
+    """Return the quantities to show: those above 0 in some run, or with a high upper bound."""
     shown = []
     for quantity, row in ranking.figures.items():
         if any(spread.high or spread.at_most > UNSEEN for spread in row.values()):
@@ -34,7 +48,7 @@ def explain_table(ranking: Ranking) -> str:
 
 
 def tabulate(ranking: Ranking) -> tuple[list[str], list[list[str]]]:
-    """Return the columns and rows: the verdicts, then each figure."""
+    """Return the column headings, and the rows: the verdicts, then one row for each figure."""
     rows = [["runs", *(count_verdicts(ranking, variant) for variant in ranking.variants), ""]]
     for quantity in list_shown(ranking):
         cells = [describe_cell(ranking, quantity, variant) for variant in ranking.variants]
@@ -42,6 +56,7 @@ def tabulate(ranking: Ranking) -> tuple[list[str], list[list[str]]]:
     columns = ["figure", *ranking.variants]
     if ranking.is_decided:
         columns.append("better")
+    # Cut off the column "better" if there is no winner.
     return columns, [row[: len(columns)] for row in rows]
 
 
@@ -64,12 +79,13 @@ def describe_bound(value: float, at_most: float, unit: str) -> str:
 
 
 def describe_cell(ranking: Ranking, quantity: Quantity, variant: str) -> str:
-    """Return '4.7 s (3.9 to 5.2)', a far upper bound, and the number of runs if some lack it."""
+    """Return one variant's figure, as in '4.7 s (3.9 to 5.2), up to 60.0 s, 4 of 5 runs'."""
     spread = ranking.figures[quantity].get(variant)
     unit = quantity.unit
     if spread is None:
         return "-"
     text = describe_value(spread.median, unit)
+    # Give the range without its unit.
     low, high = (describe_value(end, unit).split()[0] for end in (spread.low, spread.high))
     if low != high:
         text += f" ({low} to {high})"
@@ -98,6 +114,7 @@ def conclude(ranking: Ranking) -> list[str]:
 
 
 def _explain_no_winner(ranking: Ranking) -> str:
+    """Return the first reason that applies for why no variant has won."""
     needed = ranking.runs_that_decide
     if min(map(ranking.count_runs, ranking.variants)) < needed:
         advice = f"{needed} runs of each variant can tell: --repeat {needed}"
@@ -106,6 +123,7 @@ def _explain_no_winner(ranking: Ranking) -> str:
         return f"some runs lack figures; {needed} complete runs of each can tell"
     if all(len(row) == 1 for row in ranking.figures.values()):
         return "the variants have no figure in common"
+    # For each figure in which one variant's range lies entirely below another's, the distance.
     distances = {}
     for quantity, row in ranking.figures.items():
         for better, worse in permutations(row, 2):
@@ -115,6 +133,7 @@ def _explain_no_winner(ranking: Ranking) -> str:
         return "in each figure that the variants share, their ranges overlap"
     if max(distances.values()) < STEP:
         return f"the ranges are less than {STEP:g} s apart, which is too close to tell"
+    # Explain why even the largest distance does not count.
     quantity, better, worse = max(distances, key=distances.__getitem__)
     spread = ranking.figures[quantity][better]
     observation = f'{better} measured less than {worse} in "{quantity.name}"'
@@ -127,18 +146,21 @@ def _explain_no_winner(ranking: Ranking) -> str:
 
 def _compare_placements(ranking: Ranking) -> list[str]:
     """Return a sentence for each Service whose pods were not spread alike before each run."""
+    # By Service: for each distribution of its pods, such as (1, 2), the first run that had it.
     first_runs: dict[str, dict[tuple[int, ...], int]] = {}
     for number, attempt in enumerate(ranking.attempts, 1):
         for service, nodes in attempt.placement.items():
-            # A drill aims at the pods, so the names of their nodes do not matter.
-            pods = tuple(sorted(nodes.values()))
-            first_runs.setdefault(service, {}).setdefault(pods, number)
+            # Compare only the pod counts. A drill picks its target by the pods, not by node name.
+            pods_per_node = tuple(sorted(nodes.values()))
+            first_runs.setdefault(service, {}).setdefault(pods_per_node, number)
     lines = []
     for service, runs in first_runs.items():
         parts = []
-        for pods, number in runs.items():
-            split = f" ({'+'.join(map(str, pods))})" if len(pods) > 1 else ""
-            placed = f"{count(sum(pods), 'pod')} on {count(len(pods), 'node')}{split}"
+        for pods_per_node, number in runs.items():
+            split = f" ({'+'.join(map(str, pods_per_node))})" if len(pods_per_node) > 1 else ""
+            placed = (
+                f"{count(sum(pods_per_node), 'pod')} on {count(len(pods_per_node), 'node')}{split}"
+            )
             parts.append(f"{placed} before run {number}")
         if len(parts) > 1:
             lines.append(f"the runs did not begin alike: {service} had {', and '.join(parts)}")
