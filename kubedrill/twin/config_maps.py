@@ -1,7 +1,10 @@
-"""Write a cluster's ConfigMaps as one file of kubeadm, without addresses and secrets. Pure.
+"""Convert a cluster's kubeadm ConfigMaps to the kubeadm.yaml of its twin.
 
-A value that must not leave the cluster becomes `production.WITHHELD`. So the translation still
-sees the setting, and reports that it is left out.
+A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
+option `--like CONTEXT` creates one. The `SourceSurvey` holds what was read from the source.
+Defaults are dropped. An address, a secret or any other value that must not be copied is replaced by
+the marker `production.WITHHELD`. The code that later reads the file thus still sees the setting,
+and can report that the twin lacks it. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -22,21 +25,21 @@ _HEADER = """\
 # The ConfigMaps kubeadm-config, kubelet-config and kube-proxy, without defaults, addresses and
 # secrets. To try an upgrade with a hand edit moved into a ConfigMap, add the setting here.
 """
-_API = "kubeadm.k8s.io/v1beta4"
+_KUBEADM_API = "kubeadm.k8s.io/v1beta4"
 _KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"}
 _PROXY = {"apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration"}
-# Of a ClusterConfiguration, only these fields keep their values.
-_KEPT = ("networking", "extraVolumes")
-# The sections that are cleaned field by field, each with the component whose flags it has.
+# The fields of a ClusterConfiguration that are copied unchanged.
+_COPIED_FIELDS = ("networking", "extraVolumes")
+# The sections that are cleaned recursively, each with the component that gets its extraArgs.
 _SECTIONS = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": ""}
 
 
 def render(survey: SourceSurvey) -> str:
     """Return the text of a twin's kubeadm.yaml."""
     cluster = {
-        "apiVersion": _API,
+        "apiVersion": _KUBEADM_API,
         "kind": "ClusterConfiguration",
-        # After an upgrade that broke off, the ConfigMap has another version than the cluster.
+        # Use the API server's version: after an aborted upgrade, the ConfigMap has another one.
         "kubernetesVersion": survey.version,
     }
     for name, value in _clean_section(survey.cluster or {}, "").items():
@@ -51,11 +54,17 @@ def render(survey: SourceSurvey) -> str:
 
 
 def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]:
+    """Return a section of the ClusterConfiguration without defaults, and with values withheld.
+
+    Args:
+        component: the component that gets this section's extraArgs; '' for none.
+    """
     cleaned: dict[str, Any] = {}
     for name, value in section.items():
+        # `kubeadm.USUAL` has kubeadm's defaults.
         if not value or str(value).lower() == kubeadm.USUAL.get(name):
             continue
-        if name in _KEPT:
+        if name in _COPIED_FIELDS:
             cleaned[name] = value
         elif name == "extraArgs":
             cleaned[name] = _clean_flags(value, component)
@@ -67,6 +76,7 @@ def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]
 
 
 def _clean_flags(extra_args: object, component: str) -> list[dict[str, str]]:
+    """Return extraArgs as a list of names and values, with private values withheld."""
     flags = as_arguments(extra_args)
     assert isinstance(flags, dict)
     cleaned = []
@@ -82,8 +92,10 @@ def _clean_flags(extra_args: object, component: str) -> list[dict[str, str]]:
 def _clean_fields(
     document: Mapping[str, Any] | None, component: str, defaults: node_agents.Fields
 ) -> dict[str, Any]:
+    """Return the non-default fields of a kubelet or kube-proxy configuration, some withheld."""
     chosen = {}
     for path, value in node_agents.flatten(document or {}).items():
+        # kubeadm derives these fields, such as clusterDNS, from the cluster's networking.
         if path in node_agents.OF_NETWORKING:
             continue
         if not node_agents.is_default(path, value, defaults):

@@ -1,4 +1,13 @@
-"""Choose the nodes of a twin from those of a running cluster, and find their hand edits. Pure."""
+"""Design the twin of a cluster: choose its nodes, and find the settings that each must have.
+
+A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
+option `--like CONTEXT` creates one. The `SourceSurvey` holds what was read from the source; a part
+is None if the user may not read it.
+
+The twin is smaller than its source. Workers with the same zone, taints and settings form one
+"kind", which becomes one node. A "hand edit" (`Edit`) is a setting of a kubelet or static pod that
+differs from what kubeadm would write from its ConfigMaps. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -20,18 +29,18 @@ from kubedrill.terminal.console import several
 from kubedrill.twin.source_nodes import SourceNode
 from kubedrill.twin.survey import SourceSurvey
 
-# A cluster of kubedrill has this many, if the source's nodes cannot be listed.
-_USUAL_WORKERS = 2
+# The twin's number of workers if the source's nodes cannot be listed.
+_DEFAULT_WORKERS = 2
 
 
 @dataclass(frozen=True)
 class Outline:
-    """A twin, and what it must not hold because it tells of the source's network.
+    """A twin, and the source's names and addresses, which must not be saved with it.
 
     Args:
         models: for each node of the twin, the names of the source's nodes that it stands for.
-        addresses: for each address of the source's API and pods, the placeholder that stands for
-            it.
+        addresses: a placeholder, such as API_ENDPOINT, for each address of the source's control
+            plane and for its pod subnets.
     """
 
     twin: Twin
@@ -48,7 +57,12 @@ class _WorkerKind:
 
 
 def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Outline:
-    """Return the twin of a cluster. `changes` are those that the caller has made."""
+    """Return the twin of a cluster.
+
+    Args:
+        context: the source's kubeconfig context.
+        changes: notes on what the caller has already left out, to add to the twin's own notes.
+    """
     nodes = _list_nodes(survey)
     control_planes = [node for node in nodes if _is_control_plane(node, survey)]
     workers = [node for node in nodes if node not in control_planes and node.is_linux]
@@ -58,7 +72,7 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
 
     twin_workers = [kind.twin_node for kind in chosen_kinds]
     if survey.nodes is None:
-        twin_workers = [TwinNode()] * _USUAL_WORKERS
+        twin_workers = [TwinNode()] * _DEFAULT_WORKERS
     usual_control_plane = TwinNode(taints=(CONTROL_PLANE_TAINT,))
     twin_control_planes = [_as_twin_node(node, survey) for node in control_planes]
     twin = Twin.model_validate(
@@ -83,10 +97,13 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
 
 
 def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
+    """Return the source's nodes. If they cannot be listed, infer the control plane nodes."""
     if survey.nodes is not None:
         return survey.nodes
     names = sorted(survey.mirror_pods or ())
-    return [SourceNode(name, True, taints=(CONTROL_PLANE_TAINT,)) for name in names]
+    return [
+        SourceNode(name, is_control_plane=True, taints=(CONTROL_PLANE_TAINT,)) for name in names
+    ]
 
 
 def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
@@ -95,12 +112,13 @@ def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
 
 
 def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[_WorkerKind]:
-    """Return each kind of worker with its nodes: those without taints first, then the commonest.
+    """Return the kinds of workers: those without taints first, then the most common.
 
-    A worker whose kubelet was not read counts among the first kind of its zone and taints.
+    A worker whose kubelet was not read joins the first kind with the same zone and taints.
     """
     kinds: dict[str, _WorkerKind] = {}
     first_kinds: dict[object, str] = {}
+    # Take the workers whose kubelet was read first, so that the others can join their kinds.
     for node in sorted(workers, key=lambda node: node.name not in survey.kubelets):
         twin_node = _as_twin_node(node, survey)
         identity = twin_node.model_dump_json()
@@ -117,6 +135,7 @@ def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[
 
 
 def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
+    """Return the twin's copy of a node: its zone, its taints and its hand edits."""
     edits = []
     mirror_pods = (survey.mirror_pods or {}).get(node.name, {})
     for component, pod in sorted(mirror_pods.items()):
@@ -131,21 +150,25 @@ def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
 
 
 def _list_edits(component: str, live: Settings, configured: Settings | None) -> list[Edit]:
+    """Return how a component's live settings differ from those of its ConfigMap."""
     edits = comparison.list_edits(component, live, configured or {})
     if configured is not None:
         return edits
-    # Without the ConfigMap, nothing shows that a setting is a hand edit.
+    # The ConfigMap is unreadable, so any setting may come from it. Assume that each survives an
+    # upgrade.
     with_values = [edit for edit in edits if edit.value is not None]
     return [edit.model_copy(update={"survives": True}) for edit in with_values]
 
 
 def _withhold(edit: Edit) -> Edit:
+    """Return the edit, with a marker in place of a value that must not be copied."""
     if edit.value is None or not edit.why_left_out():
         return edit
     return edit.model_copy(update={"value": production.WITHHELD})
 
 
 def _has_kube_proxy(survey: SourceSurvey) -> bool:
+    # Without the list of DaemonSets, assume kube-proxy unless its ConfigMap is known to be missing.
     if survey.daemon_sets is None:
         return survey.proxy != {}
     return "kube-proxy" in survey.daemon_sets
@@ -166,7 +189,7 @@ def _list_addresses(survey: SourceSurvey, control_planes: Sequence[SourceNode]) 
     pod_subnets = _read_section(survey, "networking").get("podSubnet") or ""
     for subnet in filter(None, pod_subnets.split(",")):
         addresses[subnet] = "POD_SUBNET"
-    # Without the nodes' addresses, the endpoint may be one control plane.
+    # Skip the endpoint if the nodes are unknown: it might be the address of a control plane node.
     if survey.nodes is not None and (host := _read_endpoint_host(survey)):
         addresses[host] = "API_ENDPOINT"
     for number, node in enumerate(control_planes, 1):
@@ -175,6 +198,7 @@ def _list_addresses(survey: SourceSurvey, control_planes: Sequence[SourceNode]) 
 
 
 def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> str:
+    """Return how the source's nodes reach the API server; '' if that is unknown."""
     if survey.has_kube_vip:
         return "kube-vip"
     if survey.cluster is None:
@@ -185,6 +209,7 @@ def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -
 
 
 def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> Iterator[str]:
+    """Yield a note for each control plane component whose settings the API does not show."""
     has_external_etcd = bool(_read_section(survey, "etcd").get("external"))
     if has_external_etcd:
         yield "the settings of etcd, which is external and has no mirror pods"
@@ -202,6 +227,7 @@ def _list_changes(
     nodes: Sequence[SourceNode],
     further_kinds: Sequence[_WorkerKind],
 ) -> Iterator[str]:
+    """Yield a note for each difference between twin and source. `further_kinds` did not fit."""
     if survey.proxy == {} and _has_kube_proxy(survey):
         yield "kube-proxy has kubeadm's defaults, since your cluster has no ConfigMap of it"
     if further_kinds:

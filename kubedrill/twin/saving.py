@@ -1,4 +1,9 @@
-"""Save the twin of a running cluster as a directory, which `--config` takes."""
+"""Read a running cluster, and write the description of its twin to a directory.
+
+A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
+option `--like CONTEXT` creates one. The directory has the twin's nodes, its kubeadm configuration
+and its Corefile, and can be passed to `--config`.
+"""
 
 from __future__ import annotations
 
@@ -17,27 +22,32 @@ from kubedrill.twin import config_maps, outline, survey
 from kubedrill.twin.outline import Outline
 from kubedrill.twin.survey import SourceSurvey
 
-_NAMED_MODELS = 3
+# How many of the source's nodes are named for each node of the twin.
+_MAX_NAMES_SHOWN = 3
 
 
 @contextlib.contextmanager
 def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]:
-    """Read the cluster of a context, and yield a directory with its twin."""
+    """Read the cluster of a kubeconfig context, and yield a temporary directory with its twin."""
     source = _read(context)
-    texts, twin = render(source, context)
+    texts, twin_outline = render(source, context)
     say(f"read {context}: Kubernetes {printable(source.version)}")
-    # The names of nodes often hold addresses, so only the terminal gets them.
-    for key, names in twin.models.items():
-        others = f" and {len(names) - _NAMED_MODELS} more" if len(names) > _NAMED_MODELS else ""
-        say(f"{key} stands for {printable(', '.join(names[:_NAMED_MODELS]))}{others}")
+    # Show which source nodes each twin node stands for. Node names often contain addresses, so this
+    # is only printed, and not saved.
+    for twin_node, names in twin_outline.models.items():
+        others = (
+            f" and {len(names) - _MAX_NAMES_SHOWN} more" if len(names) > _MAX_NAMES_SHOWN else ""
+        )
+        say(f"{twin_node} stands for {printable(', '.join(names[:_MAX_NAMES_SHOWN]))}{others}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-twin-") as directory:
-        texts[twin_directory.ADDRESSES] = json.dumps(twin.addresses)
+        # Only this temporary directory gets the source's addresses. A twin that is saved has none.
+        texts[twin_directory.ADDRESSES] = json.dumps(twin_outline.addresses)
         twin_directory.write(Path(directory), texts)
         yield Path(directory)
 
 
 def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
-    """Return the files of a twin by their names, and the twin."""
+    """Return the texts of a twin's files by name, and the outline that they were made from."""
     try:
         clean_corefile, corefile_changes = (
             corefile.clean(source.corefile) if source.corefile else ("", [])
@@ -46,21 +56,21 @@ def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]
         clean_corefile = ""
         corefile_changes = [f"left out the Corefile: {error.what}"]
     try:
-        twin = outline.make(source, context, corefile_changes)
+        twin_outline = outline.make(source, context, corefile_changes)
         kubeadm_file = config_maps.render(source)
     except (ValueError, LookupError, TypeError, AttributeError):
-        # The error's own text would quote a value.
+        # Hide the original error, because its text could quote a secret value.
         raise KubedrillError(
             f"a ConfigMap or a static pod of {context} has a form that kubeadm does not write",
             todo=["compare the ConfigMap kubeadm-config with: kubeadm config print init-defaults"],
         ) from None
     texts = {
-        twin_directory.TWIN: twin_directory.render(twin.twin),
+        twin_directory.TWIN: twin_directory.render(twin_outline.twin),
         twin_directory.KUBEADM: kubeadm_file,
     }
     if clean_corefile:
         texts[twin_directory.COREFILE] = clean_corefile
-    return texts, twin
+    return texts, twin_outline
 
 
 def _read(context: str) -> SourceSurvey:

@@ -1,4 +1,8 @@
-"""The nodes of a running cluster, as far as they matter to its twin. Pure."""
+"""Reduce the Node objects of a cluster to the facts that its twin needs.
+
+A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
+option `--like CONTEXT` creates one. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,9 @@ from typing import Any
 
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
 
-_CONTROL_PLANE = CONTROL_PLANE_TAINT.partition(":")[0]
-# Kubernetes, autoscalers and network plugins set these for a while. Nothing in a twin would remove
-# them.
+_CONTROL_PLANE_LABEL = CONTROL_PLANE_TAINT.partition(":")[0]
+# Taints that Kubernetes, autoscalers and network plugins set only temporarily. They are not copied,
+# because nothing in the twin would ever remove them.
 _TEMPORARY_TAINT = re.compile(
     r"node\.(kubernetes\.io|cloudprovider\.kubernetes\.io|cilium\.io|cluster\.x-k8s\.io)/.*"
     r"|.*ClusterAutoscaler|karpenter\.sh/.*|weave\.works/kured.*"
@@ -20,9 +24,11 @@ _TEMPORARY_TAINT = re.compile(
 
 @dataclass(frozen=True)
 class SourceNode:
-    """One node of the cluster that is read.
+    """One node of the source cluster.
 
     Args:
+        taints: its permanent taints, as KEY[=VALUE]:EFFECT.
+        version: the version of its kubelet.
         addresses: its IP addresses and host names.
     """
 
@@ -42,7 +48,7 @@ class SourceNode:
 
 
 def from_items(items: Iterable[Mapping[str, Any]]) -> list[SourceNode]:
-    """Return the API's nodes: control planes first, and each role by name."""
+    """Convert Node objects from the API. Control plane nodes come first, then sort by name."""
     nodes = [_from_item(item) for item in items]
     return sorted(nodes, key=lambda node: (not node.is_control_plane, node.name))
 
@@ -57,7 +63,7 @@ def _from_item(item: Mapping[str, Any]) -> SourceNode:
     lasting_taints = [taint for taint in taints if not _TEMPORARY_TAINT.fullmatch(taint["key"])]
     return SourceNode(
         name=item["metadata"]["name"],
-        is_control_plane=_CONTROL_PLANE in labels,
+        is_control_plane=_CONTROL_PLANE_LABEL in labels,
         is_ready=conditions.get("Ready") == "True",
         is_linux=labels.get("kubernetes.io/os", "linux") == "linux",
         zone=labels.get(ZONE, ""),

@@ -1,6 +1,12 @@
-"""Read what a twin needs from a running cluster.
+"""Read from a running cluster all the settings that its twin needs.
 
-Every request is a GET, and none is for a Secret.
+A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
+option `--like CONTEXT` creates one. The settings come from kubeadm's ConfigMaps, the control
+plane's mirror pods, and the kubelets. Where a node differs from the ConfigMaps, that is a "hand
+edit".
+
+Every request is a GET, and none is for a Secret. A missing permission is recorded, and is normally
+no error.
 """
 
 from __future__ import annotations
@@ -24,12 +30,13 @@ from kubedrill.twin.source_nodes import SourceNode
 
 T = TypeVar("T")
 
-# Seconds that a kubelet may take, and after which no further kubelet is asked.
+# The timeout for one kubelet, in seconds.
 KUBELET_SECONDS = 3
+# After this many seconds in total, no more kubelets are queried.
 _ALL_KUBELETS_SECONDS = 4
 _PARALLEL_REQUESTS = 16
 _TRIES = 2
-# All other requests may take this many times as long as that to a kubelet.
+# The factor by which the timeout of all other requests exceeds KUBELET_SECONDS.
 _PATIENCE = 10
 _CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 
@@ -42,6 +49,9 @@ class SourceSurvey:
 
     Args:
         cluster: kubeadm's ClusterConfiguration.
+        kubelet: the KubeletConfiguration in the ConfigMap kubelet-config.
+        proxy: the KubeProxyConfiguration in the ConfigMap kube-proxy.
+        mirror_pods: the control plane's static pods, by node and component.
         kubelets: the live settings of those kubelets that responded, by node.
         unread: each part that could not be read, with the reason.
     """
@@ -70,6 +80,7 @@ def read(api: Kube, context: str) -> SourceSurvey:
     survey = SourceSurvey(str(version))
 
     def attempt(part: str, permission: str, request: Callable[[], T]) -> T | None:
+        """Return the result of a request. If it is forbidden, record that, and return None."""
         try:
             return request()
         except ApiForbidden:
@@ -104,7 +115,9 @@ def read(api: Kube, context: str) -> SourceSurvey:
         lambda: source_nodes.from_items(api.items("/api/v1/nodes", patience=_PATIENCE)),
     )
     if survey.nodes:
-        attempt("hand edits of the kubelets", "get nodes/proxy", lambda: _ask_kubelets(api, survey))
+        attempt(
+            "hand edits of the kubelets", "get nodes/proxy", lambda: _read_kubelets(api, survey)
+        )
     return survey
 
 
@@ -114,7 +127,7 @@ def _parse(text: str | None, name: str) -> Mapping[str, Any] | None:
     try:
         return dict(yaml.safe_load(text) or {})
     except (yaml.YAMLError, TypeError, ValueError):
-        # The parser's own message would quote the text.
+        # Hide the parser's message, because it would quote the text, which may hold a secret.
         raise KubedrillError(
             f"the ConfigMap {name} does not hold valid YAML, so kubeadm cannot read it either",
             todo=[f"see: kubectl --namespace kube-system get configmap {name} --output yaml"],
@@ -122,6 +135,7 @@ def _parse(text: str | None, name: str) -> Mapping[str, Any] | None:
 
 
 def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
+    """Raise unless the ConfigMap or the static pods show that kubeadm has made the cluster."""
     if survey.cluster or (survey.cluster is None and _has_pod_of_kubeadm(survey.mirror_pods)):
         return
     todo = [
@@ -160,11 +174,15 @@ def _list_daemon_sets(api: Kube) -> list[str]:
     return [item["metadata"]["name"] for item in items]
 
 
-def _ask_kubelets(api: Kube, survey: SourceSurvey) -> None:
-    """Read as many kubelets as time allows: control planes first, then each group in turn."""
+def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
+    """Fill `survey.kubelets` with the settings of as many kubelets as time allows.
+
+    Each control plane node is a group of its own, and workers are grouped by zone and taints. The
+    groups take turns, so that each is represented even if the time runs out.
+    """
     nodes = survey.nodes or ()
     groups: dict[object, list[str]] = {}
-    # A node that is not Ready may keep a request waiting, so it is the last of its group.
+    # Put NotReady nodes last in their group, because their requests may hang.
     for node in sorted(nodes, key=lambda node: not node.is_ready):
         group = node.name if node.is_control_plane else node.placement
         groups.setdefault(group, []).append(node.name)
@@ -172,7 +190,7 @@ def _ask_kubelets(api: Kube, survey: SourceSurvey) -> None:
     deadline = time.monotonic() + _ALL_KUBELETS_SECONDS
     refusals: list[ApiForbidden] = []
 
-    def ask(node: str) -> None:
+    def read_kubelet(node: str) -> None:
         if node in survey.kubelets or refusals or time.monotonic() > deadline:
             return
         try:
@@ -183,10 +201,11 @@ def _ask_kubelets(api: Kube, survey: SourceSurvey) -> None:
             return  # counted below
 
     names = list(filter(None, turns))
-    ask(names[0])  # alone, so that a missing permission costs one refused request
+    # Query one kubelet alone first, so that a missing permission causes only one refused request.
+    read_kubelet(names[0])
     with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
         for _ in range(_TRIES):
-            list(pool.map(ask, names))
+            list(pool.map(read_kubelet, names))
     if refusals and not survey.kubelets:
         raise refusals[0]
     if unread_count := len(nodes) - len(survey.kubelets):
