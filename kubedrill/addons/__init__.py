@@ -1,8 +1,9 @@
-"""Put CoreDNS, kube-proxy and metrics-server under an add-on manager: `invoke addons`.
+"""The `addons` command: put CoreDNS, kube-proxy and metrics-server under an add-on manager.
 
-A drill may do the same for its duration.
+The manager is a static pod on each control plane node. It keeps the add-ons as the manifests on its
+node describe them. A drill (a failure scenario) may also install it temporarily.
 
-The manager is a static pod on each control plane, and keeps the add-ons as the manifests on its
-node describe them. Its program is images/components/kubedrill/cmd/addon-manager. Imports `faults`.
-Its manifests, and its upkeep in a cluster that changes, are in `clusters`.
+The manager's program is in images/components/kubedrill/cmd/addon-manager. Its manifests, and the
+code that updates it when the cluster changes, are in the package `clusters`. This package is
+separate because it imports `faults`.
 """

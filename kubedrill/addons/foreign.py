@@ -1,4 +1,8 @@
-"""Keep `invoke addons` away from a metrics-server that the user has installed."""
+"""Protect a metrics-server that the user has installed from the `addons` command.
+
+That command installs an add-on manager, which runs its own metrics-server, or removes both again.
+Either would replace or delete the user's objects of the same names.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,19 @@ from kubedrill.providers.nodes import of_role
 
 
 def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None:
-    """Raise if a cluster without an add-on manager has a metrics-server.
+    """Raise if the cluster has a metrics-server that does not belong to the add-on manager.
 
-    The manager would replace or delete objects that have the names of its own metrics-server.
+    Args:
+        removing: whether the command is to remove the manager. This only changes the advice.
     """
     control_planes = of_role(cluster.nodes, "control-plane")
+    # The manager's directory exists, so the manager is installed, and the metrics-server is its
+    # own.
     if any(has_file(node, manifests.DIRECTORY) for node in control_planes):
         return
     names = (f"deployment/{metrics_server.NAME}", f"apiservice/{metrics_server.API_SERVICE}")
     flags = ("--namespace", "kube-system", "--ignore-not-found", "-o", "name")
+    # `ask` runs kubectl in the cluster.
     existing_objects = addon_manager.ask(cluster, "get", *names, *flags).stdout.split()
     if not existing_objects:
         return

@@ -1,4 +1,10 @@
-"""Install and remove the add-on manager: `invoke addons`."""
+"""Install and remove the add-on manager, for the `addons` command.
+
+The manager is a static pod on each control plane node that keeps CoreDNS, kube-proxy and
+metrics-server as its manifests describe them. Failure scenarios install it temporarily, so the
+change is modeled as a "fault", whose `Plan` has actions to `inject` it, actions to `undo` it, and
+checks that it is `healed`. `install` runs only the first, and `remove` the other two.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +28,16 @@ from kubedrill.system.wait import until
 def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
     """Return the fault that puts the add-ons of a running cluster under a manager.
 
+    Args:
+        managed: False applies the manifests once without starting a manager, as a control case.
+
     Raises:
         KubedrillError: the API does not respond, or an object that kubeadm creates is missing.
     """
     if not cluster.spec.has_kube_proxy:
         message = f"the add-on manager manages kube-proxy, and {cluster.spec.name} has none"
         raise KubedrillError(message, todo=["use a cluster without `proxyMode: none`"])
+    # Read the add-ons' current objects. The undo needs them to restore the original state.
     objects_by_file = survey(cluster)
     original_objects = []
     for objects in objects_by_file.values():
@@ -38,9 +48,9 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
 
 
 def install(cluster: Cluster, say: Say) -> None:
-    """Put CoreDNS, kube-proxy and metrics-server under a manager on all control planes.
+    """Put CoreDNS, kube-proxy and metrics-server under a manager on all control plane nodes.
 
-    Another call does no harm.
+    Calling this again is harmless.
     """
     fault = change(cluster)
     with dry_run.preparing():
@@ -50,6 +60,7 @@ def install(cluster: Cluster, say: Say) -> None:
         perform(cluster, action)
     file_names = ", ".join(name for name, _ in fault.files)
     say(f"wrote {file_names} to {manifests.DIRECTORY} on {fault.subject}")
+    # Wait until metrics-server serves metrics. `ask` runs kubectl.
     until(
         lambda: ask(cluster, "top", "nodes", check=False),
         lambda result: (result.status == 0, result.output.strip()[-200:]),
@@ -68,6 +79,7 @@ def remove(cluster: Cluster, say: Say) -> None:
     """
     plan = _plan(cluster, change(cluster))
     dry_run.stop_before_change()
+    # `mend` repeats an action until it succeeds.
     for action in plan.undo:
         mend(cluster, action)
     for check in plan.healed:
