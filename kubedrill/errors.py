@@ -12,6 +12,8 @@ from collections.abc import Sequence
 
 # Matches the line in which kubectl reports why the API server rejected a request.
 _API_REJECTION = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).*', re.MULTILINE)
+# Number of lines from the end of a failed command's output that its error shows.
+_EVIDENCE_LINES = 15
 # A suggestion (`todo`) for errors about features that work only if the nodes are containers.
 OF_CONTAINERS = "use a cluster of containers instead: invoke up --name OTHER"
 
@@ -59,9 +61,10 @@ class CommandFailed(KubedrillError):
     ) -> None:
         ending = "timed out" if status is None else f"exit status {status}"
         message = f"a command failed on {where} ({ending})"
-        if refusal := _API_REJECTION.search(output):
-            message += f": {refusal[0]}"
-        last_lines = output.strip().splitlines()[-15:]
+        rejection = _API_REJECTION.search(output)
+        if rejection:
+            message += f": {rejection.group()}"
+        last_lines = output.strip().splitlines()[-_EVIDENCE_LINES:]
         super().__init__(message, evidence=[f"$ {command}", *last_lines], todo=todo)
         self.command = command
         self.status = status
@@ -78,7 +81,7 @@ class TimedOut(KubedrillError):
 
 
 class Hopeless(KubedrillError):
-    """Wait that ended early, because its reason does not go away by waiting."""
+    """Wait that ended early, because more waiting cannot remove the obstacle."""
 
 
 class DaemonUnavailable(KubedrillError):

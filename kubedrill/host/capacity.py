@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubedrill.config.node_settings import SIZES
 from kubedrill.config.spec import ClusterSpec
@@ -42,47 +42,61 @@ BUILD_DISK_MIB = 6000
 # inotify allowance for each node. systemd, kubelet, containerd and the pods hold 23 instances
 # (counted in /proc/*/fd). All nodes run as root, so they share one per-user limit, which is 128
 # instances by default.
-INOTIFY_PER_NODE = facts.Inotify(32, 8192)
+INOTIFY_PER_NODE = facts.Inotify(instances=32, watches=8192)
 # Minimum inotify limits that `invoke setup` sets. kind advises 512 instances and 524288 watches
 # (https://kind.sigs.k8s.io/docs/user/known-issues). The instances are doubled here, because a drill
 # (a failure test) may add nodes.
-INOTIFY = facts.Inotify(1024, 524288)
+INOTIFY = facts.Inotify(instances=1024, watches=524288)
 DOCKER_ROOT = Path("/var/lib/docker")
 
 
-def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
-    """Return the memory and disk that a cluster needs, both in MiB.
+class MemoryAndDisk(NamedTuple):
+    """Memory and disk space that a cluster needs."""
 
-    A cluster with several control planes also has a load balancer.
+    memory_mib: int
+    disk_mib: int
+
+
+def needs(spec: ClusterSpec, *, built: bool = False) -> MemoryAndDisk:
+    """Return the memory and disk that a cluster needs.
 
     Args:
         built: whether the node image already exists, so that no build needs disk space.
     """
-    balancers = 1 if spec.control_planes > 1 else 0
-    build_disk = 0 if built else BUILD_DISK_MIB
+    # A cluster with several control planes also has a load balancer.
+    balancer_count = 1 if spec.control_planes > 1 else 0
+    build_disk_mib = 0 if built else BUILD_DISK_MIB
     if spec.kind.virtual:
         vm_memories = [_memory_of_vm(spec, key) for key in spec.node_keys()]
-        if balancers:
-            balancer_memory, _ = SIZES["load-balancer"]
-            vm_memories.append(balancer_memory)
-        vms = len(vm_memories)
-        return sum(vm_memories) + vms * VM_MIB + HOST_MIB, vms * VM_DISK_MIB + build_disk
-    memory = (
+        if balancer_count:
+            vm_memories.append(_default_vm_memory("load-balancer"))
+        vm_count = len(vm_memories)
+        memory_mib = sum(vm_memories) + vm_count * VM_MIB + HOST_MIB
+        return MemoryAndDisk(memory_mib, vm_count * VM_DISK_MIB + build_disk_mib)
+    memory_mib = (
         spec.control_planes * CONTROL_PLANE_MIB
         + spec.workers * WORKER_MIB
-        + balancers * BALANCER_MIB
+        + balancer_count * BALANCER_MIB
         + len(spec.etcd_keys()) * ETCD_MIB
         + math.ceil(spec.hollow * HOLLOW_MIB)
         + HOST_MIB
     )
-    return memory, spec.count_nodes() * NODE_DISK_MIB + build_disk
+    return MemoryAndDisk(memory_mib, spec.count_nodes() * NODE_DISK_MIB + build_disk_mib)
 
 
 def _memory_of_vm(spec: ClusterSpec, key: str) -> int:
     """Return the MiB of a VM such as 'worker-1'. The most specific setting counts."""
     role, _, _ = key.rpartition("-")
-    cluster_memory, _ = spec.vm.size(key)
-    return spec.settings(key).memory or cluster_memory or SIZES[role][0]
+    memory_for_cluster, _cpus = spec.vm.size(key)
+    memory_for_node = spec.settings(key).memory
+    if memory_for_node:
+        return memory_for_node
+    return memory_for_cluster or _default_vm_memory(role)
+
+
+def _default_vm_memory(role: str) -> int:
+    memory_mib, _cpus = SIZES[role]
+    return memory_mib
 
 
 def inotify_needs(nodes: int) -> facts.Inotify:
@@ -119,15 +133,34 @@ def preflight(
     """
     if spec.kind.elsewhere:  # the nodes are pods in another cluster, and use nothing of this host
         return
-    needed_memory, needed_disk = needs(spec, built=built)
+    available_memory = memory().available
+    available_disk = free_for_cluster(docker_root, free_disk)
+    _require_room(spec, beside, available_memory, available_disk, is_image_built=built)
+
+    if spec.kind.virtual:  # each VM has its own kernel, and so its own limits
+        return
+    needed_limits = inotify_for_cluster(spec)
+    is_root = facts.is_root() if root is None else root
+    if is_root and is_too_low(facts.inotify_limits(proc=proc), needed_limits):
+        facts.raise_inotify_limits(at_least_recommended(needed_limits), proc=proc)
+
+
+def _require_room(
+    spec: ClusterSpec,
+    running_spec: ClusterSpec | None,
+    available_memory: int,
+    available_disk: int,
+    *,
+    is_image_built: bool,
+) -> None:
+    """Raise if the available MiB do not suffice for what `spec` needs beyond `running_spec`."""
+    needed_memory, needed_disk = needs(spec, built=is_image_built)
     unit = "MiB"
-    if beside is not None:
-        used_memory, used_disk = needs(beside, built=True)
+    if running_spec is not None:
+        used_memory, used_disk = needs(running_spec, built=True)
         needed_memory -= used_memory
         needed_disk -= used_disk
         unit = "MiB more"
-    available_memory = memory().available
-    available_disk = free_for_cluster(docker_root, free_disk)
 
     shortages = []
     todo = ["use fewer nodes", "or remove unused clusters: invoke status; invoke down --name NAME"]
@@ -143,16 +176,9 @@ def preflight(
             f"this machine has no room for {describe(spec)}", evidence=shortages, todo=todo
         )
 
-    if spec.kind.virtual:  # each VM has its own kernel, and so its own limits
-        return
-    needed_limits = inotify_for_cluster(spec)
-    is_root = facts.is_root() if root is None else root
-    if is_root and is_too_low(facts.inotify_limits(proc=proc), needed_limits):
-        facts.raise_inotify_limits(at_least_recommended(needed_limits), proc=proc)
-
 
 def docker_root(info: Mapping[str, Any] | None) -> Path:
-    """Return the directory in which Docker keeps its volumes."""
+    """Return the directory in which Docker keeps its volumes, given `docker info`."""
     return Path((info or {}).get("DockerRootDir") or DOCKER_ROOT)
 
 

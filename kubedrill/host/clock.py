@@ -22,14 +22,14 @@ from typing import NamedTuple
 
 # A clock that keeps counting during a suspend. macOS lacks CLOCK_BOOTTIME, but its CLOCK_MONOTONIC
 # includes suspended time, which time.monotonic() leaves out.
-_SINCE_BOOT = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+_BOOT_CLOCK_ID = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 # Seconds. A smaller change in the offset between clocks is noise from reading them on a busy host.
 # A suspend or step that short does not affect a drill's result.
-_MIN_JUMP = 0.25
+_MIN_JUMP_SECONDS = 0.25
 # Number of consecutive readings that must show a jump before it counts.
-_TRIES = 5
+_READINGS_TO_CONFIRM_JUMP = 5
 # Longest expected delay, in seconds, between a process's timestamp and the logging of its line.
-_MAX_DELAY = 1.0
+_MAX_LOG_DELAY_SECONDS = 1.0
 
 
 class ClockReading(NamedTuple):
@@ -48,7 +48,7 @@ class ClockReading(NamedTuple):
 
 def read() -> ClockReading:
     """Read all clocks."""
-    return ClockReading(time.clock_gettime(_SINCE_BOOT), time.monotonic(), time.time())
+    return ClockReading(time.clock_gettime(_BOOT_CLOCK_ID), time.monotonic(), time.time())
 
 
 @dataclass(frozen=True)
@@ -92,13 +92,13 @@ class RunClock:
     def __init__(self, read: Callable[[], ClockReading] = read) -> None:
         self._read = read
         self._lock = threading.Lock()
-        self._first = read()
-        self._stretches = [Stretch(0.0, 0.0, 0.0, self._first.wall)]
+        self._first_reading = read()
+        self._stretches = [Stretch(since=0.0, until=0.0, asleep=0.0, zero=self._first_reading.wall)]
 
     @property
     def started(self) -> float:
         """When the run began, in seconds since 1970."""
-        return self._first.wall
+        return self._first_reading.wall
 
     def zero(self) -> float:
         """Return the Unix timestamp of the run's start, according to the current wall clock."""
@@ -108,19 +108,19 @@ class RunClock:
         """Return the seconds since the start of the run. Also record any new sleep or step."""
         with self._lock:
             current = self._stretches[-1]
-            for _ in range(_TRIES):
+            for _ in range(_READINGS_TO_CONFIRM_JUMP):
                 reading = self._read()
-                elapsed = reading.boot - self._first.boot
-                asleep = elapsed - (reading.awake - self._first.awake)
+                elapsed = reading.boot - self._first_reading.boot
+                asleep = elapsed - (reading.awake - self._first_reading.awake)
                 zero = reading.wall - elapsed
-                has_slept = abs(asleep - current.asleep) >= _MIN_JUMP
-                has_stepped = abs(zero - current.zero) >= _MIN_JUMP
+                has_slept = abs(asleep - current.asleep) >= _MIN_JUMP_SECONDS
+                has_stepped = abs(zero - current.zero) >= _MIN_JUMP_SECONDS
                 if not has_slept and not has_stepped:
                     self._stretches[-1] = replace(current, until=max(elapsed, current.until))
                     return elapsed
                 # This may be noise: the process may have been descheduled between reading two
                 # clocks. Read again, and begin a new stretch only if the jump persists.
-            self._stretches.append(Stretch(elapsed, elapsed, asleep, zero))
+            self._stretches.append(Stretch(since=elapsed, until=elapsed, asleep=asleep, zero=zero))
             return elapsed
 
     def jumps(self) -> list[Jump]:
@@ -139,6 +139,7 @@ class RunClock:
         """
 
         def distance_from(stretch: Stretch) -> float:
+            """Return by how many seconds the timestamp misses a stretch; 0 if it lies within."""
             second = wall - stretch.zero
             return max(stretch.since - second, second - stretch.until, 0.0)
 
@@ -159,16 +160,17 @@ class RunClock:
         """
 
         def mismatch_if_begun_in(stretch: Stretch) -> float:
+            """Return the typical seconds between a line's converted time and its logged time."""
             errors = []
             for wall_time, process_time in lines:
                 second = self._process_time_to_second(process_time, stretch)
                 errors.append(abs(self._wall_clock_at(second) - wall_time))
             return median(errors)
 
-        began = self._stretches[0]
+        start_stretch = self._stretches[0]
         if len(self._stretches) > 1 and lines:
-            began = min(self._stretches, key=mismatch_if_begun_in)
-        return lambda process_time: self._process_time_to_second(process_time, began)
+            start_stretch = min(self._stretches, key=mismatch_if_begun_in)
+        return lambda process_time: self._process_time_to_second(process_time, start_stretch)
 
     def of_neighbour(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float] | None:
         """Return a converter like `of_process`, for a process that may run on another host.
@@ -181,20 +183,21 @@ class RunClock:
         to_second = self.of_process(lines)
         for wall_time, process_time in (lines[0], lines[-1]):
             expected_wall_time = self._wall_clock_at(to_second(process_time))
-            if abs(expected_wall_time - wall_time) >= _MAX_DELAY:
+            if abs(expected_wall_time - wall_time) >= _MAX_LOG_DELAY_SECONDS:
                 return None
         return to_second
 
-    def _process_time_to_second(self, process_time: float, began: Stretch) -> float:
-        """Convert a time reported by a process that started in `began` to seconds of the run."""
-        # Compute the run's awake time, then add all suspended time up to that moment.
-        awake = process_time - began.zero - began.asleep
-        asleep = 0.0
+    def _process_time_to_second(self, process_time: float, start_stretch: Stretch) -> float:
+        """Convert a time of a process that started in `start_stretch` to seconds of the run."""
+        # The process's clock stands still during a suspend, so it yields the run's awake time.
+        seconds_awake = process_time - start_stretch.zero - start_stretch.asleep
+        # Add the suspended time of the last stretch that had begun by then.
+        seconds_asleep = 0.0
         for stretch in self._stretches:
             awake_at_start = stretch.since - stretch.asleep
-            if awake_at_start <= awake:
-                asleep = stretch.asleep
-        return awake + asleep
+            if awake_at_start <= seconds_awake:
+                seconds_asleep = stretch.asleep
+        return seconds_awake + seconds_asleep
 
     def _wall_clock_at(self, second: float) -> float:
         """Return what the wall clock showed at a second of the run.
@@ -209,7 +212,7 @@ class RunClock:
 
 
 def _ignore_noise(seconds: float) -> float:
-    return seconds if abs(seconds) >= _MIN_JUMP else 0.0
+    return seconds if abs(seconds) >= _MIN_JUMP_SECONDS else 0.0
 
 
 # Alias for code that was written against earlier releases.

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 from statistics import fmean
+from typing import NamedTuple
 
 from kubedrill.host import facts
 
@@ -57,6 +58,20 @@ class CpuTime:
     others: int = 0
 
 
+class CpuShares(NamedTuple):
+    """Shares of the CPU time in a period: all that was not idle, and what the hypervisor took."""
+
+    busy: float
+    stolen: float
+
+
+class CpuSettling(NamedTuple):
+    """Whether the CPU is calm or has stopped getting calmer, and the share that is idle."""
+
+    has_settled: bool
+    idle_share: float
+
+
 def read(*, proc: Path = Path("/proc")) -> CpuTime | None:
     """Read the CPU time from /proc/stat. None if the file cannot be read."""
     try:
@@ -68,12 +83,13 @@ def read(*, proc: Path = Path("/proc")) -> CpuTime | None:
 def parse(text: str) -> CpuTime:
     """Return the CPU time in the text of /proc/stat."""
     first_line = text.splitlines()[0]
-    times = [int(word) for word in first_line.split()[1:9]]
+    _label, *counters = first_line.split()
+    times = [int(counter) for counter in counters[:8]]
     _user, nice, _system, idle, iowait, _irq, _softirq, stolen = times
     return CpuTime(total=sum(times), idle=idle + iowait + nice, stolen=stolen)
 
 
-def shares(before: CpuTime | None, after: CpuTime | None) -> tuple[float, float] | None:
+def shares(before: CpuTime | None, after: CpuTime | None) -> CpuShares | None:
     """Return the busy and the stolen share (0 to 1) of the CPU time between two readings.
 
     None if they are unknown.
@@ -83,13 +99,15 @@ def shares(before: CpuTime | None, after: CpuTime | None) -> tuple[float, float]
     total = after.total - before.total
     busy = 1 - (after.idle - before.idle) / total
     stolen = (after.stolen - before.stolen) / total
-    return busy, stolen
+    return CpuShares(busy, stolen)
 
 
 def between(before: CpuTime | None, after: CpuTime | None) -> str:
     """Describe how busy the cores were between two readings. Empty if that is unknown."""
     load = shares(before, after)
-    return Taken(0, *load).words if load else ""
+    if load is None:
+        return ""
+    return Taken(seconds=0, busy=load.busy, stolen=load.stolen).words
 
 
 def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
@@ -111,24 +129,23 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     return f"the host's CPU was {how_busy}: {TOO_BUSY}"
 
 
-def rest(busy: Sequence[float]) -> tuple[bool, float]:
+def rest(busy: Sequence[float]) -> CpuSettling:
     """Decide whether the CPU has settled, so that a wait for it can end.
 
     Args:
         busy: the busy share (0 to 1) of the cores in each second of the wait so far.
-
-    Returns:
-        A pair: whether the CPU is calm or has stopped getting calmer, and its idle share.
     """
     if not busy:
-        return False, 1
-    if busy[-1] <= CALM:
-        return True, 1 - busy[-1]
-    recent = fmean(busy[-_TREND_SECONDS:])
-    earlier = busy[-2 * _TREND_SECONDS : -_TREND_SECONDS]
+        return CpuSettling(has_settled=False, idle_share=1)
+    latest_share = busy[-1]
+    if latest_share <= CALM:
+        return CpuSettling(has_settled=True, idle_share=1 - latest_share)
+    recent_mean = fmean(busy[-_TREND_SECONDS:])
+    earlier_shares = busy[-2 * _TREND_SECONDS : -_TREND_SECONDS]
+    has_enough_readings = len(earlier_shares) == _TREND_SECONDS
     # Keep waiting while the load is falling, as it does when another cluster finishes starting.
-    is_steady = len(earlier) == _TREND_SECONDS and fmean(earlier) - recent < _MIN_DROP
-    return is_steady, 1 - recent
+    is_steady = has_enough_readings and fmean(earlier_shares) - recent_mean < _MIN_DROP
+    return CpuSettling(has_settled=is_steady, idle_share=1 - recent_mean)
 
 
 @dataclass(frozen=True)
@@ -167,7 +184,7 @@ class Stopwatch:
         """Return the time and the load of the cores since the start."""
         seconds = self._clock() - self._began
         load = shares(self._first_reading, self._read())
-        return Taken(seconds, *load) if load else Taken(seconds)
+        return Taken(seconds, load.busy, load.stolen) if load else Taken(seconds)
 
 
 class CpuLog:
@@ -206,11 +223,12 @@ class CpuLog:
 
     def note(self) -> None:
         """Add the current CPU time to the log."""
-        if (reading := self._read()) is not None:
+        reading = self._read()
+        if reading is not None:
             self._notes.append((self._now(), reading))
 
-    def rest(self, since: float) -> tuple[bool, float]:
-        """Decide whether the CPU has settled. Returns the same pair as the function `rest`.
+    def rest(self, since: float) -> CpuSettling:
+        """Decide whether the CPU has settled, so that a wait for it can end.
 
         Call this method once a second. If the CPU time cannot be read, all cores count as free.
 
@@ -219,13 +237,13 @@ class CpuLog:
         """
         self.note()
         if not self._notes:
-            return True, 1.0
+            return CpuSettling(has_settled=True, idle_share=1.0)
         readings = [reading for second, reading in self._notes if second >= since]
         busy_shares = []
         for before, after in pairwise(readings):
-            if load := shares(before, after):
-                busy, _ = load
-                busy_shares.append(busy)
+            load = shares(before, after)
+            if load is not None:
+                busy_shares.append(load.busy)
         return rest(busy_shares)
 
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
@@ -235,7 +253,9 @@ class CpuLog:
             moments: the periods in which the result was late, as (start, end) in seconds of the
                 run. Empty if they are unknown.
         """
-        first_reading = self._notes[0][1] if self._notes else None
+        first_reading = None
+        if self._notes:
+            _, first_reading = self._notes[0]
         return saturated(first_reading, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
@@ -273,9 +293,8 @@ class CpuLog:
         load = shares(before, after)
         if load is None:
             return 0.0
-        _, stolen = load
         taken_by_processes = (after.others - before.others) / (after.total - before.total)
-        return stolen + taken_by_processes
+        return load.stolen + taken_by_processes
 
 
 # Alias for code that was written against earlier releases.

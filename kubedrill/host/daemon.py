@@ -37,10 +37,11 @@ def wait_for(
     def build_error(headline: str) -> DaemonUnavailable:
         if log is None:
             return DaemonUnavailable(headline, todo=[f"see: journalctl -u {unit}"])
-        lines = log.read_text(errors="replace").splitlines()[-15:] if log.exists() else []
-        return DaemonUnavailable(headline, evidence=lines, todo=[f"see the whole log: {log}"])
+        last_lines = log.read_text(errors="replace").splitlines()[-15:] if log.exists() else []
+        return DaemonUnavailable(headline, evidence=last_lines, todo=[f"see the whole log: {log}"])
 
     def poll() -> bool:
+        """Return whether the service responds. Raise if its process has ended."""
         responds = answers()
         status = ended()
         if not responds and status is not None:

@@ -131,7 +131,7 @@ def examine(
         unreachable: returns the sites of official packages that do not answer. None: do not check
             them.
     """
-    # Docker's host is not this machine, and the caller could not inspect it.
+    # If Docker runs on another host that the caller could not inspect, there is nothing to judge.
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
         return [_unavailable_docker_row("no Docker daemon responds")]
     facts = collect_facts(engine_info, network=network, unreachable=unreachable, nodes=nodes)
@@ -154,14 +154,8 @@ def collect_facts(
     go_required = go_toolchain.required_version()
     go = go_toolchain.choose(go_required, go_toolchain.installed(), {}, may_install=False)
 
-    base_image = None
-    if network and info:
-        base = base_images.usable()
-        base_image = base.image if base else ""
-    if docker_host.is_this_one:
-        missing_capabilities = missing_docker_capabilities()
-    else:
-        missing_capabilities = tuple(docker_host.lacking())
+    base_image = _find_base_image() if network and info else None
+    missing_capabilities = _find_missing_capabilities(docker_host)
     # This host's apt archive matters only to mmdebstrap, the fallback without a base image.
     should_try_apt = network and not base_image and shutil.which("apt-cache")
 
@@ -188,6 +182,18 @@ def collect_facts(
         confined=apparmor.confined_servers() if docker_host.is_this_one else (),
         uses_virtualbox=vm_drivers.choose("auto") == vm_drivers.VIRTUALBOX,
     )
+
+
+def _find_base_image() -> str:
+    """Return the image that nodes can be made from; '' if none is usable."""
+    base = base_images.usable()
+    return base.image if base else ""
+
+
+def _find_missing_capabilities(docker_host: DockerHost) -> tuple[str, ...] | None:
+    if docker_host.is_this_one:
+        return missing_docker_capabilities()
+    return tuple(docker_host.lacking())
 
 
 def _archive_offers_systemd() -> bool:
@@ -234,7 +240,8 @@ def _capabilities_row(missing: Sequence[str] | None) -> DoctorFinding:
     if not missing:
         return DoctorFinding(name, "Docker has all, and can run privileged containers", "ok")
     summary = f"Docker lacks {', '.join(missing)}"
-    if needed := sorted(NODE_CAPABILITIES & set(missing)):
+    needed = sorted(NODE_CAPABILITIES & set(missing))
+    if needed:
         advice = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
         return DoctorFinding(name, summary, "fail", advice)
     return DoctorFinding(name, summary, "ok", "nodes are unprivileged containers without these")
@@ -258,7 +265,8 @@ def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if driver == "vfs":
         consequence = "vfs copies each image into each node: this is slow and uses much disk"
         return DoctorFinding("engine", summary, "warn", consequence)
-    if reason := docker_check.unsuitable(info):
+    reason = docker_check.unsuitable(info)
+    if reason:
         advice = "; ".join(docker_check.SETTINGS)
         return DoctorFinding("engine", f"{summary}: {reason}", "fail", advice)
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
@@ -310,12 +318,8 @@ def _kernel_row(spec: ClusterSpec, features: Sequence[Feature]) -> DoctorFinding
     if not absent:
         return DoctorFinding("kernel", summary, "ok")
 
-    needed = set()
-    if spec.network == "flannel" and spec.flannel_backend == "vxlan":
-        needed.add("vxlan")
-    if spec.proxy_mode == "nftables":
-        needed.add("nftables")
-    if lacking := sorted(needed.intersection(absent)):
+    lacking = sorted(_needed_kernel_features(spec).intersection(absent))
+    if lacking:
         advice = (
             f"this cluster needs {', '.join(lacking)}: "
             "use flannelBackend host-gw and proxyMode iptables instead"
@@ -325,6 +329,15 @@ def _kernel_row(spec: ClusterSpec, features: Sequence[Feature]) -> DoctorFinding
     if "nfqueue" in absent:
         consequence += ", and network policies are not enforced"
     return DoctorFinding("kernel", summary, "warn", consequence)
+
+
+def _needed_kernel_features(spec: ClusterSpec) -> set[str]:
+    needed = set()
+    if spec.network == "flannel" and spec.flannel_backend == "vxlan":
+        needed.add("vxlan")
+    if spec.proxy_mode == "nftables":
+        needed.add("nftables")
+    return needed
 
 
 def _kvm_row(facts: Facts) -> DoctorFinding:
@@ -346,8 +359,7 @@ def _vms_row(facts: Facts) -> DoctorFinding:
         return DoctorFinding("VMs", summary, "ok")
     if obstacle == NEED_LINUX:
         return DoctorFinding("VMs", obstacle, "warn", "nodes are containers")
-    # The first hint says how to install Vagrant from upstream.
-    advice = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
+    advice = f"nodes are containers; for VMs {setup_vms.INSTALL_VAGRANT_HINT}"
     if not facts.uses_virtualbox:
         advice += ", and its plugin or VirtualBox"
     return DoctorFinding("VMs", obstacle, "warn", advice)

@@ -34,6 +34,9 @@ _SYSCTL_FILE = Path("/etc/sysctl.d/99-kubedrill.conf")
 _ROUTE_UP = 0x1
 _ROUTE_REJECT = 0x200
 _KVM_PROBE_SECONDS = 10
+# An entry of /proc/net/fib_trie: a line such as "|-- 10.0.0.0", followed by a line such as
+# "/8 universe UNICAST" for each route of that address. The groups are the address and the routes.
+_ADDRESS_WITH_ROUTES = re.compile(r"\|-- (\S+)\n((?: +/\d+ \S+ \S+.*\n)+)")
 
 
 @dataclass(frozen=True)
@@ -98,6 +101,7 @@ def memory(*, proc: Path = PROC) -> Memory:
             evidence=[f"there is no {proc / 'meminfo'}"],
             todo=["use Linux, with /proc mounted"],
         )
+    # Lines look like "MemTotal:  16384000 kB".
     values = dict(re.findall(r"^(\w+):\s+(\d+) kB", text, flags=re.MULTILINE))
     return Memory(int(values["MemTotal"]) // 1024, int(values["MemAvailable"]) // 1024)
 
@@ -147,6 +151,7 @@ def cgroup_version(*, cgroup: Path = Path("/sys/fs/cgroup")) -> int:
 def distribution(*, os_release: Path = Path("/etc/os-release")) -> Distribution:
     """Return the distribution of this host."""
     text = _read(os_release) or ""
+    # Lines look like NAME=value, and the value may be in quotes.
     values = dict(re.findall(r"^(\w+)=[\"']?(.*?)[\"']?\s*$", text, flags=re.MULTILINE))
     id_like = tuple(values.get("ID_LIKE", "").split())
     return Distribution(values.get("ID", ""), id_like, values.get("VERSION_CODENAME", ""))
@@ -175,7 +180,7 @@ def inotify_limits(*, proc: Path = PROC) -> Inotify:
 
 
 def raise_inotify_limits(wanted: Inotify, *, proc: Path = PROC) -> bool:
-    """Raise the inotify limits that are too low, until the next boot. Return whether one was.
+    """Raise the inotify limits that are too low, until the next boot. Return whether any was.
 
     Raises:
         MissingPrerequisite: this process may not change the limits.
@@ -325,9 +330,8 @@ def _routes(proc: Path) -> list[_Route]:
 
 def _policy_networks(proc: Path) -> list[ipaddress.IPv4Network]:
     """Return the networks in policy routing tables, such as those of WireGuard and Tailscale."""
-    # Each table begins with a line such as "Id 52:". In a table, a line "|-- 10.0.0.0" is followed
-    # by a line such as "/8 universe UNICAST" for each of its routes.
     text = _read(proc / "net/fib_trie") or ""
+    # Each table begins with a line such as "Id 52:". The split yields names and tables in turn.
     _, *names_and_tables = re.split(r"^(\S.*):\n", text, flags=re.MULTILINE)
     names = names_and_tables[::2]
     tables = names_and_tables[1::2]
@@ -335,7 +339,7 @@ def _policy_networks(proc: Path) -> list[ipaddress.IPv4Network]:
     for name, table in zip(names, tables, strict=True):
         if not name.startswith("Id "):  # the main table, or this host's own addresses
             continue
-        for address, routes in re.findall(r"\|-- (\S+)\n((?: +/\d+ \S+ \S+.*\n)+)", table):
+        for address, routes in _ADDRESS_WITH_ROUTES.findall(table):
             for prefix_length in re.findall(r"/(\d+) \S+ UNICAST", routes):
                 networks.append(ipaddress.IPv4Network(f"{address}/{prefix_length}"))
     return networks
@@ -372,7 +376,8 @@ def free_port() -> int:
     """Return a TCP port of 127.0.0.1 that is free at the moment."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+        _address, port = probe.getsockname()
+        return int(port)
 
 
 def mebibytes(path: Path) -> int:

@@ -34,8 +34,8 @@ class Feature:
 
 
 @dataclass(frozen=True)
-class _Recipe:
-    """Ways to look for a kernel feature.
+class _FeatureSigns:
+    """Signs by which a kernel feature can be detected.
 
     Args:
         option: the option in the kernel's configuration, without CONFIG_.
@@ -51,41 +51,45 @@ class _Recipe:
     trials: tuple[str, ...] = ()
 
 
-_RECIPES = {
-    "netem": _Recipe(
+_SIGNS_BY_FEATURE = {
+    "netem": _FeatureSigns(
         "NET_SCH_NETEM", "sch_netem", trials=("tc qdisc add dev lo root netem delay 1ms",)
     ),
-    "tbf": _Recipe(
+    "tbf": _FeatureSigns(
         "NET_SCH_TBF",
         "sch_tbf",
         trials=("tc qdisc add dev lo root tbf rate 1mbit burst 32kbit latency 400ms",),
     ),
-    "xt_statistic": _Recipe(
+    "xt_statistic": _FeatureSigns(
         "NETFILTER_XT_MATCH_STATISTIC",
         "xt_statistic",
         trials=("iptables -w -A INPUT -m statistic --mode random --probability 0.5 -j ACCEPT",),
     ),
-    "vxlan": _Recipe("VXLAN", "vxlan", trials=("ip link add kd0 type vxlan id 1 dstport 4789",)),
-    "br_netfilter": _Recipe(
+    "vxlan": _FeatureSigns(
+        "VXLAN", "vxlan", trials=("ip link add kd0 type vxlan id 1 dstport 4789",)
+    ),
+    "br_netfilter": _FeatureSigns(
         "BRIDGE_NETFILTER", "br_netfilter", trace="net/bridge/bridge-nf-call-iptables"
     ),
-    "nftables": _Recipe(
+    "nftables": _FeatureSigns(
         "NF_TABLES", "nf_tables", trials=("nft add table inet kd", "iptables-nft -w -N kd")
     ),
-    "nft_ct": _Recipe("NFT_CT", "nft_ct"),
-    "nft_numgen": _Recipe("NFT_NUMGEN", "nft_numgen"),
-    "inet_diag_destroy": _Recipe("INET_DIAG_DESTROY", ""),
-    "nfqueue": _Recipe(
+    "nft_ct": _FeatureSigns("NFT_CT", "nft_ct"),
+    "nft_numgen": _FeatureSigns("NFT_NUMGEN", "nft_numgen"),
+    "inet_diag_destroy": _FeatureSigns("INET_DIAG_DESTROY", ""),
+    "nfqueue": _FeatureSigns(
         "NETFILTER_XT_TARGET_NFQUEUE",
         "xt_NFQUEUE",
         trials=("iptables -w -A INPUT -j NFQUEUE --queue-num 100",),
     ),
-    "ip_set": _Recipe("IP_SET", "ip_set", trials=("ipset create kd hash:ip",)),
-    "dummy": _Recipe("DUMMY", "dummy", trials=("ip link add kd0 type dummy",)),
-    "ipvs": _Recipe("IP_VS", "ip_vs", trace="net/ipv4/vs", trials=("ipvsadm -L -n",)),
-    "wireguard": _Recipe("WIREGUARD", "wireguard", trials=("ip link add kd0 type wireguard",)),
+    "ip_set": _FeatureSigns("IP_SET", "ip_set", trials=("ipset create kd hash:ip",)),
+    "dummy": _FeatureSigns("DUMMY", "dummy", trials=("ip link add kd0 type dummy",)),
+    "ipvs": _FeatureSigns("IP_VS", "ip_vs", trace="net/ipv4/vs", trials=("ipvsadm -L -n",)),
+    "wireguard": _FeatureSigns(
+        "WIREGUARD", "wireguard", trials=("ip link add kd0 type wireguard",)
+    ),
 }
-FEATURES = tuple(_RECIPES)
+FEATURES = tuple(_SIGNS_BY_FEATURE)
 
 # Errors with which iproute2, iptables and older kernels say that the kernel lacks a feature. Any
 # other error may have another cause, so the feature stays unknown.
@@ -170,13 +174,13 @@ def _find_feature(
     name: str, proc: Path, config: _Config | None, modules: _Modules, trial: Run | None
 ) -> Feature:
     """Look for a feature in the running kernel, its configuration and its modules, or try it."""
-    recipe = _RECIPES[name]
-    if recipe.module in modules.loaded:
+    signs = _SIGNS_BY_FEATURE[name]
+    if signs.module in modules.loaded:
         return Feature(name, "present", "its module is loaded (/proc/modules)")
-    if recipe.trace and (proc / "sys" / recipe.trace).exists():
-        return Feature(name, "present", f"/proc/sys/{recipe.trace} is there")
+    if signs.trace and (proc / "sys" / signs.trace).exists():
+        return Feature(name, "present", f"/proc/sys/{signs.trace} is there")
 
-    option = f"CONFIG_{recipe.option}"
+    option = f"CONFIG_{signs.option}"
     if config is not None:
         setting = re.search(rf"^{option}=([ym])", config.text, flags=re.MULTILINE)
         if not setting:
@@ -184,26 +188,34 @@ def _find_feature(
         if setting.group(1) == "y":
             return Feature(name, "present", f"{option}=y in {config.source}")
 
-    # The configuration is missing, or says that the feature is a module. Check the module lists.
-    if not recipe.module:
+    # The configuration is missing, or says that the feature is a module.
+    return _find_in_module_lists(name, modules, trial, has_config=config is not None)
+
+
+def _find_in_module_lists(
+    name: str, modules: _Modules, trial: Run | None, *, has_config: bool
+) -> Feature:
+    """Look for a feature among the built-in and the loadable modules, or else try it."""
+    signs = _SIGNS_BY_FEATURE[name]
+    if not signs.module:
         return Feature(name, "unknown", "only the kernel's configuration tells, and it is missing")
-    if modules.builtin is not None and recipe.module in modules.builtin:
+    if modules.builtin is not None and signs.module in modules.builtin:
         return Feature(name, "present", "built into the kernel (modules.builtin)")
     if modules.on_disk is not None:
-        if recipe.module in modules.on_disk:
+        if signs.module in modules.on_disk:
             return Feature(name, "present", "a module that can be loaded (modules.dep)")
-        may_be_built_in = config is None and modules.builtin is None
+        may_be_built_in = not has_config and modules.builtin is None
         if not may_be_built_in:
-            reason = f"there is no module {recipe.module} for this kernel (modules.dep)"
+            reason = f"there is no module {signs.module} for this kernel (modules.dep)"
             return Feature(name, "absent", reason)
-    return _by_trial(name, recipe, trial)
+    return _detect_by_trial(name, signs, trial)
 
 
-def _by_trial(name: str, recipe: _Recipe, trial: Run | None) -> Feature:
+def _detect_by_trial(name: str, signs: _FeatureSigns, trial: Run | None) -> Feature:
     """Detect a feature by running the first of its trial commands whose program is installed."""
     if trial is None:
         return Feature(name, "unknown", "no file tells, and only root can test it")
-    installed = (command for command in recipe.trials if shutil.which(command.split()[0]))
+    installed = (command for command in signs.trials if shutil.which(command.split()[0]))
     command = next(installed, None)
     if command is None:
         return Feature(name, "unknown", "no file tells, and the tool that tests it is missing")

@@ -25,13 +25,15 @@ _CACHED_KUBECTLS = (
     "packages/conda-forge-*/kubectl",
     "loaded/v*/kubectl",
 )
-# Values of the field e_machine, which is bytes 18 and 19 of an ELF header (elf(5)).
+# Position of the field e_machine in an ELF header (elf(5)), and the values of that field.
+_ELF_MACHINE_FIELD = slice(18, 20)
 _ELF_MACHINES = {b"\x3e\0": "amd64", b"\xb7\0": "arm64"}
 
 
 def program() -> str:
     """Return the path of this host's kubectl, or else of the newest one in kubedrill's cache."""
-    if installed := shutil.which("kubectl"):
+    installed = shutil.which("kubectl")
+    if installed:
         return installed
     cached: list[Path] = []
     # The cached binaries are built for the nodes. They run here only if this machine is Linux and
@@ -56,7 +58,8 @@ def _architecture(binary: Path) -> str | None:
     Returns None for any other file, or if the file cannot be read.
     """
     with contextlib.suppress(OSError), binary.open("rb") as opened:
-        return _ELF_MACHINES.get(opened.read(20)[18:])
+        header = opened.read(_ELF_MACHINE_FIELD.stop)
+        return _ELF_MACHINES.get(header[_ELF_MACHINE_FIELD])
     return None
 
 

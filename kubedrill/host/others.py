@@ -13,30 +13,43 @@ import threading
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
 
 # As in /proc/stat, times are counted in ticks: hundredths of a second.
 _TICKS_PER_SECOND = 100
-# Formats of the CPU counter in cgroup v1 (nanoseconds) and v2 ("usage_usec N"), as (index of the
-# word in the file, units per tick).
-_V1 = (0, 1e7)
-_V2 = (1, 1e4)
+
+
+class _CounterFormat(NamedTuple):
+    """Which word of a cgroup's file is the CPU counter, and how many of its units make a tick."""
+
+    word_index: int
+    units_per_tick: float
+
+
+_CGROUP_V1 = _CounterFormat(word_index=0, units_per_tick=1e7)  # the file holds nanoseconds
+_CGROUP_V2 = _CounterFormat(word_index=1, units_per_tick=1e4)  # "usage_usec N"
 # Glob patterns of the containers' CPU counters, for Docker's cgroupfs and systemd drivers.
-_FILES = {
-    "cpuacct/docker/cpuacct.usage": _V1,
-    "cpuacct/system.slice/docker-*.scope/cpuacct.usage": _V1,
-    "docker/cpu.stat": _V2,
-    "system.slice/docker-*.scope/cpu.stat": _V2,
+_COUNTER_FILES = {
+    "cpuacct/docker/cpuacct.usage": _CGROUP_V1,
+    "cpuacct/system.slice/docker-*.scope/cpuacct.usage": _CGROUP_V1,
+    "docker/cpu.stat": _CGROUP_V2,
+    "system.slice/docker-*.scope/cpu.stat": _CGROUP_V2,
 }
+
+
+def _read_own_cpu_seconds() -> float:
+    times = os.times()
+    return sum((times.user, times.system, times.children_user, times.children_system))
 
 
 def reader(
     read: Callable[[], CpuTime | None] = cpu.read,
     *,
     cgroups: Path = Path("/sys/fs/cgroup"),
-    own: Callable[[], float] = lambda: sum(os.times()[:4]),
+    own: Callable[[], float] = _read_own_cpu_seconds,
 ) -> Callable[[], CpuTime | None]:
     """Wrap `read` so that its results include `CpuTime.others`, counted from the first call.
 
@@ -46,30 +59,43 @@ def reader(
     Args:
         own: returns the seconds that this process and its children have used.
     """
-    lock = threading.Lock()  # a run reads from several threads
-    previous_by_cgroup: dict[str, float] = {}
-    previous_busy_ticks = 0.0
-    ticks_of_others = 0.0
+    return _OtherProcessesMeter(read, cgroups, own).read
 
-    def read_with_others() -> CpuTime | None:
-        nonlocal previous_by_cgroup, previous_busy_ticks, ticks_of_others
-        with lock:
-            cpu_time = read()
+
+class _OtherProcessesMeter:
+    """Adds up the CPU time of other processes from each reading to the next."""
+
+    def __init__(
+        self,
+        read_host: Callable[[], CpuTime | None],
+        cgroups: Path,
+        read_own_seconds: Callable[[], float],
+    ) -> None:
+        self._read_host = read_host
+        self._cgroups = cgroups
+        self._read_own_seconds = read_own_seconds
+        self._lock = threading.Lock()  # a drill reads from several threads
+        self._previous_by_cgroup: dict[str, float] = {}
+        self._previous_busy_ticks = 0.0
+        self._ticks_of_others = 0.0
+
+    def read(self) -> CpuTime | None:
+        """Return the host's CPU time with `others` filled in; None if it cannot be read."""
+        with self._lock:
+            cpu_time = self._read_host()
             if cpu_time is None:
                 return None
-            by_cgroup = _read_container_ticks(cgroups)
+            by_cgroup = _read_container_ticks(self._cgroups)
+            own_ticks = _TICKS_PER_SECOND * self._read_own_seconds()
             # The time of all processes but ours, inside and outside of containers.
-            busy_ticks = (
-                cpu_time.total - cpu_time.idle - cpu_time.stolen - _TICKS_PER_SECOND * own()
-            )
-            if by_cgroup and previous_by_cgroup:
-                in_containers = _total_increase(previous_by_cgroup, by_cgroup)
-                ticks_of_others += max(0.0, busy_ticks - previous_busy_ticks - in_containers)
-            previous_by_cgroup = by_cgroup
-            previous_busy_ticks = busy_ticks
-            return replace(cpu_time, others=int(ticks_of_others))
-
-    return read_with_others
+            busy_ticks = cpu_time.total - cpu_time.idle - cpu_time.stolen - own_ticks
+            if by_cgroup and self._previous_by_cgroup:
+                new_busy_ticks = busy_ticks - self._previous_busy_ticks
+                new_container_ticks = _total_increase(self._previous_by_cgroup, by_cgroup)
+                self._ticks_of_others += max(0.0, new_busy_ticks - new_container_ticks)
+            self._previous_by_cgroup = by_cgroup
+            self._previous_busy_ticks = busy_ticks
+            return replace(cpu_time, others=int(self._ticks_of_others))
 
 
 def _total_increase(before: dict[str, float], after: dict[str, float]) -> float:
@@ -86,7 +112,7 @@ def _total_increase(before: dict[str, float], after: dict[str, float]) -> float:
 def _read_container_ticks(cgroups: Path) -> dict[str, float]:
     """Return the ticks that containers have used, by cgroup."""
     ticks = {}
-    for pattern, (word_index, units_per_tick) in _FILES.items():
+    for pattern, (word_index, units_per_tick) in _COUNTER_FILES.items():
         for file in cgroups.glob(pattern):
             with contextlib.suppress(OSError):  # the container has just ended
                 words = file.read_text().split()

@@ -138,6 +138,7 @@ def policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run
 
 def candidates(policy: str) -> dict[str, str]:
     """Return the installable version of each package in the output of `apt-cache policy`."""
+    # Each package has a line "NAME:", followed by indented lines such as "  Candidate: VERSION".
     pairs = re.findall(r"^(\S+):\n(?:  .*\n)*?  Candidate: (\S+)", policy, flags=re.MULTILINE)
     return {package: version for package, version in pairs if version != "(none)"}
 

@@ -18,7 +18,7 @@ from kubedrill._renamed import old_parameters
 
 # Proxies in `docker info` that others cannot use: a URL whose login Docker has masked, and the
 # proxy of Docker Desktop's VM, which serves only Docker itself.
-_USELESS = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
+_UNUSABLE_PROXY = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
 _SCHEMES = ("http", "https")
 
 
@@ -27,7 +27,7 @@ def of_docker(info: Mapping[str, Any]) -> dict[str, str]:
     proxies = {}
     for key, field in (("http", "HttpProxy"), ("https", "HttpsProxy"), ("no", "NoProxy")):
         value = str(info.get(field) or "")
-        if value and not _USELESS.search(value):
+        if value and not _UNUSABLE_PROXY.search(value):
             proxies[key] = value
     return proxies
 
@@ -79,7 +79,7 @@ def login(url: str) -> dict[str, str]:
     """Return the Proxy-Authorization header for the login in a proxy's URL; {} without a login."""
     from urllib3.util import make_headers
 
-    credentials = urlsplit(url).netloc.rpartition("@")[0]
+    credentials, _, _host = urlsplit(url).netloc.rpartition("@")
     return dict(make_headers(proxy_basic_auth=unquote(credentials))) if credentials else {}
 
 

@@ -154,14 +154,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     Args:
         required: ignored, since the first build fetches Go. It is accepted for existing callers.
     """
-    steps = []
-    if machine.packages:
-        if not machine.lists_fresh:
-            why = "apt needs the archive's current package lists"
-            steps.append(SetupStep("update", why, (*APT, "update")))
-        reasons = {prerequisite.package: prerequisite.why for prerequisite in PREREQUISITES}
-        why = "; ".join(f"{package}: {reasons[package]}" for package in machine.packages)
-        steps.append(SetupStep("install", why, (*INSTALL, *machine.packages)))
+    steps = _plan_package_steps(machine)
     # Nodes raise these limits themselves, but after a reboot Docker may start other containers
     # first.
     if machine.root and is_too_low(machine.inotify, INOTIFY):
@@ -170,6 +163,27 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     if machine.load_bridge_filter:
         why = "kube-proxy must see packets that cross a bridge"
         steps.append(SetupStep("bridge", why, ("modprobe", "br_netfilter")))
+    steps += _plan_docker_steps(machine)
+    return tuple(steps)
+
+
+def _plan_package_steps(machine: Machine) -> list[SetupStep]:
+    """Return the steps that update apt's lists and install the missing packages."""
+    if not machine.packages:
+        return []
+    steps = []
+    if not machine.lists_fresh:
+        why = "apt needs the archive's current package lists"
+        steps.append(SetupStep("update", why, (*APT, "update")))
+    reasons = {prerequisite.package: prerequisite.why for prerequisite in PREREQUISITES}
+    why = "; ".join(f"{package}: {reasons[package]}" for package in machine.packages)
+    steps.append(SetupStep("install", why, (*INSTALL, *machine.packages)))
+    return steps
+
+
+def _plan_docker_steps(machine: Machine) -> list[SetupStep]:
+    """Return the steps that start Docker and give this user access to it."""
+    steps = []
     if machine.docker == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
         steps.append(SetupStep("engine", "nodes are containers of this Docker daemon", start))
@@ -182,7 +196,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
             "its group is as powerful as root (log in again afterwards)"
         )
         steps.append(SetupStep("group", why, ("usermod", "-aG", "docker", "$USER")))
-    return tuple(steps)
+    return steps
 
 
 def setup(
@@ -234,7 +248,8 @@ def _require_startable_docker(docker: DockerState) -> None:
         )
     if docker == "silent" and not facts.is_linux():
         raise MissingPrerequisite("no Docker daemon responds", todo=[START])
-    if docker == "elsewhere" and (context := docker_socket.context()):
+    context = docker_socket.context() if docker == "elsewhere" else None
+    if context:
         name, address = context
         raise MissingPrerequisite(
             f"the Docker daemon of the docker command's context '{name}' does not respond",

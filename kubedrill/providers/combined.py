@@ -46,18 +46,18 @@ class AllProviders:
     def __init__(
         self, containers: Provider, machines: Provider, pods: Provider | None = None
     ) -> None:
-        self._containers = containers
-        self._others = {VMS: machines}
+        self._docker_provider = containers
+        self._other_providers = {VMS: machines}
         if pods:
-            self._others[PODS] = pods
+            self._other_providers[PODS] = pods
 
     def check(self) -> None:
         """Raise if Docker cannot be used. VMs need it too, since containers build their images."""
-        self._containers.check()
+        self._docker_provider.check()
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if this machine lacks something that the nodes of a cluster need."""
-        provider = self._others.get(spec.provider, self._containers)
+        provider = self._other_providers.get(spec.provider, self._docker_provider)
         if isinstance(provider, ProviderHooks):
             provider.check_for(spec)
 
@@ -66,9 +66,9 @@ class AllProviders:
 
         The name is omitted for Docker, the default provider.
         """
-        provider = self._others.get(spec.provider, self._containers)
+        provider = self._other_providers.get(spec.provider, self._docker_provider)
         settings = provider.settings(spec, image) if isinstance(provider, ProviderHooks) else {}
-        if provider is self._containers:
+        if provider is self._docker_provider:
             return settings
         return {KIND: spec.provider, **settings}
 
@@ -83,15 +83,16 @@ class AllProviders:
         Clusters whose nodes are pods come first, before the local clusters that may be hosting
         those pods.
         """
-        in_pods = self._others[PODS].clusters() if PODS in self._others else ()
-        local = {*self._others[VMS].clusters(), *self._containers.clusters()}
+        pod_provider = self._other_providers.get(PODS)
+        in_pods = pod_provider.clusters() if pod_provider else ()
+        local = {*self._other_providers[VMS].clusters(), *self._docker_provider.clusters()}
         return [*in_pods, *sorted(local - set(in_pods))]
 
     @dry_run.forbidden
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the cluster's network with the provider that is named in `network.metadata`."""
         kind = network.metadata.get(KIND, CONTAINERS)
-        self._others.get(kind, self._containers).create_network(cluster, network)
+        self._other_providers.get(kind, self._docker_provider).create_network(cluster, network)
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing."""
@@ -103,8 +104,8 @@ class AllProviders:
 
     def used_subnets(self) -> Sequence[str]:
         """Return the subnets of all networks."""
-        subnets = list(self._containers.used_subnets())
-        for provider in self._others.values():
+        subnets = list(self._docker_provider.used_subnets())
+        for provider in self._other_providers.values():
             subnets += provider.used_subnets()
         return subnets
 
@@ -112,7 +113,7 @@ class AllProviders:
     def kept_open(self) -> Iterator[None]:
         """Keep connections to nodes open during this context."""
         with contextlib.ExitStack() as stack:
-            for provider in (self._containers, *self._others.values()):
+            for provider in (self._docker_provider, *self._other_providers.values()):
                 stack.enter_context(provider.kept_open())
             yield
 
@@ -184,7 +185,7 @@ class AllProviders:
         return provider
 
     def _provider_of(self, cluster: str) -> Provider:
-        return self._others.get(self._kind_of(cluster), self._containers)
+        return self._other_providers.get(self._kind_of(cluster), self._docker_provider)
 
     def _nodes_noun(self, cluster: str) -> str:
         """Return the word for a cluster's nodes in messages, such as 'VMs'."""
@@ -192,7 +193,7 @@ class AllProviders:
 
     def _kind_of(self, cluster: str) -> str:
         """Return the name of the provider that owns a cluster."""
-        for kind, provider in self._others.items():
+        for kind, provider in self._other_providers.items():
             if cluster in provider.clusters():
                 return kind
         return CONTAINERS

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import io
 import shutil
+import stat
 import tarfile
 import time
 from collections.abc import Generator, Iterable, Iterator, Mapping
@@ -57,12 +58,11 @@ def unpack(archive: bytes, target: Path) -> None:
     """
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         for member in tar:
-            _, *parts = PurePosixPath(member.name).parts
+            _top_directory, *parts = PurePosixPath(member.name).parts
             if member.isfile() and parts and ".." not in parts:
-                is_executable = member.mode & 0o100
-                _save_member(
-                    tar, member, target.joinpath(*parts), 0o755 if is_executable else 0o644
-                )
+                is_executable = member.mode & stat.S_IXUSR
+                mode = 0o755 if is_executable else 0o644
+                _save_member(tar, member, target.joinpath(*parts), mode)
 
 
 def extract(tar: tarfile.TarFile, folder: Path) -> None:
@@ -106,7 +106,8 @@ def save_file(pieces: Iterable[bytes], target: Path) -> None:
         tarfile.open(fileobj=stream, mode="r|") as tar,
     ):
         for entry in tar:
-            if (content := tar.extractfile(entry)) is not None:
+            content = tar.extractfile(entry)
+            if content is not None:
                 with target.open("wb") as opened:
                     shutil.copyfileobj(content, opened)
 

@@ -50,8 +50,11 @@ def as_written(component: str, manifest: str) -> str:
         manifest: the path of its static pod manifest in the node.
     """
     return (
+        # Read the flags in the manifest.
         f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {manifest} | sort); "
+        # Find the oldest process of the component, and read its flags.
         f"pid=$(pgrep -o -f '^{component} ') || {{ echo {component} is not running; exit 1; }}; "
         "flags=$(tr '\\0' '\\n' < /proc/$pid/cmdline | grep '^--' | sort); "
+        # Compare the two sorted lists.
         '[ "$wanted" = "$flags" ] || { echo its flags differ from its manifest; exit 1; }'
     )

@@ -55,7 +55,7 @@ ADDING = "adding"  # the new node
 LOCALHOST = "127.0.0.1"
 
 
-class _TaskWords(NamedTuple):
+class _TaskTexts(NamedTuple):
     """Stored key of an unfinished task, its description, and the command that continues it.
 
     `{}` stands for the task's subject.
@@ -67,12 +67,12 @@ class _TaskWords(NamedTuple):
 
 
 # Unfinished tasks must be continued in this order.
-_TASKS: Mapping[Task, _TaskWords] = {
-    "install": _TaskWords(INSTALLING, "installation {}", "course --check"),
-    "restore": _TaskWords(RESTORING, "restore of the checkpoint {}", "restore {}"),
-    "upgrade": _TaskWords(UPGRADING, "upgrade to Kubernetes {}", "upgrade --to {}"),
-    "remove-node": _TaskWords(REMOVING, "removal of {}", "remove-node {}"),
-    "add-node": _TaskWords(ADDING, "addition of {}", "add-node"),
+_TASKS: Mapping[Task, _TaskTexts] = {
+    "install": _TaskTexts(INSTALLING, "installation {}", "course --check"),
+    "restore": _TaskTexts(RESTORING, "restore of the checkpoint {}", "restore {}"),
+    "upgrade": _TaskTexts(UPGRADING, "upgrade to Kubernetes {}", "upgrade --to {}"),
+    "remove-node": _TaskTexts(REMOVING, "removal of {}", "remove-node {}"),
+    "add-node": _TaskTexts(ADDING, "addition of {}", "add-node"),
 }
 
 
@@ -149,7 +149,7 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
     Raises:
         KubedrillError: the cluster was not created by `up`.
     """
-    if not {SPEC, PORT} <= stored.keys():
+    if SPEC not in stored or PORT not in stored:
         raise KubedrillError(
             f"the cluster '{name}' was not created by `invoke up`",
             evidence=[f"metadata of its network: {', '.join(stored) or 'none'}"],

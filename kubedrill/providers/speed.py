@@ -30,9 +30,9 @@ TIMED = f"TIMEFORMAT=%U; time sh -c '{_SHELL_LOOP}'"
 # CPU seconds that the shell benchmark takes on real hardware.
 REFERENCE = 0.2
 _MAX_SLOWDOWN = 30.0
-# The Python benchmark counts to _COUNT, which takes _COUNT_REFERENCE seconds on real hardware.
+# The Python benchmark counts to _COUNT, which takes _COUNT_REFERENCE_SECONDS seconds on real hardware.
 _COUNT = 100_000
-_COUNT_REFERENCE = 0.0032
+_COUNT_REFERENCE_SECONDS = 0.0032
 # Smaller slowdowns are reported as 1. Kubernetes' defaults tolerate a node that is three times
 # slower than real hardware: its API server starts within a minute.
 _MIN_SLOWDOWN = 4.0
@@ -42,7 +42,7 @@ _MEASURING_SECONDS = 5.0
 MOST_PATIENCE = 6.0
 # A timeout is stretched by the full slowdown only up to this many seconds. Longer timeouts already
 # have a wide margin.
-_SHORT_LIMIT = 300.0
+_SHORT_TIMEOUT_SECONDS = 300.0
 # Environment variable. Tests on emulated machines slow down all clocks, and set it to the factor.
 SLOWED = "KUBEDRILL_SLOWED_CLOCK"
 
@@ -82,7 +82,7 @@ def this_machine() -> float:
     def measure_again() -> float:
         nonlocal fastest_seconds
         for _ in range(5):
-            fastest_seconds = min(fastest_seconds, _time_counting())
+            fastest_seconds = min(fastest_seconds, _time_python_benchmark())
         return machine_factor(fastest_seconds)
 
     # Stop at the first fast measurement. A timeout only means that the host really is slow.
@@ -108,7 +108,7 @@ def measure_docker_host(host: DockerHost) -> float:
 
 def machine_factor(seconds: float) -> float:
     """Return the slowdown of a host that took this many seconds to count in Python."""
-    return _to_slowdown(seconds / _COUNT_REFERENCE)
+    return _to_slowdown(seconds / _COUNT_REFERENCE_SECONDS)
 
 
 def _to_slowdown(ratio: float) -> float:
@@ -117,7 +117,7 @@ def _to_slowdown(ratio: float) -> float:
     return round(min(ratio, _MAX_SLOWDOWN), 1)
 
 
-def _time_counting() -> float:
+def _time_python_benchmark() -> float:
     began = time.thread_time()
     number = 0
     while number < _COUNT:
@@ -137,11 +137,11 @@ def patience(slow: float) -> float:
 def limit(seconds: float, slow: float) -> float:
     """Stretch a timeout that suits real hardware for nodes with the slowdown `slow`.
 
-    A short timeout grows by the full slowdown, up to `_SHORT_LIMIT`. A long timeout grows by at
-    most `MOST_PATIENCE`. The larger of the two results applies.
+    A short timeout grows by the full slowdown, up to `_SHORT_TIMEOUT_SECONDS`. A long timeout grows
+    by at most `MOST_PATIENCE`. The larger of the two results applies.
     """
     as_long_limit = seconds * patience(slow)
-    as_short_limit = min(seconds * slow, _SHORT_LIMIT)
+    as_short_limit = min(seconds * slow, _SHORT_TIMEOUT_SECONDS)
     return max(as_long_limit, as_short_limit)
 
 

@@ -76,11 +76,12 @@ def write_script(path: str, text: str) -> str:
     hidden = str(file.with_name(f".{file.name}.new"))
     old = shlex.quote(path)
     new = shlex.quote(hidden)
-    # Steps: copy the old file for its mode, write the input, verify, rename. Clean up on failure.
-    return (
-        f"{{ {{ [ ! -e {old} ] || cp -p {old} {new}; }} && (umask 077; cat >{new}) && "
-        f"{has_text(hidden, text)} && mv {new} {old} || {{ rm -f {new}; false; }}; }}"
-    )
+    copy_mode = f"{{ [ ! -e {old} ] || cp -p {old} {new}; }}"
+    save_input = f"(umask 077; cat >{new})"
+    verify = has_text(hidden, text)
+    rename = f"mv {new} {old}"
+    clean_up_and_fail = f"{{ rm -f {new}; false; }}"
+    return f"{{ {copy_mode} && {save_input} && {verify} && {rename} || {clean_up_and_fail}; }}"
 
 
 def write(node: Runs, path: str, text: str) -> None:

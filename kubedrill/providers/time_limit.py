@@ -25,6 +25,7 @@ def ran_out(status: int, seconds: float | None, began: float) -> bool:
         seconds: the limit that was passed to `limited`.
         began: the value of time.monotonic() just before the command began.
     """
-    return (
-        seconds is not None and status in _TIMEOUT_STATUSES and time.monotonic() - began >= seconds
-    )
+    if seconds is None or status not in _TIMEOUT_STATUSES:
+        return False
+    elapsed = time.monotonic() - began
+    return elapsed >= seconds

@@ -17,7 +17,7 @@ from typing import ParamSpec, TypeVar
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 # In a worker thread, the attribute `background` is the `Background` that owns the thread.
-_thread = threading.local()
+_thread_local = threading.local()
 
 
 class Background:
@@ -26,11 +26,11 @@ class Background:
     def __init__(self, threads: int) -> None:
         self._pool = ThreadPoolExecutor(threads, initializer=self._adopt_current_thread)
         self._lock = threading.Lock()
-        self._stops: list[Callable[[], object]] = []
+        self._stop_callbacks: list[Callable[[], object]] = []
         self._is_stopped = False
 
     def _adopt_current_thread(self) -> None:
-        _thread.background = self
+        _thread_local.background = self
 
     def start(self, work: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> Future[_T]:
         """Call a function in one of the threads."""
@@ -40,7 +40,7 @@ class Background:
         """End each wait that is marked `stoppable`, including those that begin later."""
         with self._lock:
             self._is_stopped = True
-            for stop in self._stops:
+            for stop in self._stop_callbacks:
                 stop()
 
     def wait(self) -> None:
@@ -48,20 +48,20 @@ class Background:
         self._pool.shutdown()
 
     @contextlib.contextmanager
-    def stopping_by(self, stop: Callable[[], object]) -> Iterator[None]:
+    def registering_stop(self, stop: Callable[[], object]) -> Iterator[None]:
         """Register `stop` in this context, and raise CancelledError at its end if stopped.
 
         If the pool has already been stopped, `stop` is called immediately.
         """
         with self._lock:
-            self._stops.append(stop)
+            self._stop_callbacks.append(stop)
             if self._is_stopped:
                 stop()
         try:
             yield
         finally:
             with self._lock:
-                self._stops.remove(stop)
+                self._stop_callbacks.remove(stop)
         if self._is_stopped:
             raise CancelledError
 
@@ -81,7 +81,7 @@ def workers(threads: int) -> Iterator[Background]:
 
 def is_current() -> bool:
     """Return whether the calling thread belongs to a pool of `workers`."""
-    return hasattr(_thread, "background")
+    return hasattr(_thread_local, "background")
 
 
 def stoppable(stop: Callable[[], object]) -> contextlib.AbstractContextManager[None]:
@@ -90,5 +90,5 @@ def stoppable(stop: Callable[[], object]) -> contextlib.AbstractContextManager[N
     Raises:
         CancelledError: the work was stopped.
     """
-    background: Background | None = getattr(_thread, "background", None)
-    return background.stopping_by(stop) if background else contextlib.nullcontext()
+    background: Background | None = getattr(_thread_local, "background", None)
+    return background.registering_stop(stop) if background else contextlib.nullcontext()

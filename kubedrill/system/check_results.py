@@ -58,8 +58,10 @@ def describe(result: object, measured: object) -> tuple[bool, str]:
 
 def require_in_order(period: tuple[float, float] | None) -> None:
     """Raise Slip if a period ends before it begins. No request would fall into it."""
-    if period and period[1] < period[0]:
-        start, end = period
+    if not period:
+        return
+    start, end = period
+    if end < start:
         raise Slip(
             f"the period from {start:g} s to {end:g} s ends before it begins; give (start, end)"
         )

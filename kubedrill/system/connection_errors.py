@@ -35,9 +35,13 @@ _CAUSES = (
 )
 # Noise to strip from an unrecognized message: reprs of objects, error numbers, source locations,
 # and the names of connection pools.
-_NOTATION = re.compile(
-    r"<[^>]*>[:,]? ?|\[(Errno -?\d+|SSL[^\]]*)\] ?| ?\(_ssl\.c:\d+\)|\w+Pool\([^)]*\): "
+_NOISE = re.compile(
+    r"<[^>]*>[:,]? ?"  # <urllib3.connection.HTTPConnection object at 0x7f...>:
+    r"|\[(Errno -?\d+|SSL[^\]]*)\] ?"  # [Errno 111] or [SSL: ...]
+    r"| ?\(_ssl\.c:\d+\)"  # (_ssl.c:1006)
+    r"|\w+Pool\([^)]*\): "  # HTTPConnectionPool(host=..., port=...):
 )
+_MAX_PHRASE_LENGTH = 300
 # An error within the text of another one, such as ProtocolError('...'). Group 2 is its message.
 _NESTED_ERROR = re.compile(r"""\w+\((?:\d+, )?(['"])((?:(?!\1).)+)\1\)""")
 
@@ -52,4 +56,4 @@ def plain(error: BaseException | str) -> str:
     nested_errors = _NESTED_ERROR.findall(text)
     if nested_errors:
         _quote, text = nested_errors[-1]
-    return _NOTATION.sub("", text)[:300] or "the connection failed"
+    return _NOISE.sub("", text)[:_MAX_PHRASE_LENGTH] or "the connection failed"

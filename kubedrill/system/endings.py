@@ -99,7 +99,8 @@ def unread(stream: TextIO) -> None:
         return
     _is_output_lost = True
     # If the caller is handling an unrelated exception, do not mask it with an interrupt.
-    if sys.exc_info()[0] in (None, OSError, BrokenPipeError):
+    handled_exception_type, _, _ = sys.exc_info()
+    if handled_exception_type in (None, OSError, BrokenPipeError):
         signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
 

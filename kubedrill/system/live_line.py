@@ -66,25 +66,29 @@ def shown() -> Iterator[None]:
     _last_output_at = started_at
     _is_shown = True
 
-    def animate() -> None:
-        for frame in itertools.cycle(_FRAMES):
-            if ended.wait(_FRAME_SECONDS):
-                return
-            # The terminal may have been closed.
-            with _lock, contextlib.suppress(OSError, ValueError, termios.error):
-                if ended.is_set() or _suspensions:
-                    continue
-                is_quiet = time.monotonic() - _last_output_at >= _QUIET_SECONDS
-                if is_quiet and _may_draw():
-                    _draw(f"{time.monotonic() - started_at:7.0f} s {frame} {_compose_text()}")
-
-    threading.Thread(target=animate, name="live_line", daemon=True).start()
+    threading.Thread(
+        target=_animate, args=(started_at, ended), name="live_line", daemon=True
+    ).start()
     try:
         yield
     finally:
         with erased():
             ended.set()
             _is_shown = False
+
+
+def _animate(started_at: float, ended: threading.Event) -> None:
+    """Redraw the line with the spinner's next frame whenever output is quiet, until `ended`."""
+    for frame in itertools.cycle(_FRAMES):
+        if ended.wait(_FRAME_SECONDS):
+            return
+        # The terminal may have been closed.
+        with _lock, contextlib.suppress(OSError, ValueError, termios.error):
+            if ended.is_set() or _suspensions:
+                continue
+            is_quiet = time.monotonic() - _last_output_at >= _QUIET_SECONDS
+            if is_quiet and _may_draw():
+                _draw(f"{time.monotonic() - started_at:7.0f} s {frame} {_compose_text()}")
 
 
 @contextlib.contextmanager
@@ -94,15 +98,16 @@ def breaking_silence(say: Callable[[str], None]) -> Iterator[None]:
     ended = threading.Event()
     _last_output_at = time.monotonic()
 
-    def tick() -> None:
+    def print_after_each_silence() -> None:
         while not ended.wait(_FRAME_SECONDS):
             with _lock:
                 is_due = time.monotonic() - _last_output_at >= _QUIET_SECONDS_IN_PIPE
-                text = _compose_text() if is_due and not (_is_shown or _suspensions) else ""
+                may_print = not _is_shown and not _suspensions
+                text = _compose_text() if is_due and may_print else ""
             if text:
                 say(text)
 
-    threading.Thread(target=tick, name="live_line", daemon=True).start()
+    threading.Thread(target=print_after_each_silence, name="live_line", daemon=True).start()
     try:
         yield
     finally:
@@ -181,8 +186,10 @@ def note(text: str) -> None:
 
 
 def _compose_text() -> str:
-    if _note or not _activities:
-        return _note or "working"
+    if _note:
+        return _note
+    if not _activities:
+        return "working"
     newest = _activities[-1]
     other_threads = len({activity.thread for activity in _activities}) - 1
     words = f"{newest.words} (and {other_threads} more)" if other_threads else newest.words

@@ -69,22 +69,28 @@ def only_one(name: str, doing: str = "") -> Iterator[None]:
             if activity:
                 raise Busy(f"{activity} is running on {name}", todo=error.todo) from None
             raise
-        # Replace any notes that a killed process has left. Without a note, other processes get the
-        # generic error message.
-        command = json.dumps(asdict(_command)) if _command else ""
-        for file, text in ((activity_file, doing), (command_file, command)):
-            _remove_note(file)
-            if text:
-                stack.callback(_remove_note, file)
-                with contextlib.suppress(OSError):
-                    file.write_text(text)
+        command_json = json.dumps(asdict(_command)) if _command else ""
+        _keep_note(stack, activity_file, doing)
+        _keep_note(stack, command_file, command_json)
         yield
+
+
+def _keep_note(stack: contextlib.ExitStack, file: Path, text: str) -> None:
+    """Write a note that is removed when `stack` closes. An empty text means no note."""
+    _remove_note(file)  # a killed process may have left one
+    if not text:
+        return
+    stack.callback(_remove_note, file)
+    # If the write fails, other processes get the generic error message.
+    with contextlib.suppress(OSError):
+        file.write_text(text)
 
 
 def _has_command_ended(command_file: Path) -> bool:
     """Return whether a lock is held for a command that no longer runs."""
     with contextlib.suppress(ValueError, TypeError):
-        return not Owner(**json.loads(_read_note(command_file))).is_alive()
+        command = Owner(**json.loads(_read_note(command_file)))
+        return not command.is_alive()
     return False
 
 
@@ -102,7 +108,9 @@ def _remove_note(file: Path) -> None:
 def directory(path: Path) -> contextlib.AbstractContextManager[None]:
     """Lock a directory that a command will write to. Raise Busy if another process has done so."""
     name = hashlib.sha256(os.fsencode(path.resolve())).hexdigest()[:16]
-    return _hold_lock(f".{name}", 0, f"going to write to {path}", "name another directory")
+    return _hold_lock(
+        f".{name}", seconds=0, doing=f"going to write to {path}", todo="name another directory"
+    )
 
 
 def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
@@ -192,7 +200,8 @@ def _read_process(pid: int, proc: Path) -> _ProcessStat | None:
     with contextlib.suppress(OSError, ValueError, IndexError):
         stat = (proc / str(pid) / "stat").read_text()
         # The program's name is in parentheses, and may itself contain blanks and parentheses.
-        fields = stat.rpartition(")")[2].split()
+        _, _, after_name = stat.rpartition(")")
+        fields = after_name.split()
         # After the name come fields 3 (state) and onward of proc(5); index 19 is field 22.
         return _ProcessStat(state=fields[0], started=int(fields[19]))
     return None

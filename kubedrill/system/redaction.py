@@ -47,7 +47,7 @@ _HARMLESS_VARIABLES = re.compile(
 )
 # Allowlist of the segments of a URL's path, which are typical of health checks. Any other segment
 # could be a token.
-_USUAL_IN_PATHS = re.compile(
+_HARMLESS_PATH_SEGMENT = re.compile(
     r"(|-|v\d{1,2}|_{0,2}(actuator|alive|api|check|health|health-?check|healthy|healthz|heartbeat"
     r"|index\.html|info|live|liveness|livez|metrics|ping|readiness|ready|readyz|startup|status|up"
     r"|version)_{0,2})"
@@ -60,7 +60,7 @@ _URL_PARTS = re.compile(
     re.DOTALL,
 )
 # Prefix of an error of Go's HTTP client, which contains the whole URL: 'Get "http://...": '.
-_GO_URL = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
+_GO_ERROR_URL_PREFIX = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
 # Shorter strings, such as '1', are not hidden in logs, because they occur in too much other text.
 _MIN_SECRET_LENGTH = 6
 
@@ -117,7 +117,7 @@ def without_logins(text: str) -> str:
 
 def without_url(detail: str) -> str:
     """Strip the URL from an error of Go's HTTP client, which kubedrill's probe in a pod uses."""
-    return _GO_URL.sub("", detail)
+    return _GO_ERROR_URL_PREFIX.sub("", detail)
 
 
 def shorten_url(text: str) -> str:
@@ -129,7 +129,7 @@ def shorten_url(text: str) -> str:
     address = re.sub(r"[^/]*@", "", parts["place"])
     segments = parts["path"].split("/")
     path = "/".join(
-        segment if _USUAL_IN_PATHS.fullmatch(segment) else OMITTED for segment in segments
+        segment if _HARMLESS_PATH_SEGMENT.fullmatch(segment) else OMITTED for segment in segments
     )
     query = f"?{OMITTED}" if parts["query"] else ""
     fragment = f"#{OMITTED}" if parts["fragment"] else ""
@@ -138,23 +138,35 @@ def shorten_url(text: str) -> str:
 
 def list_url_secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
     """Return what may be secret in a URL and its headers, in each form that a program may log."""
-    parts = _split_url(text)
-    candidates = {parts["path"] + parts["query"], parts["query"][1:], parts["fragment"][1:]}
-    candidates.update(parts["path"].split("/"))
-    for pair in re.split("[?#&;]", parts["query"] + parts["fragment"]):
-        candidates.add(pair.partition("=")[2] or pair)
+    candidates = _list_url_pieces(text)
     for _, content in headers:
         # The last word is the token of 'Bearer TOKEN'.
         candidates |= {content, *content.split()[-1:]}
     forms: set[str] = set()
     for secret in candidates:
-        forms |= {secret, unquote(secret), quote(secret), json.dumps(secret)[1:-1]}
+        json_escaped = json.dumps(secret)[1:-1]  # without the enclosing quotes
+        forms |= {secret, unquote(secret), quote(secret), json_escaped}
     public_url = shorten_url(text)
     return {form for form in forms if len(form) >= _MIN_SECRET_LENGTH and form not in public_url}
 
 
+def _list_url_pieces(url: str) -> set[str]:
+    """Return a URL's path, query and fragment, and each path segment and parameter value."""
+    parts = _split_url(url)
+    path = parts["path"]
+    query = parts["query"]
+    fragment = parts["fragment"]
+    pieces = {path + query, query.removeprefix("?"), fragment.removeprefix("#")}
+    pieces.update(path.split("/"))
+    for parameter in re.split("[?#&;]", query + fragment):
+        _name, _, parameter_value = parameter.partition("=")
+        pieces.add(parameter_value or parameter)
+    return pieces
+
+
 def list_body_secrets(body: str) -> set[str]:
     """Return what may be secret in a request's body: the whole body, and each value in it."""
+    # Quoted strings before a comma or a closing bracket: JSON's values, but not its keys.
     json_strings = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body)
     form_values = re.findall(r"=([^&]*)", body)
     numbers = re.findall(r"\d+", body)

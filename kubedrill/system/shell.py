@@ -28,6 +28,8 @@ from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import background, endings, live_line, locales
 from kubedrill.system.redaction import without_logins as without_logins
 
+# File descriptors.
+_STANDARD_INPUT = 0
 _STANDARD_ERROR = 2
 
 
@@ -210,30 +212,40 @@ def attended(
     argv: Sequence[str], *, stdin: int | None = None, stderr: int | None = None
 ) -> TerminalExit:
     """Run a command as `interactive` does, and also return whether the user interrupted it."""
-    process: subprocess.Popen[bytes] | None = None
-    interrupted = False
-    passed_on = False
-
-    def pass_on_signal(number: int, _frame: object) -> None:
-        nonlocal interrupted, passed_on
-        interrupted = True
-        # `timeout` sends SIGTERM twice, and a second SIGINT would interrupt the child's clean-up.
-        # The terminal sends Ctrl-C to the child by itself, so forward only the other signals, and
-        # once.
-        if number != signal.SIGINT and process is not None and not passed_on:
-            passed_on = True
-            process.send_signal(signal.SIGINT)
-
+    forwarder = _InterruptForwarder()
     try:
-        with _handling_endings(pass_on_signal), live_line.suspended():
+        with _handling_endings(forwarder.handle_signal), live_line.suspended():
             process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
-            # A signal arrived before the child existed.
-            if interrupted and not passed_on:
-                process.send_signal(signal.SIGINT)
+            forwarder.set_child(process)
             status = process.wait()
     except FileNotFoundError as error:
         raise _missing_program(argv[0]) from error
-    return TerminalExit(status, interrupted)
+    return TerminalExit(status, forwarder.is_interrupted)
+
+
+class _InterruptForwarder:
+    """Records this process's ending signals, and passes them on to a child as one SIGINT."""
+
+    def __init__(self) -> None:
+        self.is_interrupted = False
+        self._child: subprocess.Popen[bytes] | None = None
+        self._has_forwarded = False
+
+    def set_child(self, child: subprocess.Popen[bytes]) -> None:
+        """Name the child. If a signal arrived before the child existed, pass it on now."""
+        self._child = child
+        if self.is_interrupted and not self._has_forwarded:
+            child.send_signal(signal.SIGINT)
+
+    def handle_signal(self, number: int, _frame: object) -> None:
+        self.is_interrupted = True
+        if number == signal.SIGINT:  # the terminal sends Ctrl-C to the child by itself
+            return
+        # Forward only once: `timeout` sends SIGTERM twice, and a second SIGINT would interrupt the
+        # child's clean-up.
+        if self._child is not None and not self._has_forwarded:
+            self._has_forwarded = True
+            self._child.send_signal(signal.SIGINT)
 
 
 def tied(
@@ -325,17 +337,22 @@ def attached(argv: Sequence[str], *, added: str = "") -> int:
     Returns:
         The exit status; if a signal ended the program, 128 plus its number, as in a shell.
     """
-    stdin = None if may_read(0) else subprocess.DEVNULL
+    stdin = None if may_read(_STANDARD_INPUT) else subprocess.DEVNULL
     if not added:
         return _to_shell_status(attended(argv, stdin=stdin).status)
-    # Filter stderr through a pipe, and hold back its end if that looks like the added line.
+    return _run_hiding_status_line(argv, stdin, status_line=added)
+
+
+def _run_hiding_status_line(argv: Sequence[str], stdin: int | None, status_line: str) -> int:
+    """Run a program, and drop `status_line` from the end of its stderr. Return its exit status."""
+    # Filter stderr through a pipe, and hold back its end if that looks like the status line.
     read_end, write_end = os.pipe()
-    added_prefix = added.partition("{}")[0].encode()
+    text_before_status, _, _ = status_line.partition("{}")
     withheld = b""
 
     def copy_errors() -> None:
         nonlocal withheld
-        withheld = _copy_except_ending(read_end, _STANDARD_ERROR, added_prefix)
+        withheld = _copy_except_ending(read_end, _STANDARD_ERROR, text_before_status.encode())
 
     copier = threading.Thread(target=copy_errors, daemon=True)
     copier.start()
@@ -345,7 +362,7 @@ def attached(argv: Sequence[str], *, added: str = "") -> int:
         os.close(write_end)
         copier.join()
         os.close(read_end)
-    if withheld != added.format(status).encode():
+    if withheld != status_line.format(status).encode():
         os.write(_STANDARD_ERROR, withheld)
     return status
 

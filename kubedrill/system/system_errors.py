@@ -50,16 +50,21 @@ _REASONS = {
 
 def explained(error: OSError | RuntimeError) -> KubedrillError | None:
     """Return an error that names the cause and gives advice; None if the user cannot fix it."""
+    if not isinstance(error, RuntimeError):
+        return _explain_os_error(error)
+    if "start new thread" not in str(error):
+        return None
+    return KubedrillError(
+        "this process may not start more threads",
+        evidence=[str(error)],
+        todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
+    )
+
+
+def _explain_os_error(error: OSError) -> KubedrillError | None:
     evidence = [str(error)]
-    if isinstance(error, RuntimeError):
-        if "start new thread" not in str(error):
-            return None
-        return KubedrillError(
-            "this process may not start more threads",
-            evidence=evidence,
-            todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
-        )
-    if error.errno == errno.ENOENT and error.filename is None and not _has_current_directory():
+    is_unnamed_file_missing = error.errno == errno.ENOENT and error.filename is None
+    if is_unnamed_file_missing and not _has_current_directory():
         return KubedrillError(
             "the current directory no longer exists", evidence=evidence, todo=["cd"]
         )
@@ -69,7 +74,7 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
             "this user lacks the permission for a file", evidence=evidence, todo=todo
         )
     # The module tempfile raises this if it finds no usable directory.
-    if error.errno == errno.ENOENT and error.filename is None and "temporary" in str(error):
+    if is_unnamed_file_missing and "temporary" in str(error):
         return KubedrillError(
             "no directory for temporary files can be written",
             evidence=evidence,
@@ -110,7 +115,8 @@ def require_writable(*folders: Path) -> None:
     """Raise if a directory cannot be written. Call this before long work that needs it."""
     problems = []
     for directory in folders:
-        if problem := problem_with(directory):
+        problem = problem_with(directory)
+        if problem:
             problems.append(problem)
     if problems:
         raise MissingPrerequisite(

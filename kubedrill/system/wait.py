@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Protocol, TypeVar, cast
+from typing import Generic, Protocol, TypeVar, cast
 
 from kubedrill.errors import Hopeless, KubedrillError, TimedOut
 from kubedrill.system import check_results, connection_errors
@@ -12,11 +12,12 @@ from kubedrill.system import check_results, connection_errors
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds
 # before the end.
 _TOLERANCE_SECONDS = 1e-6
-# Seconds before the first call of `because`, and between two calls. Most waits are shorter.
-_EXPLAIN_EVERY = 5.0
-# Seconds for which `because` must keep returning a Hopeless error before the wait ends. Kubernetes
-# may notice a change up to 10 s late: the scheduler waits that long before it retries a pod.
-_HOPELESS_AFTER = 10.0
+# Seconds before a wait first diagnoses why its check fails, and between two diagnoses. Most waits
+# are shorter.
+_DIAGNOSE_EVERY_SECONDS = 5.0
+# Seconds for which the diagnosis must remain a Hopeless error before the wait ends. Kubernetes may
+# notice a change up to 10 s late: the scheduler waits that long before it retries a pod.
+_HOPELESS_AFTER_SECONDS = 10.0
 
 T = TypeVar("T")
 CheckResult = tuple[bool, str]
@@ -69,69 +70,94 @@ def until(
     import tenacity  # imported late, so that commands that never wait start faster
 
     started_at = clock.monotonic()
-    explained_at = started_at
-    hopeless_since: float | None = None
-    last_seen = "nothing was read yet"
-    last_error: Exception | None = None
-
-    def raise_if_hopeless() -> None:
-        """End the wait if its reason is Hopeless, and has been for a while."""
-        nonlocal explained_at, hopeless_since
-        reason = because()
-        explained_at = clock.monotonic()
-        if not isinstance(reason, Hopeless):
-            hopeless_since = None
-        elif hopeless_since is None:
-            hopeless_since = explained_at
-        elif explained_at - hopeless_since >= _HOPELESS_AFTER:
-            raise reason
-
-    def attempt() -> tuple[bool, T | None]:
-        nonlocal last_seen, last_error
-        try:
-            state = read()
-        except transient as error:
-            ok = False
-            why = _describe_error(error)
-            state_or_none = None
-            last_error = error
-        else:
-            last_error = None
-            ok, why = check_results.read(check(state))
-            # Do not fall back on printing the state, which may contain a secret.
-            why = why or "the check does not hold"
-            state_or_none = state
-        if not ok and why != last_seen and seen is not None:
-            seen(why)
-        last_seen = why
-        if not ok and clock.monotonic() - explained_at >= _EXPLAIN_EVERY:
-            raise_if_hopeless()
-        return ok, state_or_none
+    poller = _ConditionPoller(read, check, transient, seen, because, clock, started_at)
 
     def seconds_left() -> float:
         return within - (clock.monotonic() - started_at)
 
-    def out_of_time(_: tenacity.RetryCallState) -> bool:
+    def is_out_of_time(_: tenacity.RetryCallState) -> bool:
         return seconds_left() <= _TOLERANCE_SECONDS
 
-    def pause(_: tenacity.RetryCallState) -> float:
+    def next_pause_seconds(_: tenacity.RetryCallState) -> float:
         # Shorten the last pause, so that the last read happens at the deadline.
         return max(0.0, min(every, seconds_left()))
 
     retrying = tenacity.Retrying(
-        retry=tenacity.retry_if_result(lambda outcome: not outcome[0]),
-        stop=out_of_time,
-        wait=pause,
+        retry=tenacity.retry_if_result(lambda has_passed: not has_passed),
+        stop=is_out_of_time,
+        wait=next_pause_seconds,
         sleep=clock.sleep,
     )
     try:
-        _, state = retrying(attempt)
+        retrying(poller.poll_once)
     except tenacity.RetryError:
         waited = clock.monotonic() - started_at
         message = f"{what}: not within {within:g} s (waited {waited:.1f} s)"
-        raise _timeout_error(message, last_seen, because()) from last_error
-    # A state that passed the check is never the None of a failed read.
-    return cast(T, state)
+        raise _timeout_error(message, poller.last_explanation, because()) from poller.last_error
+    # The check has passed, so a state has been read.
+    return cast(T, poller.last_state)
+
+
+class _ConditionPoller(Generic[T]):
+    """Reads and checks a state for `until`, and remembers the latest outcome."""
+
+    def __init__(
+        self,
+        read: Callable[[], T],
+        check: Callable[[T], object],
+        transient_errors: tuple[type[Exception], ...],
+        report_progress: Callable[[str], None] | None,
+        diagnose: Callable[[], KubedrillError | None],
+        clock: Clock,
+        started_at: float,
+    ) -> None:
+        self._read = read
+        self._check = check
+        self._transient_errors = transient_errors
+        self._report_progress = report_progress
+        self._diagnose = diagnose
+        self._clock = clock
+        self._diagnosed_at = started_at
+        self._hopeless_since: float | None = None
+        self.last_state: T | None = None
+        self.last_explanation = "nothing was read yet"
+        self.last_error: Exception | None = None
+
+    def poll_once(self) -> bool:
+        """Return whether the check passes now. If not, report and diagnose the failure."""
+        has_passed, explanation = self._read_and_check()
+        is_news = explanation != self.last_explanation
+        self.last_explanation = explanation
+        if has_passed:
+            return True
+        if is_news and self._report_progress is not None:
+            self._report_progress(explanation)
+        if self._clock.monotonic() - self._diagnosed_at >= _DIAGNOSE_EVERY_SECONDS:
+            self._raise_if_hopeless()
+        return False
+
+    def _read_and_check(self) -> CheckResult:
+        try:
+            state = self._read()
+        except self._transient_errors as error:
+            self.last_error = error
+            return False, _describe_error(error)
+        self.last_state = state
+        self.last_error = None
+        has_passed, explanation = check_results.read(self._check(state))
+        # Do not fall back on printing the state, which may contain a secret.
+        return has_passed, explanation or "the check does not hold"
+
+    def _raise_if_hopeless(self) -> None:
+        """End the wait if the diagnosis is a Hopeless error, and has been for a while."""
+        diagnosis = self._diagnose()
+        self._diagnosed_at = self._clock.monotonic()
+        if not isinstance(diagnosis, Hopeless):
+            self._hopeless_since = None
+        elif self._hopeless_since is None:
+            self._hopeless_since = self._diagnosed_at
+        elif self._diagnosed_at - self._hopeless_since >= _HOPELESS_AFTER_SECONDS:
+            raise diagnosis
 
 
 def _timeout_error(message: str, last_seen: str, reason: KubedrillError | None) -> TimedOut:

@@ -57,14 +57,12 @@ def for_step(title: str) -> str:
         match = re.fullmatch(pattern, title)
         if match:
             return f"waiting for {match.expand(awaited)}"
-    return (
-        f"waiting for the step '{title}'"
-        if _MORE_THAN_A_NOUN.search(title)
-        else f"waiting for {title}"
-    )
+    if _MORE_THAN_A_NOUN.search(title):
+        return f"waiting for the step '{title}'"
+    return f"waiting for {title}"
 
 
 def with_present(wait: str, present: str) -> str:
     """Append the first line of the currently observed state to a progress message."""
-    first_line = present.strip().partition("\n")[0]
+    first_line, _, _ = present.strip().partition("\n")
     return f"{wait}; now: {first_line}" if first_line else wait

@@ -30,18 +30,19 @@ from kubedrill.terminal.program_name import hinted
 
 if TYPE_CHECKING:
     from rich.console import Console as RichConsole
+    from rich.table import Column
     from rich.text import Text
 
 # Width of tables if the output is a file or a CI log. The default of 80 would wrap every row.
 _WIDTH_WITHOUT_TERMINAL = 180
 # Columns of the longest word that a table keeps whole.
-_LONGEST_WORD = 24
+_MAX_WORD_WIDTH = 24
 # Table for str.translate that drops bell, backspace, vertical tab, form feed and carriage return.
-_CONTROLS = dict.fromkeys((7, 8, 11, 12, 13))
+_DROP_CONTROL_CHARACTERS = dict.fromkeys(map(ord, "\a\b\v\f\r"))
 # If the output is not a terminal, a `Passing` line is printed only after this many silent seconds.
-_PASSING_AFTER = 30
+_PASSING_AFTER_SECONDS = 30
 # Matches `kind: Secret` in a YAML or JSON manifest.
-_SECRET = re.compile(r"""\bkind["']?: *["']?Secret\b""")
+_SECRET_KIND = re.compile(r"""\bkind["']?: *["']?Secret\b""")
 
 
 class Passing(str):
@@ -165,7 +166,7 @@ def _print(
     """Print a line. A terminal gets it wrapped, with colored verdicts and a dim prefix."""
     with live_line.erased():
         if terminal is None:
-            file.write(f"{prefix}{text.translate(_CONTROLS).expandtabs()}\n")
+            file.write(f"{prefix}{text.translate(_DROP_CONTROL_CHARACTERS).expandtabs()}\n")
             file.flush()
             return
         from rich.text import Text
@@ -179,8 +180,8 @@ def _colored(text: str, style: str = "") -> Text:
 
     colored = Text(text)
     # The style is for an error's message alone, not for its evidence and suggestions.
-    before_evidence = text.partition("\n    ")[0]
-    message = before_evidence.partition("\n  -> ")[0]
+    before_evidence, _, _ = text.partition("\n    ")
+    message, _, _ = before_evidence.partition("\n  -> ")
     colored.stylize(style or "none", 0, len(message))
     for pattern, color in terminal_text.COLORS:
         colored.highlight_regex(pattern, color)
@@ -220,7 +221,9 @@ class Console:
                 return
         with self._lock:
             now = time.monotonic()
-            if isinstance(text, Passing) and (not text or now - self._printed_at < _PASSING_AFTER):
+            if isinstance(text, Passing) and (
+                not text or now - self._printed_at < _PASSING_AFTER_SECONDS
+            ):
                 return
             self._printed_at = now
             prefix = f"{now - self._started:7.1f} s  "
@@ -345,37 +348,35 @@ class Console:
         """Print a table. Cells wrap only if it is wider than the terminal."""
         cells = [list(map(hinted, row)) for row in rows]
         lines = [list(columns), *cells] if any(columns) else cells
-        widths = []
-        # The width of a column is that of its widest cell.
-        for column in itertools.zip_longest(*lines, fillvalue=""):
-            widths.append(max(map(terminal_text.width_of, column)))
+        widths = _measure_columns(lines)
         if self._terminal is None and _fits_without_wrapping(lines, widths):
             self._print_plain_rows(lines, widths)
             return
-        from rich.console import Console as RichConsole
-        from rich.table import Column, Table
+        from rich.table import Column
 
         # A word longer than its column continues on the next line, so nothing is cut off.
         headers = [Column(name, overflow="fold") for name in columns]
         if self._terminal and cells:
             word_widths = [_longest_word(column) for column in zip(*lines, strict=False)]
-            # Each column needs room for its longest word, plus two spaces.
-            narrowest_table = sum(min(width, _LONGEST_WORD) + 2 for width in word_widths)
-            if narrowest_table > self._terminal.width:
+            if _narrowest_table_width(word_widths) > self._terminal.width:
                 # Print plain rows instead of splitting words: half an address looks like another
                 # address.
                 self._print_plain_rows(lines, widths)
                 return
-            is_too_wide = sum(widths) > self._terminal.width
-            leading_columns = list(zip(headers, widths, word_widths, strict=False))[:-1]
-            for header, width, word_width in leading_columns:
-                # If the last column is much wider than this one, narrow this one to leave it room.
-                if is_too_wide and widths[-1] > 2 * width:
-                    header.max_width = max(word_width, _LONGEST_WORD)
+            if sum(widths) > self._terminal.width:
+                _leave_room_for_last_column(headers, widths, word_widths)
+        self._print_rich_table(headers, cells, show_header=any(columns))
+
+    def _print_rich_table(
+        self, headers: Sequence[Column], rows: Sequence[Sequence[str]], *, show_header: bool
+    ) -> None:
+        from rich.console import Console as RichConsole
+        from rich.table import Table
+
         table = Table(
-            *headers, box=None, pad_edge=False, header_style="bold", show_header=any(columns)
+            *headers, box=None, pad_edge=False, header_style="bold", show_header=show_header
         )
-        for row in cells:
+        for row in rows:
             table.add_row(*map(_colored, row))
         rich_console = self._terminal or RichConsole(
             file=_OUT, width=_WIDTH_WITHOUT_TERMINAL, highlight=False, emoji=False
@@ -390,6 +391,27 @@ class Console:
                 for cell, width in zip(row, widths, strict=False)
             )
             _print(_OUT, None, "  ".join(padded))
+
+
+def _measure_columns(lines: Sequence[Sequence[str]]) -> list[int]:
+    """Return the width of each column of a table, which is that of its widest cell."""
+    columns = itertools.zip_longest(*lines, fillvalue="")
+    return [max(map(terminal_text.width_of, column)) for column in columns]
+
+
+def _narrowest_table_width(word_widths: Sequence[int]) -> int:
+    """Return the width at which each column has room for its longest word, plus two spaces."""
+    return sum(min(width, _MAX_WORD_WIDTH) + 2 for width in word_widths)
+
+
+def _leave_room_for_last_column(
+    headers: Sequence[Column], widths: Sequence[int], word_widths: Sequence[int]
+) -> None:
+    """Limit the width of each column that is less than half as wide as the last column."""
+    columns = list(zip(headers, widths, word_widths, strict=False))
+    for header, width, word_width in columns[:-1]:
+        if widths[-1] > 2 * width:
+            header.max_width = max(word_width, _MAX_WORD_WIDTH)
 
 
 def _fits_without_wrapping(lines: Sequence[Sequence[str]], widths: Sequence[int]) -> bool:
@@ -433,6 +455,6 @@ def _format_command(argv: Sequence[str], stdin: str | None) -> str:
 def _without_secrets(manifest: str) -> str:
     documents = re.split(r"^---\n", manifest, flags=re.MULTILINE)
     return "---\n".join(
-        "# a Secret, which is not shown\n" if _SECRET.search(document) else document
+        "# a Secret, which is not shown\n" if _SECRET_KIND.search(document) else document
         for document in documents
     )

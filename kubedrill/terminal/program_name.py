@@ -67,21 +67,23 @@ OTHER_TASKS = (
     "up",
 )
 TASKS = tuple(sorted({form.split()[0] for form in ON_ONE_CLUSTER + OTHER_TASKS}))
+# Pattern for the end of a word that may contain hyphens.
+_END_OF_WORD = r"(?![-\w])"
 # Matches 'invoke ' only before the name of a command, so that a message from Kubernetes such as
 # "failed to invoke webhook" stays unchanged.
-_TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)})(?![-\w]))")
-# Matches a command that acts on one cluster and has no --name, --all or --help before the next
-# command. A command in backticks is only being mentioned, and does not match.
-_FOR_A_CLUSTER = re.compile(
-    rf"(?<!`)\binvoke (?=(?:{'|'.join(ON_ONE_CLUSTER)})(?![-\w]))[-\w]+"
-    r"(?![-\w])(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"
+_INVOKE_BEFORE_TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)}){_END_OF_WORD})")
+# Matches 'invoke TASK' if the command acts on one cluster, but does not say on which.
+_COMMAND_WITHOUT_NAME = re.compile(
+    r"(?<!`)"  # a command in backticks is only being mentioned
+    rf"\binvoke (?=(?:{'|'.join(ON_ONE_CLUSTER)}){_END_OF_WORD})"
+    rf"[-\w]+{_END_OF_WORD}"  # the command's first word
+    r"(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"  # none of these flags before the next command
 )
-# _WITH_DEFAULT is a regex alternation of the commands from which a redundant --name is removed.
-# Commands that delete data keep their --name, because the user may paste them into a terminal with
-# a different default cluster.
-_DELETING = {"checkpoint", "down", "remove-node", "restore"}
-_TAKING_A_NAME = {form.split()[0] for form in ON_ONE_CLUSTER} | {"checkup", "measure", "up"}
-_WITH_DEFAULT = "|".join(sorted(_TAKING_A_NAME - _DELETING))
+# A redundant --name is removed from hints, except from commands that delete data: the user may
+# paste those into a terminal with a different default cluster.
+_DELETING_TASKS = {"checkpoint", "down", "remove-node", "restore"}
+_TASKS_WITH_NAME_FLAG = {form.split()[0] for form in ON_ONE_CLUSTER} | {"checkup", "measure", "up"}
+_MAY_OMIT_NAME_PATTERN = "|".join(sorted(_TASKS_WITH_NAME_FLAG - _DELETING_TASKS))
 
 # The cluster that hints name; '' if they need no --name.
 _cluster = ""
@@ -116,10 +118,10 @@ def hinted(text: str, *, keep_names: bool = False) -> str:
         keep_names: leave --name in commands for the default cluster, as output for programs does.
     """
     if _cluster:
-        text = _FOR_A_CLUSTER.sub(rf"\g<0> --name {_cluster}", text)
+        text = _COMMAND_WITHOUT_NAME.sub(rf"\g<0> --name {_cluster}", text)
     if not keep_names and "--name" in text:
         text = _without_default_name(text)
-    return _TASK.sub(f"{NAME} ", text) if program() == NAME else text
+    return _INVOKE_BEFORE_TASK.sub(f"{NAME} ", text) if program() == NAME else text
 
 
 def _without_default_name(text: str) -> str:
@@ -128,8 +130,6 @@ def _without_default_name(text: str) -> str:
     # Keep --name in a command with --config, since that file may name another cluster. The
     # arguments of a command end at the next 'invoke ', '; ' or ': '.
     arguments = r"(?:(?!invoke |--config|[;:] ).)*?"
-    command = (
-        rf"(\binvoke (?:{_WITH_DEFAULT})(?![-\w]){arguments}) --name "
-        rf"{default}(?![-\w])(?!.*--config)"
-    )
+    before_flag = rf"\binvoke (?:{_MAY_OMIT_NAME_PATTERN}){_END_OF_WORD}{arguments}"
+    command = rf"({before_flag}) --name {default}{_END_OF_WORD}(?!.*--config)"
     return re.sub(command, r"\1", text)

@@ -18,21 +18,31 @@ _COMMAND = (
     r"|(?:^|(?<=: )|(?<=：)|(?<=> )|(?<=\()|(?<=  ))"
     r"(?:invoke|kubedrill|kubectl|kubeadm|docker|sudo|export|apt-get|python3?|pip|curl|systemctl"
     r"|mv|rm|ssh) "
-    # with its arguments.
+    # with its arguments: quoted strings, and anything else up to the end of the clause.
     r"(?:'[^']*'|\"[^\"]*\"|(?!; (?:or|to|then|in) |\. [A-Z]|[。；]).)*"
 )
 # A Chinese character, with the punctuation that follows it.
-_WIDE = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
+_CHINESE_CHARACTER = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
+# Any character but a space or a Chinese character.
+_WORD_CHARACTER = r"[^\s\u2e80-\u9fff]"
 # A number stays with its unit.
-_FIGURE = r"\(?\d[\d.]* (?:s|ms|min|%)(?!\w)[^\s\u2e80-\u9fff]*"
+_NUMBER_WITH_UNIT = rf"\(?\d[\d.]* (?:s|ms|min|%)(?!\w){_WORD_CHARACTER}*"
 # Spaces, and the pieces of a line that are never split. The last alternative is an ordinary word.
-_PIECES = rf"\s+|(?:{_COMMAND})[^\s\u2e80-\u9fff]*|{_WIDE}|{_FIGURE}|\(?[^\s\u2e80-\u9fff]+"
+_PIECES = "|".join(
+    (
+        r"\s+",
+        rf"(?:{_COMMAND}){_WORD_CHARACTER}*",
+        _CHINESE_CHARACTER,
+        _NUMBER_WITH_UNIT,
+        rf"\(?{_WORD_CHARACTER}+",
+    )
+)
 # Template that matches lowercase verdicts only where they stand alone: at the start of a line or
 # column, and before a colon or the end of the column.
-_ALONE = r"(?:^|(?<=  ))(?:{})(?=  |:|$)"
-_GOOD_WORD = _ALONE.format("passed|met|ok|solved")
-_BAD_WORD = _ALONE.format("failed|error")
-_DOUBTFUL_WORD = _ALONE.format("inconclusive|undecided|warning|interrupted")
+_STANDALONE_WORD = r"(?:^|(?<=  ))(?:{})(?=  |:|$)"
+_GOOD_WORD = _STANDALONE_WORD.format("passed|met|ok|solved")
+_BAD_WORD = _STANDALONE_WORD.format("failed|error")
+_DOUBTFUL_WORD = _STANDALONE_WORD.format("inconclusive|undecided|warning|interrupted")
 # Patterns, each with its style in rich's notation.
 COLORS = (
     (rf"\b(?:PASS|PASSED)\b|{_GOOD_WORD}|^Ready\b", "bold green"),

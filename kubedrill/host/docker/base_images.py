@@ -24,9 +24,11 @@ from kubedrill.system import shell
 _REGISTRY_TIMEOUT = 10
 _ARCHIVE_TIMEOUT = 5
 # Matches the lines of `apt-config dump` that are valid in a container too: network settings. Other
-# settings may name files and programs that only this host has. Group 3 is the value.
+# settings may name files and programs that only this host has.
 _PORTABLE_SETTING = re.compile(
-    r'Acquire::(https?::Proxy(::\S+)?|Check-Date|Check-Valid-Until|ForceIPv[46]) "(.+)";', re.I
+    r"(?P<name>Acquire::(https?::Proxy(::\S+)?|Check-Date|Check-Valid-Until|ForceIPv[46]))"
+    r' "(?P<value>.+)";',
+    re.IGNORECASE,
 )
 
 
@@ -49,13 +51,13 @@ class Base:
 
 # 24.04 is Ubuntu's last long-term release whose systemd (255) accepts cgroup v1.
 UBUNTU = Base(
-    "ubuntu",
-    "noble",
-    "ubuntu:24.04",
-    "http://archive.ubuntu.com/ubuntu",
-    "http://ports.ubuntu.com/ubuntu-ports",
+    distribution="ubuntu",
+    codename="noble",
+    image="ubuntu:24.04",
+    archive="http://archive.ubuntu.com/ubuntu",
+    ports="http://ports.ubuntu.com/ubuntu-ports",
 )
-DEBIAN = Base("debian", "bookworm", "debian:bookworm")
+DEBIAN = Base(distribution="debian", codename="bookworm", image="debian:bookworm")
 BASES = (UBUNTU, DEBIAN)
 
 
@@ -135,10 +137,11 @@ def apt_settings() -> dict[str, str]:
     if not shutil.which("apt-config"):
         return {}
     settings = {}
-    for line in shell.run(["apt-config", "dump", "Acquire"], check=False).stdout.splitlines():
-        if match := _PORTABLE_SETTING.fullmatch(line):
-            name, _, _ = line.partition(" ")
-            settings[name] = match[3]
+    apt_config = shell.run(["apt-config", "dump", "Acquire"], check=False).stdout
+    for line in apt_config.splitlines():
+        match = _PORTABLE_SETTING.fullmatch(line)
+        if match:
+            settings[match["name"]] = match["value"]
     return settings
 
 

@@ -20,8 +20,7 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket
 
-# Advice for the user, shown in errors and by `invoke doctor`. HERE is for unreachable ports,
-# SETTINGS for an unsuitable daemon.json, and the other three for a daemon that does not respond.
+# Advice for the user, shown in errors and by `invoke doctor`.
 HERE = (
     "run kubedrill on Docker's host",
     "or give this container the network of that machine: docker run --network host",
@@ -67,8 +66,12 @@ def remedies() -> tuple[str, ...]:
     `invoke setup` can only start a Docker daemon on this host, and only on Linux.
     """
     if docker_socket.remote_host():
-        return (ELSEWHERE,) if os.environ.get("DOCKER_HOST") else CONTEXT
-    return ("run: invoke setup",) if facts.is_linux() else (START,)
+        if os.environ.get("DOCKER_HOST"):
+            return (ELSEWHERE,)
+        return CONTEXT
+    if facts.is_linux():
+        return ("run: invoke setup",)
+    return (START,)
 
 
 def is_own_address(address: str) -> bool:
@@ -111,33 +114,40 @@ def locate(
     gateways = list(gateways)
     has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
     is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
-    contained = contained or _is_contained
-    router = router or _router
-    served_here = served_here or _is_served_here
+    is_in_container = contained or _is_contained
+    find_default_gateway = router or _router
+    is_socket_served_here = served_here or _is_served_here
 
     def has_dockers_bridges() -> bool:
         return any(mine(gateway) for gateway in gateways)
 
-    if contained():  # a CI job with Docker's socket, for example
+    if is_in_container():  # a CI job with Docker's socket, for example
         if not gateways or (has_same_kernel and has_dockers_bridges()):
             return DockerLocation()  # the container shares the network of Docker's host
-        why = "this process is in a container or network of its own"
-        if is_desktop:
-            # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not
-            # exist.
-            return DockerLocation(why, host="host.docker.internal")
-        # From inside a container, Docker's host is the default gateway.
-        dockers_host = router()
-        return DockerLocation(why, host=dockers_host, publish=dockers_host or _LOOPBACK)
+        return _locate_from_container(find_default_gateway, is_desktop=is_desktop)
 
     if has_same_kernel and not is_desktop:
         # A matching gateway does not prove that the daemon is local, because most daemons use the
         # same default gateway address. So also check the host name, or who serves the socket.
-        is_local_daemon = info.get("Name", platform.node()) == platform.node() or served_here()
+        has_same_host_name = info.get("Name", platform.node()) == platform.node()
+        is_local_daemon = has_same_host_name or is_socket_served_here()
         if not gateways or (is_local_daemon and has_dockers_bridges()):
             return DockerLocation()  # Docker is local
     # Docker Desktop, colima and others forward Docker's ports to this host.
     return DockerLocation("Docker runs in a VM")
+
+
+def _locate_from_container(
+    find_default_gateway: Callable[[], str], *, is_desktop: bool
+) -> DockerLocation:
+    """Return how Docker's host is reached from a container that has its own network."""
+    why = "this process is in a container or network of its own"
+    if is_desktop:
+        # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not exist.
+        return DockerLocation(why, host="host.docker.internal")
+    # From inside a container, Docker's host is the default gateway.
+    dockers_host = find_default_gateway()
+    return DockerLocation(why, host=dockers_host, publish=dockers_host or _LOOPBACK)
 
 
 def _locate_on_other_host(host: str) -> DockerLocation:
@@ -156,8 +166,8 @@ def _is_served_here() -> bool:
 
 
 def _is_contained() -> bool:
-    marks = ("/.dockerenv", "/run/.containerenv", "/var/run/secrets/kubernetes.io")
-    return any(Path(mark).exists() for mark in marks)
+    marker_files = ("/.dockerenv", "/run/.containerenv", "/var/run/secrets/kubernetes.io")
+    return any(Path(file).exists() for file in marker_files)
 
 
 def _router() -> str:
@@ -188,7 +198,8 @@ def require_usable(
     Args:
         found: the result of `locate`, if it is known.
     """
-    if why := unsuitable(info):
+    why = unsuitable(info)
+    if why:
         raise MissingPrerequisite(
             "this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS
         )

@@ -48,12 +48,13 @@ class DockerHost:
 
     def memory(self) -> facts.Memory:
         """Return the memory in MiB."""
-        return facts.memory(**self._if_remote(proc=self.proc))
+        return facts.memory(**self._path_arguments_if_remote(proc=self.proc))
 
     def cores(self) -> int:
         """Return the number of processor cores."""
         if self.is_this_one:
             return facts.cores()
+        # /proc/stat has a line for each core: cpu0, cpu1 and so on.
         return len(re.findall(r"^cpu\d", (self.proc / "stat").read_text(), flags=re.MULTILINE))
 
     def free_disk(self) -> Callable[[Path], int]:
@@ -67,19 +68,25 @@ class DockerHost:
 
     def cgroup_version(self) -> int:
         """Return the version of the host's cgroups."""
-        return facts.cgroup_version(**self._if_remote(cgroup=self.files / "sys/fs/cgroup"))
+        return facts.cgroup_version(
+            **self._path_arguments_if_remote(cgroup=self.files / "sys/fs/cgroup")
+        )
 
     def mtu(self) -> int:
         """Return the largest packet, in bytes, that leaves the host. 0 if that is unknown."""
-        return facts.mtu(**self._if_remote(proc=self.proc, interfaces=self.files / "sys/class/net"))
+        return facts.mtu(
+            **self._path_arguments_if_remote(
+                proc=self.proc, interfaces=self.files / "sys/class/net"
+            )
+        )
 
     def networks(self) -> tuple[ipaddress.IPv4Network, ...]:
         """Return the networks to which the host has routes, without default routes."""
-        return facts.host_networks(**self._if_remote(proc=self.proc))
+        return facts.host_networks(**self._path_arguments_if_remote(proc=self.proc))
 
     def nameservers(self) -> tuple[str, ...]:
         """Return the host's nameservers that pods can reach."""
-        paths = self._if_remote(
+        paths = self._path_arguments_if_remote(
             resolv_conf=self.files / "etc/resolv.conf",
             resolved=self.files / "run/systemd/resolve/resolv.conf",
         )
@@ -89,8 +96,9 @@ class DockerHost:
         """Return the Linux capabilities that a remote Docker daemon lacks; none if it is local."""
         if self.is_this_one:
             return frozenset()
-        # In the copies, /proc/1/status holds the status of dockerd.
-        return frozenset(capabilities.missing_capabilities(1, proc=self.proc) or ())
+        # In the copies, the status of dockerd is stored as that of process 1.
+        dockerd_pid = 1
+        return frozenset(capabilities.missing_capabilities(dockerd_pid, proc=self.proc) or ())
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
         """Return which features the host's kernel has."""
@@ -109,7 +117,7 @@ class DockerHost:
             f"cgroup v{self.cgroup_version()}"
         )
 
-    def _if_remote(self, **paths: Path) -> dict[str, Path]:
+    def _path_arguments_if_remote(self, **paths: Path) -> dict[str, Path]:
         """Return these keyword arguments for a remote host. For this host, the defaults apply."""
         return {} if self.is_this_one else paths
 

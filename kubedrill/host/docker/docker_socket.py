@@ -24,7 +24,7 @@ from urllib.parse import urlsplit
 from kubedrill.errors import DaemonUnavailable
 
 DEFAULT_SOCKET = Path("/var/run/docker.sock")
-_UNIX = "unix://"
+_UNIX_SCHEME = "unix://"
 _PING_SECONDS = 5.0
 _CALL_SECONDS = 60.0
 
@@ -38,7 +38,11 @@ def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
     None if Docker has another kind of address.
     """
     docker_address = address(environ)
-    return Path(docker_address.removeprefix(_UNIX)) if docker_address.startswith(_UNIX) else None
+    return (
+        Path(docker_address.removeprefix(_UNIX_SCHEME))
+        if docker_address.startswith(_UNIX_SCHEME)
+        else None
+    )
 
 
 def address(environ: Mapping[str, str] | None = None) -> str:
@@ -49,11 +53,12 @@ def address(environ: Mapping[str, str] | None = None) -> str:
     Desktop and colima create a context for their VM.
     """
     environ = os.environ if environ is None else environ
-    if docker_host := environ.get("DOCKER_HOST", ""):
+    docker_host = environ.get("DOCKER_HOST", "")
+    if docker_host:
         return docker_host
     current_context = context(environ)
     if current_context is None:
-        return f"{_UNIX}{DEFAULT_SOCKET}"
+        return f"{_UNIX_SCHEME}{DEFAULT_SOCKET}"
     _, context_address = current_context
     return _prefer_local_daemon(context_address)
 
@@ -62,7 +67,7 @@ def address(environ: Mapping[str, str] | None = None) -> str:
 def _prefer_local_daemon(context_address: str) -> str:
     """Return the address of this Linux host's Docker daemon, or else that of the context."""
     has_local_daemon = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
-    return f"{_UNIX}{DEFAULT_SOCKET}" if has_local_daemon else context_address
+    return f"{_UNIX_SCHEME}{DEFAULT_SOCKET}" if has_local_daemon else context_address
 
 
 def local_socket() -> Path:
@@ -71,7 +76,8 @@ def local_socket() -> Path:
     Raises:
         DaemonUnavailable: Docker is on another host, and the relay to it cannot be opened.
     """
-    if path := socket_path():
+    path = socket_path()
+    if path:
         return path
     from kubedrill.host.docker import relay
 
@@ -105,7 +111,8 @@ def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
     """
     environ = os.environ if environ is None else environ
     if environ.get("DOCKER_HOST"):
-        if cert_path := environ.get("DOCKER_CERT_PATH"):
+        cert_path = environ.get("DOCKER_CERT_PATH")
+        if cert_path:
             return Path(cert_path)
         return _config_directory(environ) if environ.get("DOCKER_TLS_VERIFY") else None
     current_context = context(environ)
@@ -119,7 +126,7 @@ def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
 def remote_host(environ: Mapping[str, str] | None = None) -> str:
     """Return the host in Docker's address, as in tcp://docker:2375. Empty for a unix socket."""
     docker_address = address(environ)
-    if docker_address.startswith(_UNIX):
+    if docker_address.startswith(_UNIX_SCHEME):
         return ""
     return urlsplit(docker_address).hostname or ""
 
@@ -167,7 +174,8 @@ def _read_context(environ: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] |
 
 
 def _config_directory(environ: Mapping[str, str]) -> Path:
-    if directory := environ.get("DOCKER_CONFIG"):
+    directory = environ.get("DOCKER_CONFIG")
+    if directory:
         return Path(directory)
     home = environ.get("HOME") or Path.home()
     return Path(home, ".docker")
@@ -212,11 +220,11 @@ def call(
         with client.makefile("rb") as stream:
             response = stream.read()
     headers, _, text = response.partition(b"\r\n\r\n")
-    status = re.match(rb"HTTP/1\.. (\d+)", headers)
-    if status is None:
+    status_line = re.match(rb"HTTP/1\.. (?P<status>\d+)", headers)
+    if status_line is None:
         raise ConnectionError(f"{path} gave no response")
     payload = json.loads(text) if text.strip().startswith(b"{") else {}
-    return int(status[1]), payload
+    return int(status_line["status"]), payload
 
 
 def take_over(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
@@ -233,10 +241,7 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
         client.connect(str(path))
         upgrade = ("Connection: Upgrade", "Upgrade: tcp")
         client.sendall(_http_request(f"POST {request} HTTP/1.1", body.encode(), *upgrade))
-        response = b""
-        # Read byte by byte up to the end of the headers. The bytes after them belong to the stream.
-        while not response.endswith(b"\r\n\r\n") and (byte := client.recv(1)):
-            response += byte
+        response = _read_response_headers(client)
         if re.fullmatch(rb"HTTP/1\.. (101|200) .*\r\n\r\n", response, flags=re.DOTALL):
             client.settimeout(None)
             return client
@@ -244,6 +249,17 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
         pass
     client.close()
     return None
+
+
+def _read_response_headers(client: socket.socket) -> bytes:
+    """Read an HTTP response's headers byte by byte, so that the stream after them stays unread."""
+    headers = b""
+    while not headers.endswith(b"\r\n\r\n"):
+        byte = client.recv(1)
+        if not byte:
+            break
+        headers += byte
+    return headers
 
 
 def _http_request(first_line: str, body: bytes, *headers: str) -> bytes:

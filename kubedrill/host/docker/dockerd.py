@@ -31,6 +31,7 @@ PID_FILES = {
     Path("/var/run/docker/containerd/containerd.pid"): "containerd",
 }
 
+# Starts a daemon, given its command and its log file. Returns a function like `Popen.poll`.
 Start = Callable[[list[str], Path], Callable[[], int | None]]
 
 
@@ -73,29 +74,45 @@ def ensure_docker(
     if not root:
         raise _build_permission_error(path, systemd)
     log = log or paths.state() / "dockerd.log"
-    wait = partial(daemon.wait_for, "Docker", "docker", answers, within=within, clock=clock)
+    wait_until_responding = partial(
+        daemon.wait_for, "Docker", "docker", answers, within=within, clock=clock
+    )
     if systemd:
         run(["systemctl", "start", "docker"])
-        wait()
+        wait_until_responding()
         return "started Docker (systemctl start docker)"
     # An injected `start` function, as in tests, needs no real dockerd.
     if not shutil.which("dockerd") and start is shell.start_daemon:
         raise MissingPrerequisite("there is no dockerd on this machine", todo=["run: invoke setup"])
     files = PID_FILES if pid_files is None else pid_files
-    removed, is_running = clear_pid_files(files)
-    if is_running:  # dockerd is starting, stopping or stuck: a second one would refuse to start
-        poll_old_dockerd = partial(_poll_by_pid_files, files)
+    return _start_without_systemd(start, wait_until_responding, files, log)
+
+
+def _start_without_systemd(
+    start: Start, wait_until_responding: Callable[..., None], pid_files: dict[Path, str], log: Path
+) -> str:
+    """Run dockerd directly, unless a dockerd is already starting. Return what was done.
+
+    Args:
+        wait_until_responding: takes a function like `Popen.poll` and the log file. Raises
+            DaemonUnavailable if the process ends, or Docker does not respond in time.
+    """
+    removed_files, is_old_dockerd_running = clear_pid_files(pid_files)
+    # A second dockerd would refuse to start while the old one is starting, stopping or stuck.
+    if is_old_dockerd_running:
+        poll_old_dockerd = partial(_poll_by_pid_files, pid_files)
         try:
-            wait(poll_old_dockerd, log)
+            wait_until_responding(poll_old_dockerd, log)
         except DaemonUnavailable:
-            # Fail if the old dockerd is stuck. If it has exited, go on and start a new one.
-            if poll_old_dockerd() is None:
+            is_stuck = poll_old_dockerd() is None
+            if is_stuck:
                 raise
+            # The old dockerd has exited, so go on and start a new one.
         else:
             return "Docker was starting, and responds now"
     poll_new_dockerd = start(["dockerd"], log)
-    wait(poll_new_dockerd, log)
-    cleanup = f" after removing {', '.join(removed)}" if removed else ""
+    wait_until_responding(poll_new_dockerd, log)
+    cleanup = f" after removing {', '.join(removed_files)}" if removed_files else ""
     return f"started dockerd{cleanup}; its log is {log}"
 
 

@@ -83,10 +83,7 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     path = directory / "engine.sock"
     if url.scheme == "ssh" and url.hostname:
-        remote = unquote(url.path) if url.path.strip("/") else _DEFAULT_SOCKET
-        if ":" in remote:  # ssh would read it as HOST:PORT
-            raise _build_error(f"ssh cannot forward a socket with a colon in its path: {remote}")
-        _forward_by_ssh(url, path, remote)
+        _forward_by_ssh(url, path, _find_remote_socket(url))
     elif url.scheme in ("tcp", "http", "https") and url.hostname:
         target = (url.hostname, port or _DEFAULT_PORT)
         uses_tls = certificates or url.scheme == "https" or not verify
@@ -95,6 +92,14 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
     else:
         raise _build_error(f"{address} is no unix://, tcp:// or ssh:// address")
     return path
+
+
+def _find_remote_socket(url: SplitResult) -> str:
+    """Return the path of Docker's socket on the host of an ssh:// URL."""
+    remote = unquote(url.path) if url.path.strip("/") else _DEFAULT_SOCKET
+    if ":" in remote:  # ssh would read it as HOST:PORT
+        raise _build_error(f"ssh cannot forward a socket with a colon in its path: {remote}")
+    return remote
 
 
 def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
@@ -140,7 +145,7 @@ def _copy_both_ways(client: socket.socket, docker: socket.socket) -> None:
             piece = _receive(source)
             if piece:
                 unsent_to[peer_of[source]] += piece
-            elif piece is not None:  # b"" means end of stream
+            elif piece == b"":  # end of stream; None would mean that no data is ready yet
                 open_sources.discard(source)
         for sink in writable:
             with contextlib.suppress(BlockingIOError, *_TLS_WOULD_BLOCK):
@@ -231,11 +236,11 @@ def _forward_by_ssh(url: SplitResult, path: Path, remote: str) -> None:
     command = ["ssh", "-T", *options, "-L", f"{path}:{remote}", "--", url.hostname or "", "cat"]
     process = shell.start_daemon(command, log, tied=True)
 
-    def end() -> None:
+    def stop_ssh() -> None:
         if process.poll() is None:
             os.kill(process.pid, signal.SIGTERM)
 
-    atexit.register(end)
+    atexit.register(stop_ssh)
     ssh_ports.await_login(lambda: path.exists() or process.poll() is not None)
     if not path.exists():
         raise _build_error(*log.read_text(errors="replace").splitlines()[-3:])

@@ -42,7 +42,7 @@ def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
     control = _control_socket(address, cluster)
     # Lock, so that two processes do not start the same tunnel.
     with locks.in_turn(f"ssh-{control.name}"):
-        if _send_request(control, "check"):
+        if _is_tunnel_up(control):
             return
         control.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         log = control.with_suffix(".log")
@@ -50,8 +50,8 @@ def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
             stale.unlink(missing_ok=True)
         url = urlsplit(address)
         process = shell.start_daemon(_forwarding_command(url, control, ports), log)
-        await_login(lambda: process.poll() is not None or _send_request(control, "check"))
-        if not _send_request(control, "check"):
+        await_login(lambda: process.poll() is not None or _is_tunnel_up(control))
+        if not _is_tunnel_up(control):
             port_list = ", ".join(str(port) for port in sorted(ports))
             raise KubedrillError(
                 f"ssh cannot forward the ports of {cluster} from {url.hostname}",
@@ -103,6 +103,10 @@ def await_login(is_done: Callable[[], bool]) -> None:
 def _control_socket(address: str, cluster: str) -> Path:
     digest = hashlib.sha256(f"{address} {cluster}".encode()).hexdigest()
     return paths.state() / "ssh" / digest[:16]
+
+
+def _is_tunnel_up(control: Path) -> bool:
+    return _send_request(control, "check")
 
 
 def _send_request(control: Path, request: str) -> bool:

@@ -39,7 +39,14 @@ _LOCAL = "local"
 # Timeout for downloading another Go release, which is about 70 MB.
 _FETCH_SECONDS = 1800
 
+# A release in a text: MAJOR.MINOR, an optional .PATCH, and an optional suffix such as 'rc1'.
+_RELEASE = re.compile(r"(?<![\d.])(\d+)\.(\d+)(?:\.(\d+))?(~?(?:rc|beta)\d+)?")
+
+# A release as (major, minor, patch).
 Version = tuple[int, int, int]
+_NO_VERSION = (0, 0, 0)
+# Patch number that sorts a release candidate before its release.
+_PRERELEASE_PATCH = -1
 
 
 @dataclass(frozen=True)
@@ -77,7 +84,8 @@ def required_version(components: Path | None = None) -> Version:
     directory = components or versions.components_dir()
     required = []
     for go_mod in sorted(directory.glob("*/go.mod")):
-        if match := re.search(r"^go (\S+)", go_mod.read_text(), flags=re.MULTILINE):
+        match = re.search(r"^go (\S+)", go_mod.read_text(), flags=re.MULTILINE)
+        if match:
             required.append(parse(match.group(1)))
     return max(required, default=FETCHES_OTHERS)
 
@@ -88,12 +96,12 @@ def parse(text: str) -> Version:
     'go version go1.26.8 linux/amd64' and '2:1.26.8-1' give (1, 26, 8). A release candidate counts
     as older than its release.
     """
-    match = re.search(r"(?<![\d.])(\d+)\.(\d+)(?:\.(\d+))?(~?(?:rc|beta)\d+)?", text)
+    match = _RELEASE.search(text)
     if not match:
-        return (0, 0, 0)
+        return _NO_VERSION
     major, minor, patch, prerelease = match.groups()
     if prerelease:
-        return (int(major), int(minor), -1)
+        return (int(major), int(minor), _PRERELEASE_PATCH)
     return (int(major), int(minor), int(patch or 0))
 
 
@@ -147,9 +155,8 @@ def choose(
         if toolchain.version >= required:
             return Choice("enough", toolchain)
     newest = max(found, key=lambda toolchain: toolchain.version, default=None)
-    package, package_version = max(
-        offered.items(), key=lambda item: item[1], default=("", (0, 0, 0))
-    )
+    package = max(offered, key=lambda package: offered[package], default="")
+    package_version = offered.get(package, _NO_VERSION)
     if may_install and package_version >= required:
         return Choice("package", newest, package)
     # No toolchain is new enough, so an older Go must fetch the required release. Prefer a Go that
@@ -230,8 +237,10 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
     path = str(go_release.ensure(say))
     # Name the required release only if it is newer. Go would switch to a named release even if that
     # is older than its own.
-    is_new_enough = (_read_version(path) or (0, 0, 0)) >= required
-    return [path], {"GOTOOLCHAIN": _LOCAL if is_new_enough else f"{name(required)}+auto"}
+    cached_version = _read_version(path) or _NO_VERSION
+    if cached_version >= required:
+        return [path], {"GOTOOLCHAIN": _LOCAL}
+    return [path], {"GOTOOLCHAIN": f"{name(required)}+auto"}
 
 
 def compiler() -> str:

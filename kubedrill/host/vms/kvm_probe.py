@@ -38,13 +38,17 @@ _SET_REGS = 0x4090AE82
 _GET_SREGS = 0x8138AE83
 _SET_SREGS = 0x4138AE84
 # Exit reasons (KVM_EXIT_*). Both programs end with a `hlt` instruction.
-_EXITS = {2: "IO", 5: "HLT", 6: "MMIO", 8: "SHUTDOWN", 9: "FAIL_ENTRY", 17: "INTERNAL_ERROR"}
-_HLT = 5
+_EXIT_NAMES = {2: "IO", 5: "HLT", 6: "MMIO", 8: "SHUTDOWN", 9: "FAIL_ENTRY", 17: "INTERNAL_ERROR"}
+_EXIT_HLT = 5
 # Sizes in bytes of struct kvm_regs, kvm_sregs, kvm_segment and kvm_dtable.
 _REGS_SIZE = 144
 _SREGS_SIZE = 312
 _SEGMENT_SIZE = 24
 _DTABLE_SIZE = 16
+# Offset of the field exit_reason in struct kvm_run.
+_EXIT_REASON_OFFSET = 8
+# Placeholder for a file descriptor.
+_NOT_OPEN = -1
 
 _MEMORY_SIZE = 0x10000
 _CODE_ADDRESS = 0x1000
@@ -52,9 +56,9 @@ _CODE_ADDRESS = 0x1000
 _PAGE_TABLES = (0x2000, 0x3000, 0x4000)
 # Both programs leave this value in the register rax.
 _EXPECTED_RAX = 42
-_REAL_MODE = bytes.fromhex("b82a00 f4")  # mov ax,42; hlt
+_REAL_MODE_PROGRAM = bytes.fromhex("b82a00 f4")  # mov ax,42; hlt
 # mov eax,21; movd xmm0,eax; paddd xmm0,xmm0; movd eax,xmm0; hlt
-_LONG_MODE = bytes.fromhex("b815000000 660f6ec0 660ffec0 660f7ec0 f4")
+_LONG_MODE_PROGRAM = bytes.fromhex("b815000000 660f6ec0 660ffec0 660f7ec0 f4")
 
 
 def main() -> int:
@@ -76,10 +80,10 @@ def probe(device: Path = DEVICE) -> tuple[bool, str]:
         version = fcntl.ioctl(kvm, _GET_API_VERSION, 0)
         if version != API_VERSION:
             return False, f"KVM's API is version {version}, not {API_VERSION}"
-        for mode, code in (("real mode", _REAL_MODE), ("64-bit mode", _LONG_MODE)):
-            exit_reason, rax = _run(kvm, code, long_mode=code is _LONG_MODE)
-            if exit_reason != _HLT or rax != _EXPECTED_RAX:
-                name = _EXITS.get(exit_reason, str(exit_reason))
+        for mode, code in (("real mode", _REAL_MODE_PROGRAM), ("64-bit mode", _LONG_MODE_PROGRAM)):
+            exit_reason, rax = _run(kvm, code, long_mode=code is _LONG_MODE_PROGRAM)
+            if exit_reason != _EXIT_HLT or rax != _EXPECTED_RAX:
+                name = _EXIT_NAMES.get(exit_reason, str(exit_reason))
                 return False, (
                     f"{device} exists, but a test in {mode} ended with KVM_EXIT_{name} instead of "
                     "its response: "
@@ -98,37 +102,48 @@ def _run(kvm: int, code: bytes, *, long_mode: bool) -> tuple[int, int]:
     Return the exit reason and the register rax.
     """
     vm = fcntl.ioctl(kvm, _CREATE_VM, 0)
-    vcpu = -1
+    vcpu = _NOT_OPEN
     try:
-        memory = mmap.mmap(-1, _MEMORY_SIZE)
-        memory[_CODE_ADDRESS : _CODE_ADDRESS + len(code)] = code
-        address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
-        # struct kvm_userspace_memory_region: slot, flags, guest address, size, our address
-        region = struct.pack("IIQQQ", 0, 0, 0, _MEMORY_SIZE, address)
-        fcntl.ioctl(vm, _SET_USER_MEMORY_REGION, region)
+        memory = _add_memory_with_code(vm, code)
         vcpu = fcntl.ioctl(vm, _CREATE_VCPU, 0)
         run_state = mmap.mmap(vcpu, fcntl.ioctl(kvm, _GET_VCPU_MMAP_SIZE, 0))
-
-        special_registers = bytearray(_SREGS_SIZE)
-        fcntl.ioctl(vcpu, _GET_SREGS, special_registers)
-        if long_mode:
-            _enter_long_mode(memory, special_registers)
-        else:
-            # The code segment starts at address 0, not at the BIOS.
-            struct.pack_into("<QIH", special_registers, 0, 0, 0xFFFF, 0)
-        fcntl.ioctl(vcpu, _SET_SREGS, bytes(special_registers))
-        fcntl.ioctl(vcpu, _SET_REGS, _initial_registers())
+        _set_up_registers(vcpu, memory, long_mode=long_mode)
 
         fcntl.ioctl(vcpu, _RUN, 0)
         registers = bytearray(_REGS_SIZE)
         fcntl.ioctl(vcpu, _GET_REGS, registers)
-        (exit_reason,) = struct.unpack_from("I", run_state, offset=8)
+        (exit_reason,) = struct.unpack_from("I", run_state, offset=_EXIT_REASON_OFFSET)
         (rax,) = struct.unpack_from("Q", registers)
         return exit_reason, rax
     finally:
         for descriptor in (vcpu, vm):
-            if descriptor >= 0:
+            if descriptor != _NOT_OPEN:
                 os.close(descriptor)
+
+
+def _add_memory_with_code(vm: int, code: bytes) -> mmap.mmap:
+    """Give a VM its memory, with the program at _CODE_ADDRESS. Return that memory."""
+    memory = mmap.mmap(-1, _MEMORY_SIZE)  # -1 means anonymous memory, without a file
+    memory[_CODE_ADDRESS : _CODE_ADDRESS + len(code)] = code
+    address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    # struct kvm_userspace_memory_region: slot, flags, guest address, size, our address
+    region = struct.pack("IIQQQ", 0, 0, 0, _MEMORY_SIZE, address)
+    fcntl.ioctl(vm, _SET_USER_MEMORY_REGION, region)
+    return memory
+
+
+def _set_up_registers(vcpu: int, memory: mmap.mmap, *, long_mode: bool) -> None:
+    """Prepare a virtual processor to run the program in 64-bit ("long") mode or in real mode."""
+    special_registers = bytearray(_SREGS_SIZE)
+    fcntl.ioctl(vcpu, _GET_SREGS, special_registers)
+    if long_mode:
+        _enter_long_mode(memory, special_registers)
+    else:
+        # Let the code segment, which is the first field, start at address 0 and not at the BIOS.
+        base_limit_and_selector = (0, 0xFFFF, 0)
+        struct.pack_into("<QIH", special_registers, 0, *base_limit_and_selector)
+    fcntl.ioctl(vcpu, _SET_SREGS, bytes(special_registers))
+    fcntl.ioctl(vcpu, _SET_REGS, _initial_registers())
 
 
 def _initial_registers() -> bytes:

@@ -1,11 +1,8 @@
 """Implement `invoke setup --provider vagrant`, which installs what VMs as nodes need.
 
-That is Vagrant, a hypervisor, and tools for building the Vagrant box. A "driver" is a value of the
-setting `vm.driver`: 'virtualbox', or 'auto', which stands for libvirt here. kubedrill installs and
-starts libvirt, but never installs VirtualBox.
-
-The parameters `root` and `has_apt` are detected if they are None. `missing` returns the missing
-packages.
+VMs need Vagrant, a hypervisor, and tools for building the Vagrant box. The setting `vm.driver`
+selects the hypervisor: 'virtualbox', or 'auto', which stands for libvirt here. kubedrill installs
+and starts libvirt, but never installs VirtualBox.
 """
 
 from __future__ import annotations
@@ -14,42 +11,29 @@ from collections.abc import Callable, Sequence
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, prerequisites
-from kubedrill.host.prerequisites import (
-    APT,
-    INSTALL,
-    VAGRANT_HOME,
-    Prerequisite,
-    apt,
-    path_exists,
-    program_path,
-)
-from kubedrill.host.prerequisites import FOR_VMS as PREREQUISITES
+from kubedrill.host.prerequisites import Prerequisite, path_exists, program_path
 from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.host.vms.vm_drivers import VIRTUALBOX
 from kubedrill.system import dry_run, shell
 
-__all__ = [
-    "OF_ITS_MAKER",
-    "PREREQUISITES",
-    "VAGRANT_HOME",
-    "drivers",
-    "lacking",
-    "setup",
-    "unavailable",
-]
+_LIBVIRT_DRIVER = "auto"
 
-# Advice on installing Vagrant from upstream, for distributions that do not package it. kubedrill
-# works with any installed Vagrant.
-OF_ITS_MAKER = (
-    "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install",
+# Advice for distributions that do not package Vagrant. kubedrill works with any installed Vagrant.
+INSTALL_VAGRANT_HINT = (
+    "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install"
+)
+_RUN_AGAIN_HINT = "then run again: invoke setup --provider vagrant"
+NO_VAGRANT_PACKAGE_HINTS = (
+    INSTALL_VAGRANT_HINT,
     "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install "
     "vagrant-libvirt",
     "or, in place of the plugin, install VirtualBox: vm.driver auto then takes it",
-    "then run again: invoke setup --provider vagrant",
+    _RUN_AGAIN_HINT,
     "or use Debian 12, which has packages of both; "
     "or use containers, which need neither: invoke up",
 )
-_FOR_VIRTUALBOX_HINTS = (OF_ITS_MAKER[0], "then run again: invoke setup --provider vagrant")
+# With VirtualBox installed, Vagrant needs no plugin.
+_HINTS_WITH_VIRTUALBOX = (INSTALL_VAGRANT_HINT, _RUN_AGAIN_HINT)
 
 
 def lacking(
@@ -57,8 +41,13 @@ def lacking(
     exists: Callable[[str], bool] = path_exists,
     driver: str = "auto",
 ) -> tuple[Prerequisite, ...]:
-    """Return the packages that this host lacks for a driver. 'auto' means libvirt."""
-    needed = prerequisites.FOR_VMS_IN_VIRTUALBOX if driver == VIRTUALBOX else PREREQUISITES
+    """Return the packages that this host lacks for a value of `vm.driver`.
+
+    Args:
+        which: returns the path of a program; None if the program is missing.
+        exists: returns whether a file exists.
+    """
+    needed = prerequisites.FOR_VMS_IN_VIRTUALBOX if driver == VIRTUALBOX else prerequisites.FOR_VMS
     return tuple(
         prerequisite for prerequisite in needed if not prerequisite.installed(which, exists)
     )
@@ -66,51 +55,63 @@ def lacking(
 
 def _driver_to_set_up() -> str:
     """Return the driver that `up` will choose once `setup` has started what is installed."""
-    # Root can start an installed libvirt, even if it does not respond yet.
     has_libvirt = vm_drivers.has_libvirt_plugin() and prerequisites.program_path("libvirtd")
-    return "auto" if has_libvirt and facts.is_root() else vm_drivers.choose("auto")
+    # Root can start an installed libvirt, even if libvirt does not respond yet.
+    if has_libvirt and facts.is_root():
+        return _LIBVIRT_DRIVER
+    return vm_drivers.choose("auto")
 
 
-def _lacking_here() -> tuple[Prerequisite, ...]:
+def _find_packages_to_install() -> tuple[Prerequisite, ...]:
+    """Return the packages that this host lacks for the hypervisor that `setup` prepares."""
     return lacking(driver=_driver_to_set_up())
 
 
 def drivers() -> tuple[str, ...]:
     """Return a value of `vm.driver` for each usable hypervisor. Each needs its own box."""
     if not vm_drivers.has_virtualbox():
-        return ("auto",)
-    return (VIRTUALBOX, "auto") if vm_drivers.can_use_libvirt() else (VIRTUALBOX,)
+        return (_LIBVIRT_DRIVER,)
+    if vm_drivers.can_use_libvirt():
+        return (VIRTUALBOX, _LIBVIRT_DRIVER)
+    return (VIRTUALBOX,)
 
 
 def unavailable(
     *,
-    missing: Callable[[], tuple[Prerequisite, ...]] = _lacking_here,
+    missing: Callable[[], tuple[Prerequisite, ...]] = _find_packages_to_install,
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
     """Return why apt cannot install what VMs need. Ubuntu 24.04 lacks Vagrant, for example.
 
+    Args:
+        missing: returns the packages that this host lacks.
+        has_apt: whether the distribution uses apt; None to detect that.
+
     Returns:
-        The reason. Empty if nothing is missing, if the host has no apt, or if apt can install
-        everything. Also empty if apt knows none of the packages, which only means that its package
-        lists have not been fetched yet.
+        The reason, or '' if no obstacle is known.
     """
-    names = [prerequisite.package for prerequisite in missing()]
-    if not names:
+    missing_names = [prerequisite.package for prerequisite in missing()]
+    if not missing_names:
         return ""
-    has_apt = facts.distribution().has_apt if has_apt is None else has_apt
+    if has_apt is None:
+        has_apt = facts.distribution().has_apt
     if not has_apt:
         return ""
-    installable = prerequisites.candidates(prerequisites.policy(names, run))
-    not_offered = [name for name in names if name not in installable]
-    if not installable or not not_offered:
+    apt_cache_output = prerequisites.policy(missing_names, run)
+    installable = prerequisites.candidates(apt_cache_output)
+    # If apt knows none of the packages, its package lists have merely not been fetched yet.
+    if not installable:
+        return ""
+    not_offered = [name for name in missing_names if name not in installable]
+    if not not_offered:
         return ""
     return f"this machine's distribution has no package {', '.join(not_offered)}"
 
 
 def setup(
     *,
-    missing: Callable[[], tuple[Prerequisite, ...]] = _lacking_here,
+    missing: Callable[[], tuple[Prerequisite, ...]] = _find_packages_to_install,
     run: Callable[..., shell.Result] = shell.run,
     start: Callable[[], str] = libvirtd.ensure,
     root: bool | None = None,
@@ -121,32 +122,61 @@ def setup(
     Return one line of report for each step that was performed or was not needed.
 
     Args:
+        missing: returns the packages that this host lacks.
         start: starts libvirt, and returns its line of report.
+        root: whether this process is root; None to detect that.
+        has_apt: whether the distribution uses apt; None to detect that.
     """
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
-    packages = missing()
-    packages_line = "packages for VMs: nothing is missing"
-    if packages:
-        names = [prerequisite.package for prerequisite in packages]
-        has_apt = facts.distribution().has_apt if has_apt is None else has_apt
-        is_root = facts.is_root() if root is None else root
-        may_install = has_apt and is_root
-        if may_install:
-            dry_run.stop_before_change(f"install {', '.join(names)}")
-            apt((*APT, "update"), run)
-        if why := unavailable(missing=lambda: packages, run=run, has_apt=has_apt):
-            hints = _FOR_VIRTUALBOX_HINTS if uses_virtualbox else OF_ITS_MAKER
-            raise MissingPrerequisite("this machine cannot run VMs", evidence=[why], todo=hints)
-        if not may_install:
-            raise _build_install_error(packages, has_apt=has_apt)
-        apt((*INSTALL, *names), run)
-        packages_line = f"installed {', '.join(names)}"
+    missing_packages = missing()
+    if missing_packages:
+        hints = _HINTS_WITH_VIRTUALBOX if uses_virtualbox else NO_VAGRANT_PACKAGE_HINTS
+        packages_line = _install_packages(
+            missing_packages, run, is_root=root, has_apt=has_apt, hints_if_not_offered=hints
+        )
+    else:
+        packages_line = "packages for VMs: nothing is missing"
+
     if uses_virtualbox:
-        return [
-            packages_line,
-            "VirtualBox is installed: vm.driver auto takes it, and needs no libvirt",
-        ]
-    return [packages_line, start()]
+        hypervisor_line = "VirtualBox is installed: vm.driver auto takes it, and needs no libvirt"
+    else:
+        hypervisor_line = start()
+    return [packages_line, hypervisor_line]
+
+
+def _install_packages(
+    packages: tuple[Prerequisite, ...],
+    run: Callable[..., shell.Result],
+    *,
+    is_root: bool | None,
+    has_apt: bool | None,
+    hints_if_not_offered: Sequence[str],
+) -> str:
+    """Install packages with apt, and return a line of report.
+
+    Raises:
+        MissingPrerequisite: the distribution lacks a package, or this process may not install.
+    """
+    names = [prerequisite.package for prerequisite in packages]
+    if has_apt is None:
+        has_apt = facts.distribution().has_apt
+    if is_root is None:
+        is_root = facts.is_root()
+    may_install = has_apt and is_root
+
+    # Update apt's lists first, since they decide which packages the distribution offers.
+    if may_install:
+        dry_run.stop_before_change(f"install {', '.join(names)}")  # `--dry` ends here
+        prerequisites.apt((*prerequisites.APT, "update"), run)
+    obstacle = unavailable(missing=lambda: packages, run=run, has_apt=has_apt)
+    if obstacle:
+        raise MissingPrerequisite(
+            "this machine cannot run VMs", evidence=[obstacle], todo=hints_if_not_offered
+        )
+    if not may_install:
+        raise _build_install_error(packages, has_apt=has_apt)
+    prerequisites.apt((*prerequisites.INSTALL, *names), run)
+    return f"installed {', '.join(names)}"
 
 
 def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> MissingPrerequisite:
@@ -161,3 +191,9 @@ def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> 
         evidence=[f"{prerequisite.package}: {prerequisite.why}" for prerequisite in packages],
         todo=[advice],
     )
+
+
+# Aliases for code that was written against earlier releases.
+OF_ITS_MAKER = NO_VAGRANT_PACKAGE_HINTS
+PREREQUISITES = prerequisites.FOR_VMS
+VAGRANT_HOME = prerequisites.VAGRANT_HOME

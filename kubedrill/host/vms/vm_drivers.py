@@ -19,10 +19,12 @@ from kubedrill.system import shell
 
 VIRTUALBOX = "virtualbox"
 INSTALL_VIRTUALBOX = "install VirtualBox: https://www.virtualbox.org/wiki/Linux_Downloads"
-_SET_UP = "run: invoke setup --provider vagrant"
-_JOIN_KVM = "join the group kvm, and log in again: sudo usermod -aG kvm $USER"
-_ENABLE_KVM = "enable virtualization in the firmware, or nested virtualization if this host is a VM"
-_ALLOW_QEMU = "let QEMU's user open /dev/kvm (see: ls -l /dev/kvm), then restart libvirtd"
+_RUN_SETUP_HINT = "run: invoke setup --provider vagrant"
+_JOIN_KVM_GROUP_HINT = "join the group kvm, and log in again: sudo usermod -aG kvm $USER"
+_ENABLE_KVM_HINT = (
+    "enable virtualization in the firmware, or nested virtualization if this host is a VM"
+)
+_ALLOW_QEMU_HINT = "let QEMU's user open /dev/kvm (see: ls -l /dev/kvm), then restart libvirtd"
 # Timeout of `virsh domcapabilities`. At the first request, libvirt starts QEMU to probe it.
 _CAPABILITIES_SECONDS = 60
 
@@ -59,7 +61,7 @@ def require(driver: str) -> None:
             raise MissingPrerequisite(
                 "vm.driver is virtualbox, but VirtualBox is not installed",
                 evidence=["there is no command 'VBoxManage'"],
-                todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_SET_UP}"],
+                todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_RUN_SETUP_HINT}"],
             )
     elif not libvirtd.answers():
         raise DaemonUnavailable(
@@ -71,11 +73,15 @@ def require(driver: str) -> None:
 
 def _advise_on_hypervisors() -> list[str]:
     if not has_virtualbox():
-        return [_SET_UP, f"or, for vm.driver auto or virtualbox, {INSTALL_VIRTUALBOX}"]
+        return [_RUN_SETUP_HINT, f"or, for vm.driver auto or virtualbox, {INSTALL_VIRTUALBOX}"]
     # If VirtualBox is installed, `invoke setup` does not install libvirt, so list its packages.
     missing = [needed.package for needed in prerequisites.FOR_LIBVIRT if not needed.installed()]
     advice = [f"install these packages (Debian's names): {' '.join(missing)}"] if missing else []
-    return [*advice, _SET_UP, "or create a cluster in VirtualBox: set vm.driver to virtualbox"]
+    return [
+        *advice,
+        _RUN_SETUP_HINT,
+        "or create a cluster in VirtualBox: set vm.driver to virtualbox",
+    ]
 
 
 def kvm(
@@ -92,18 +98,28 @@ def kvm(
     """
     # With a missing device, the test itself reports that the device is missing.
     may_test = not device.exists() or os.access(device, os.R_OK | os.W_OK)
-    if may_test:
-        test_result = facts.kvm(device=device, run=run)
-        if not test_result.works:
-            return replace(test_result, remedy=_ENABLE_KVM)
-        if not (has_libvirt_plugin() and libvirtd.answers(run)):
-            return test_result  # there is no libvirt to ask
-    elif not _has_virtualization_flag(cpuinfo):
+    if not may_test:
+        return _check_kvm_without_test_vm(device, cpuinfo, run)
+    test_result = facts.kvm(device=device, run=run)
+    if not test_result.works:
+        return replace(test_result, remedy=_ENABLE_KVM_HINT)
+    can_ask_libvirt = has_libvirt_plugin() and libvirtd.answers(run)
+    if not can_ask_libvirt:
+        return test_result
+    return _ask_libvirt_for_kvm(run)
+
+
+def _check_kvm_without_test_vm(
+    device: Path, cpuinfo: Path, run: Callable[..., shell.Result]
+) -> facts.Kvm:
+    """Judge KVM by the CPU's flags and by libvirt, for a user who may not open the device."""
+    if not _has_virtualization_flag(cpuinfo):
         reason = f"the processor has neither vmx nor svm, and this user may not test {device}"
-        return facts.Kvm(False, reason, f"{_ENABLE_KVM}; or {_JOIN_KVM}")
-    elif not libvirtd.answers(run):
+        remedy = f"{_ENABLE_KVM_HINT}; or {_JOIN_KVM_GROUP_HINT}"
+        return facts.Kvm(works=False, reason=reason, remedy=remedy)
+    if not libvirtd.answers(run):
         reason = f"this user may not open {device}, and libvirt, which may, does not respond"
-        return facts.Kvm(False, reason, _SET_UP)
+        return facts.Kvm(works=False, reason=reason, remedy=_RUN_SETUP_HINT)
     return _ask_libvirt_for_kvm(run)
 
 
@@ -118,5 +134,5 @@ def _ask_libvirt_for_kvm(run: Callable[..., shell.Result]) -> facts.Kvm:
     except CommandFailed as error:
         lines = error.output.strip().splitlines() or ["no response"]
         reason = f"libvirt's QEMU cannot use KVM: {lines[-1].removeprefix('error: ')}"
-        return facts.Kvm(False, reason, _ALLOW_QEMU)
-    return facts.Kvm(True, "libvirt's QEMU can use KVM")
+        return facts.Kvm(works=False, reason=reason, remedy=_ALLOW_QEMU_HINT)
+    return facts.Kvm(works=True, reason="libvirt's QEMU can use KVM")

@@ -22,7 +22,8 @@ def ipv4_pools(networks: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]
     pools = []
     for network in networks:
         for pool in network.get("IPAM", {}).get("Config") or []:
-            if "Subnet" in pool and ":" not in pool["Subnet"]:
+            is_ipv4 = "Subnet" in pool and ":" not in pool["Subnet"]
+            if is_ipv4:
                 pools.append(pool)
     return pools
 
@@ -31,9 +32,12 @@ def gateways(bridges: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the addresses that Docker's host has in its bridge networks."""
     addresses = []
     for pool in ipv4_pools(bridges):
-        # Older Docker daemons do not name the gateway of their default bridge. It is the first
-        # address.
-        addresses.append(pool.get("Gateway") or str(IPv4Network(pool["Subnet"])[1]))
+        gateway = pool.get("Gateway")
+        if not gateway:
+            # Older Docker daemons do not name the gateway of their default bridge, which is the
+            # first host address.
+            gateway = str(IPv4Network(pool["Subnet"])[1])
+        addresses.append(gateway)
     return addresses
 
 

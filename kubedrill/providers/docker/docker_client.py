@@ -46,12 +46,12 @@ class Docker(ImageCalls):
         # keys under their API names, which begin with a capital letter.
         raw_keys = {key: value for key, value in host.items() if key[0].isupper()}
         arguments = {key: value for key, value in host.items() if key not in raw_keys}
-        config = self._api.create_host_config(**{**self._overrides, **arguments})
+        config = self._api.create_host_config(**{**self._daemon_default_overrides, **arguments})
         config.update(raw_keys)
         return config
 
     @cached_property
-    def _overrides(self) -> Mapping[str, Any]:
+    def _daemon_default_overrides(self) -> Mapping[str, Any]:
         """Arguments of HostConfig that replace unsuitable defaults of Docker's daemon.json."""
         return isolation.overrides(self.info())
 
@@ -204,12 +204,7 @@ class Docker(ImageCalls):
         Returns:
             The exit status and output, and a tar of the path in `fetch`, unless there is an `into`.
         """
-        # Fall back to the host's network if Docker has no default bridge.
-        # That is the case if its daemon.json says "bridge": "none".
-        if host.get("network_mode") == "bridge" and not self.has_network("bridge"):
-            host = {**host, **isolation.OF_HOST}
-        # Settle the network mode, and get the HTTP proxy variables that the container needs.
-        host, environment = isolation.network(host, self.info)
+        host, environment = self._choose_network(host)
         # Under `--dry`, allow only containers that leave nothing behind.
         has_writable_mount = any(not bind.endswith(":ro") for bind in host.get("binds", ()))
         if keep or has_writable_mount:
@@ -236,6 +231,16 @@ class Docker(ImageCalls):
                 return result, fetched
             finally:
                 self._api.remove_container(container, force=True, v=True)
+
+    def _choose_network(
+        self, host: Mapping[str, Any]
+    ) -> tuple[Mapping[str, Any], Mapping[str, str]]:
+        """Return the HostConfig arguments with a network mode, and the HTTP proxy variables."""
+        # Fall back to the host's network if Docker has no default bridge. That is the case if its
+        # daemon.json says "bridge": "none".
+        if host.get("network_mode") == "bridge" and not self.has_network("bridge"):
+            host = {**host, **isolation.OF_HOST}
+        return isolation.network(host, self.info)
 
     def _start_and_wait(self, container: str) -> Result:
         self._api.start(container)
@@ -267,7 +272,7 @@ class Docker(ImageCalls):
             volume: if given, remove only the containers that mount this volume.
         """
         for container in self.containers(BUILDER):
-            if not volume or volume in [mount.get("Name") for mount in container["Mounts"]]:
+            if not volume or _has_volume_mounted(container, volume):
                 self.remove_container(container["Id"])
 
     def inspect_container(self, name: str) -> Mapping[str, Any]:
@@ -356,6 +361,10 @@ class Docker(ImageCalls):
         """Return what the container's first process printed."""
         with translated():
             return str(self._api.logs(name).decode(errors="replace"))
+
+
+def _has_volume_mounted(container: Mapping[str, Any], volume: str) -> bool:
+    return any(mount.get("Name") == volume for mount in container["Mounts"])
 
 
 # Alias for code that was written against earlier releases.

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import secrets
 from ipaddress import IPv4Network
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
@@ -31,7 +31,7 @@ LABEL = docker_labels.ENTRANCE
 _PROGRAM = "entrance"
 _PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
-_HOST_NUMBER = 3
+_ADDRESS_LAST_OCTET = 3
 
 
 @old_parameters(place="location")
@@ -56,10 +56,29 @@ def ensure(
     Raises:
         KubedrillError: this host does not reach the port.
     """
-    # `reopen` returns True if the container already exists.
-    if reopen(docker, cluster):
+    proxy_exists = reopen(docker, cluster)
+    if proxy_exists:
         return
     proxy_url = urlsplit(proxy)
+    _create_and_start(docker, cluster, subnet, proxy_url, image, location)
+    unreachable = KubedrillError(
+        "your machine does not reach a port that Docker publishes",
+        evidence=[location.why],
+        todo=[f"let your machine reach port {proxy_url.port} of {proxy_url.hostname}"],
+    )
+    # Wait until the port accepts connections. On timeout, `unreachable` explains the failure.
+    way.require_open(proxy, unreachable)
+
+
+def _create_and_start(
+    docker: Docker,
+    cluster: str,
+    subnet: str,
+    proxy_url: SplitResult,
+    image: str,
+    location: DockerLocation,
+) -> None:
+    """Create the proxy's container, and start it."""
     name = f"{cluster}-{_PROGRAM}"
     docker.create_container(
         name,
@@ -69,7 +88,7 @@ def ensure(
             "restart_policy": {"Name": "unless-stopped"},
         },
         network=docker_labels.network(cluster),
-        address=str(IPv4Network(subnet)[_HOST_NUMBER]),
+        address=str(IPv4Network(subnet)[_ADDRESS_LAST_OCTET]),
         labels={LABEL: cluster},
         environment={"ENTRANCE_LOGIN": f"{proxy_url.username}:{proxy_url.password}"},
         entrypoint=[_PROGRAM, subnet],
@@ -81,13 +100,6 @@ def ensure(
         # Remove the container, or the next call would mistake it for a working proxy.
         docker.remove_container(name)
         raise
-    unreachable = KubedrillError(
-        "your machine does not reach a port that Docker publishes",
-        evidence=[location.why],
-        todo=[f"let your machine reach port {proxy_url.port} of {proxy_url.hostname}"],
-    )
-    # Wait until the port accepts connections. On timeout, `unreachable` explains the failure.
-    way.require_open(proxy, unreachable)
 
 
 @old_parameters(engine="docker")
@@ -103,7 +115,7 @@ def reopen(docker: Docker, cluster: str) -> bool:
             docker.act("start", container["Id"])
         except KubedrillError as error:
             network = docker_labels.read(docker, cluster)
-            address = str(IPv4Network(network.subnet)[_HOST_NUMBER]) if network else ""
+            address = str(IPv4Network(network.subnet)[_ADDRESS_LAST_OCTET]) if network else ""
             headline = f"the proxy of {cluster} could not be started"
             raise refusals.explain(docker, cluster, address, headline, error) from error
     return bool(containers)

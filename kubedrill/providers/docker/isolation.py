@@ -63,9 +63,7 @@ def network(
     # The proxy listens on a loopback address, which only the host's own network has.
     in_host_network = {**host, **OF_HOST}
     info = docker_info()
-    has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
-    is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
-    if facts.is_linux() and has_same_kernel and not is_desktop:
+    if _is_docker_on_this_kernel(info):
         return in_host_network, proxy.variables()
 
     # Docker is in a VM or on another host, where this machine's loopback address is of no use. Use
@@ -76,6 +74,12 @@ def network(
     if proxy.is_loopback(dockers_proxy):
         return in_host_network, environment
     return host, environment
+
+
+def _is_docker_on_this_kernel(info: Mapping[str, Any]) -> bool:
+    has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
+    is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
+    return facts.is_linux() and has_same_kernel and not is_desktop
 
 
 def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
@@ -110,6 +114,7 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
         # The docker command calls this systempaths=unconfined.
         "MaskedPaths": [],
         "ReadonlyPaths": [],
+        # Allow reading, writing and creating (mknod) all devices.
         "device_cgroup_rules": ["a *:* rwm"],
     }
 

@@ -52,7 +52,11 @@ def read(docker: Docker, cluster: str) -> NetworkSpec | None:
         return None
     docker_network = networks[0]
     changes = _read_changes(docker, cluster)
-    labels = changes[max(changes)] if changes else docker_network["Labels"]
+    if changes:
+        newest_change = max(changes)
+        labels = changes[newest_change]
+    else:
+        labels = docker_network["Labels"]
     metadata = {
         key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)
     }
@@ -72,8 +76,8 @@ def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
         return
     changes = _read_changes(docker, cluster)
     number = max(changes, default=0) + 1
-    labels = {META + key: value for key, value in metadata.items()}
-    labels = {CLUSTER: cluster, CHANGE: str(number), **labels}
+    metadata_labels = {META + key: value for key, value in metadata.items()}
+    labels = {CLUSTER: cluster, CHANGE: str(number), **metadata_labels}
     docker.create_volume(_change_volume(cluster, number), labels)
     for older in changes:
         docker.remove_volume(_change_volume(cluster, older))

@@ -41,7 +41,7 @@ _STOP_SECONDS = 40
 # would close the sockets of the killed processes and notify their peers, which a power cut does not
 # do. The first line is a safety net in case kubedrill dies before it kills the node: after 20 s,
 # signal 39 (SIGRTMIN+5) makes systemd reboot the node, which restores its network.
-_UNPLUG = (
+_UNPLUG_NETWORK_SCRIPT = (
     "setsid --fork sh -c 'sleep 20; kill -39 1' </dev/null >/dev/null 2>&1; "
     'cd /sys/class/net && for link in eth*; do ip link set "$link" down || exit; done'
 )
@@ -87,7 +87,6 @@ class DockerNode(NamedNode):
         """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
-        # Wrap the command in coreutils' `timeout`.
         command = limited(argv, timeout)
         began_at = time.monotonic()
         input_bytes = None if stdin is None else stdin.encode()
@@ -118,7 +117,8 @@ class DockerNode(NamedNode):
             KubedrillError: the node is paused. A command that has already begun continues when the
                 node is resumed.
         """
-        if (state := self.state()) != "running":
+        state = self.state()
+        if state != "running":
             raise self._build_state_error(state)
 
     def _run_with_docker_exec(self, command: list[str], stdin: str | None) -> Result:
@@ -130,6 +130,7 @@ class DockerNode(NamedNode):
             # Allowed under `--dry`, since the command removes the file again.
             with dry_run.leaving_no_trace():
                 self.write([File(path, stdin, 0o600)])
+            # Open the file as standard input, delete it, and then run the command.
             command = ["sh", "-c", f'exec <{path}; rm {path}; exec "$@"', "sh", *command]
         try:
             result = self._docker.execute(self._name, command, self._environment())
@@ -247,7 +248,7 @@ class DockerNode(NamedNode):
         if self.state() == "paused":
             self.resume()
         with contextlib.suppress(NotFound):  # a rebooting node has no network to take down
-            self.run(["sh", "-c", _UNPLUG])
+            self.run(["sh", "-c", _UNPLUG_NETWORK_SCRIPT])
         self._shells.forget(self._name)
         self._docker.act("kill", self._name)
 

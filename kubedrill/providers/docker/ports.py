@@ -100,7 +100,8 @@ def _describe_endpoint(
         return f"{location.host}:{number}, open to {_describe_audience(listen_address)}"
     # The port is on the loopback address of Docker's host. This machine reaches it only if Docker
     # is local, or through the ssh tunnel, which forwards only TCP.
-    if location.publish != LOCALHOST or (location.ssh and port.protocol != "tcp"):
+    is_outside_tunnel = location.ssh and port.protocol != "tcp"
+    if location.publish != LOCALHOST or is_outside_tunnel:
         return f"{LOCALHOST}:{number} of Docker's host, which this machine does not reach"
     if location.ssh:
         return f"{location.host}:{number}, through ssh"

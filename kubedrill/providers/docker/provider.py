@@ -16,7 +16,6 @@ Terms:
 from __future__ import annotations
 
 import contextlib
-import functools
 import os
 import threading
 from collections.abc import Callable, Mapping, Sequence
@@ -28,6 +27,7 @@ from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host.docker import ssh_ports
+from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import speed
 from kubedrill.providers.base import (
     KUBERNETES,
@@ -158,7 +158,8 @@ class DockerProvider:
         if slowdown > 1:
             metadata[SLOWNESS] = str(slowdown)
         labels = {CLUSTER: cluster} | {META + key: value for key, value in metadata.items()}
-        gateway = network.subnet.rpartition(".")[0] + ".1"
+        first_three_octets, _, _ = network.subnet.rpartition(".")
+        gateway = f"{first_three_octets}.1"
         options = bridges.options(self._docker.bridges(), host.mtu())
         subnet6 = str(ipv6.subnet(network.subnet)) if IPV6 in metadata else ""
         try:
@@ -226,12 +227,9 @@ class DockerProvider:
         self._docker.create_volume(disk, {CLUSTER: cluster})
 
         host_config = self._host_config(spec, metadata) | limits.host_config()
-        # Nodes with a kubelet share one volume for the images that are loaded into the cluster.
-        if spec.role in KUBERNETES and spec.stores:
-            shared_volume = docker_labels.loaded_images(cluster)
-            self._docker.create_volume(
-                shared_volume, {CLUSTER: cluster, docker_labels.IMAGES: "yes"}
-            )
+        has_kubelet = spec.role in KUBERNETES
+        if has_kubelet and spec.stores:
+            shared_volume = self._create_loaded_images_volume(cluster)
             host_config["binds"].append(f"{shared_volume}:{node_paths.LOADED_IMAGES}")
 
         is_created = False
@@ -251,17 +249,24 @@ class DockerProvider:
             raise refusals.explain(self._docker, cluster, spec.address, headline, error) from error
         return self._node(spec.name, spec.role, spec.address)
 
+    def _create_loaded_images_volume(self, cluster: str) -> str:
+        """Create the volume in which all nodes share images that are loaded. Return its name."""
+        volume = docker_labels.loaded_images(cluster)
+        self._docker.create_volume(volume, {CLUSTER: cluster, docker_labels.IMAGES: "yes"})
+        return volume
+
     def _create_container(
         self, cluster: str, spec: NodeSpec, host_config: Mapping[str, Any], limits: Limits
     ) -> None:
         labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
         if spec.ipv6:
             labels[ADDRESS6] = ipv6.address(spec.address)
+        first_store_version = next(iter(spec.stores), "")
         environment = {
             **spec.environment,
             **limits.environment(),
             "KUBEDRILL_ROLE": spec.role,
-            "KUBEDRILL_STORE": next(iter(spec.stores), ""),
+            "KUBEDRILL_STORE": first_store_version,
         }
         self._docker.create_container(
             spec.name,
@@ -323,11 +328,13 @@ class DockerProvider:
             what=f"the removal of {cluster}",
         )
         # Close the cluster's ssh tunnel, if Docker is reached by ssh://.
-        if ssh := daemon_host.locate(self._docker).ssh:
-            ssh_ports.end(ssh, cluster)
+        ssh_address = daemon_host.locate(self._docker).ssh
+        if ssh_address:
+            ssh_ports.end(ssh_address, cluster)
         users_by_volume = {}
         for volume in docker_labels.volume_names(self._docker, cluster):
-            if users := guests.users_of(self._docker, cluster, volume):
+            users = guests.users_of(self._docker, cluster, volume)
+            if users:
                 users_by_volume[volume] = users
         if users_by_volume:
             raise DisksInUse(cluster, removed, users_by_volume)
@@ -363,60 +370,20 @@ class DockerProvider:
         Args:
             removed: receives a description of each removed part.
         """
-        docker = self._docker
-        failures: list[str] = []
         # Temporary containers of a killed checkpoint operation would keep volumes in use.
         self._checkpoints.drop_helpers(cluster)
-        entrance.remove(docker, cluster)
-
-        def try_to_remove(kind: str, name: str, remove: Callable[[], None]) -> None:
-            try:
-                remove()
-            except KubedrillError as error:
-                failures.append(f"{kind} {name}: {' '.join(error.evidence) or error.what}")
-            else:
-                removed.append(f"{kind} {name}")
-
-        def remove_node(name: str) -> None:
-            try_to_remove("node", name, lambda: docker.remove_container(name))
-
-        def remove_volume(name: str) -> None:
-            try_to_remove("volume", name, lambda: docker.remove_volume(name))
-
-        with ThreadPoolExecutor(max_workers=8) as pool:
-            # list() waits for all calls.
-            list(pool.map(remove_node, docker_labels.nodes(docker, cluster)))
-            volumes = docker_labels.volume_names(docker, cluster)
-            unused_volumes = [
-                name for name in volumes if not guests.users_of(docker, cluster, name)
-            ]
-            list(pool.map(remove_volume, unused_volumes))
+        entrance.remove(self._docker, cluster)
+        attempt = _RemovalAttempt(self._docker, cluster, removed)
+        attempt.remove_nodes_and_volumes()
         # Remove checkpoint images after the nodes, because a restored node runs from such an image.
-        for image in images_of(docker, cluster):
-            # Remove by tag, not by ID, so that Docker keeps layers on which a user's image is
-            # based.
-            tags = [tag for tag in image["RepoTags"] or () if "<none>" not in tag]
-            for name in tags or [image["Id"]]:
-                try_to_remove("checkpoint", name, functools.partial(docker.remove_image, name))
-        for network in docker.networks(f"{CLUSTER}={cluster}"):
-            # Ignore errors here: removing the network then fails, and reports what blocks it.
-            with contextlib.suppress(KubedrillError):
-                removed += guests.disconnect(docker, cluster)
-            remove_network = functools.partial(docker.remove_network, network["Id"])
-            try_to_remove("network", network["Name"], remove_network)
-        return failures
+        attempt.remove_checkpoint_images()
+        attempt.remove_networks()
+        return attempt.failures
 
     def _host_config(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
         """Return the arguments of Docker's HostConfig for a node."""
         docker_host = daemon_host.inspect_host(self._docker)
-        binds = [f"{docker_labels.disk(spec.name)}:/var"]
-        for version, volume in spec.stores.items():
-            binds.append(f"{volume}:{STORES}/{version}:ro")
-        mounted_by_user = {node_paths.normal(node_path) for _, node_path, _ in spec.mounts}
-        # Mount the host directories that every node needs, such as /lib/modules.
-        for path in mounts.OF_EVERY_NODE:
-            if docker_host.has(path) and path not in mounted_by_user:
-                binds.append(f"{path}:{path}:ro")
+        binds = _list_binds(spec, docker_host)
 
         location = daemon_host.locate(self._docker)
         port_bindings = {}
@@ -445,12 +412,81 @@ class DockerProvider:
         return config
 
 
+class _RemovalAttempt:
+    """One pass over a cluster's Docker objects, which goes on if an object cannot be removed.
+
+    Args:
+        removed: receives a description of each removed object.
+    """
+
+    def __init__(self, docker: Docker, cluster: str, removed: list[str]) -> None:
+        self._docker = docker
+        self._cluster = cluster
+        self._removed = removed
+        self.failures: list[str] = []
+
+    def remove_nodes_and_volumes(self) -> None:
+        """Remove the nodes, and then the volumes that no container of the user mounts."""
+        with ThreadPoolExecutor(max_workers=8) as pool:
+            nodes = docker_labels.nodes(self._docker, self._cluster)
+            list(pool.map(self._remove_node, nodes))  # list() waits for all calls
+            unused_volumes = [
+                volume
+                for volume in docker_labels.volume_names(self._docker, self._cluster)
+                if not guests.users_of(self._docker, self._cluster, volume)
+            ]
+            list(pool.map(self._remove_volume, unused_volumes))
+
+    def remove_checkpoint_images(self) -> None:
+        for image in images_of(self._docker, self._cluster):
+            # Remove by tag, not by ID, so that Docker keeps layers on which a user's image is
+            # based.
+            tags = [tag for tag in image["RepoTags"] or () if "<none>" not in tag]
+            for name in tags or [image["Id"]]:
+                self._try_to_remove(f"checkpoint {name}", self._docker.remove_image, name)
+
+    def remove_networks(self) -> None:
+        for network in self._docker.networks(f"{CLUSTER}={self._cluster}"):
+            # Ignore errors here: removing the network then fails, and reports what blocks it.
+            with contextlib.suppress(KubedrillError):
+                self._removed += guests.disconnect(self._docker, self._cluster)
+            description = f"network {network['Name']}"
+            self._try_to_remove(description, self._docker.remove_network, network["Id"])
+
+    def _remove_node(self, name: str) -> None:
+        self._try_to_remove(f"node {name}", self._docker.remove_container, name)
+
+    def _remove_volume(self, name: str) -> None:
+        self._try_to_remove(f"volume {name}", self._docker.remove_volume, name)
+
+    def _try_to_remove(self, description: str, remove: Callable[[str], None], name: str) -> None:
+        try:
+            remove(name)
+        except KubedrillError as error:
+            self.failures.append(f"{description}: {' '.join(error.evidence) or error.what}")
+        else:
+            self._removed.append(description)
+
+
+def _list_binds(spec: NodeSpec, docker_host: DockerHost) -> list[str]:
+    """Return what kubedrill itself mounts into a node, each as SOURCE:TARGET[:ro]."""
+    binds = [f"{docker_labels.disk(spec.name)}:/var"]
+    for version, volume in spec.stores.items():
+        binds.append(f"{volume}:{STORES}/{version}:ro")
+    mounted_by_user = {node_paths.normal(node_path) for _, node_path, _ in spec.mounts}
+    # Mount the host directories that every node needs, such as /lib/modules.
+    for path in mounts.OF_EVERY_NODE:
+        if docker_host.has(path) and path not in mounted_by_user:
+            binds.append(f"{path}:{path}:ro")
+    return binds
+
+
 @old_parameters(engine="docker")
 def stores_of(docker: Docker, node: str) -> dict[str, str]:
     """Return the volumes with image stores that a node mounts, by Kubernetes version."""
-    mounts = docker.inspect_container(node)["Mounts"]
+    node_mounts = docker.inspect_container(node)["Mounts"]
     return {
         mount["Destination"].removeprefix(f"{STORES}/"): mount["Name"]
-        for mount in mounts
+        for mount in node_mounts
         if mount["Destination"].startswith(f"{STORES}/")
     }

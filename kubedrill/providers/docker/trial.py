@@ -19,10 +19,10 @@ from kubedrill.providers.docker import daemon_host
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import dry_run
 
-_IMAGE = "kubedrill/trial:empty"
+_EMPTY_IMAGE = "kubedrill/trial:empty"
 # Entrypoint of the test container, which deliberately does not exist. Docker looks for the
 # entrypoint last, so an error about this path means that Docker accepted everything else.
-_PROGRAM = "/kubedrill-trial"
+_MISSING_ENTRYPOINT = "/kubedrill-trial"
 
 
 @old_parameters(engine="docker")
@@ -55,16 +55,18 @@ def mount_refusal(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
 def _try_container(docker: Docker, host_config: Mapping[str, Any]) -> str:
     """Return why Docker refuses a container with this HostConfig; '' if it does not."""
     try:
-        if not docker.has_image(_IMAGE):
+        if not docker.has_image(_EMPTY_IMAGE):
             if dry_run.is_on():
                 return ""  # skip the test: `--dry` must not leave the test image behind
             _import_empty_image(docker)
-        docker.run_once(_IMAGE, [_PROGRAM], host=host_config, labels={BUILDER: "trial"})
+        docker.run_once(
+            _EMPTY_IMAGE, [_MISSING_ENTRYPOINT], host=host_config, labels={BUILDER: "trial"}
+        )
     except DaemonUnavailable:
         raise
     except KubedrillError as error:
         reason = " ".join(error.evidence) or error.what
-        lacks_only_the_program = _PROGRAM in reason and "no such file" in reason
+        lacks_only_the_program = _MISSING_ENTRYPOINT in reason and "no such file" in reason
         return "" if lacks_only_the_program else reason
     return ""
 
@@ -74,4 +76,4 @@ def _import_empty_image(docker: Docker) -> None:
         archive = Path(directory, "empty.tar")
         with tarfile.open(archive, "w") as tar:
             tar.addfile(tarfile.TarInfo("empty"))
-        docker.import_image(archive, _IMAGE)
+        docker.import_image(archive, _EMPTY_IMAGE)

@@ -34,7 +34,7 @@ _CONNECT_SECONDS = 2.0
 # Seconds to wait for the deletion of a namespace.
 _REMOVE_SECONDS = 120
 # Flags for deleting pods on an unreachable node, whose kubelet never confirms the deletion.
-_FORCE = ("--force", "--grace-period=0")
+_FORCE_FLAGS = ("--force", "--grace-period=0")
 # Kubernetes' default range of NodePorts.
 _NODE_PORTS = range(30000, 32768)
 
@@ -109,7 +109,8 @@ class HostCluster:
             raise KubedrillError(
                 f"no node of {self.context} is Ready", todo=["see: kubectl get nodes"]
             )
-        host = (reachable(addresses) or addresses)[0]
+        responding = reachable(addresses)
+        host = responding[0] if responding else addresses[0]
         return f"http://lab:{secrets.token_hex(16)}@{host}:{random.choice(_NODE_PORTS)}"
 
 
@@ -185,7 +186,7 @@ class ClusterLocation:
         """Delete a pod, by force if it does not go within a minute. A missing pod is no error."""
         delete = ("delete", "pod", name, "--ignore-not-found")
         if self.kubectl(*delete, "--timeout=60s", check=False).status != 0:
-            self.kubectl(*delete, *_FORCE)
+            self.kubectl(*delete, *_FORCE_FLAGS)
 
     def remove(self) -> None:
         """Delete the namespace with everything in it."""
@@ -194,7 +195,7 @@ class ClusterLocation:
         timeout = _REMOVE_SECONDS + 30
         if self.host.kubectl(*delete, check=False, timeout=timeout).status != 0:
             # Pods on an unreachable node block the deletion. Force them out, and try again.
-            self.kubectl("delete", "pods", "--all", *_FORCE)
+            self.kubectl("delete", "pods", "--all", *_FORCE_FLAGS)
             self.host.kubectl(*delete, timeout=timeout)
 
     def save(self, file: Path) -> None:

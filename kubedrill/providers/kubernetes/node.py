@@ -29,25 +29,25 @@ from kubedrill.system.shell import Result, pasteable
 
 # Exit status of computer.sh if the node's state does not allow the command. The last word on stderr
 # is then the actual state.
-_WRONG_STATE = 213
+_WRONG_STATE_STATUS = 213
 _COMPUTER_SH = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
 # Script that takes down the node's network interface, which is named `card`, so that a stopped node
 # is silent. The network namespace outlives the node, and the kernel would otherwise close its
 # connections and refuse new ones. Each boot creates a new interface. This is not part of
 # computer.sh, because an existing cluster keeps the version of that script with which it was
 # created.
-_UNPLUG = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
+_UNPLUG_NETWORK_SCRIPT = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
 # Timeout of a computer.sh action. A busy node needs a while to shut down cleanly; computer.sh kills
 # the node if that takes too long.
 _ACTION_SECONDS = 120
 # Fragments of kubectl's errors if the pod is gone (`{}` is its name), and if its container is down.
-_POD_IS_GONE = (
+_POD_GONE_MESSAGES = (
     'pods "{}" not found',
     "namespaces ",
     "cannot exec into a deleted pod",
     "does not have a host assigned",
 )
-_POD_IS_DOWN = ("container not found", "completed pod", "is not running")
+_POD_DOWN_MESSAGES = ("container not found", "completed pod", "is not running")
 # Last line of stderr if the command itself failed. Without this line, the failure is kubectl's.
 _EXIT_CODE_LINE = "command terminated with exit code {}\n"
 
@@ -63,7 +63,7 @@ class PodNode(NamedNode):
     def __init__(
         self, lab: ClusterLocation, name: str, role: Role, address: str, observer: Observer
     ) -> None:
-        self._lab = lab
+        self._location = lab
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
@@ -91,8 +91,8 @@ class PodNode(NamedNode):
         began = time.monotonic()
         command = self._inside_node(limited(argv, timeout))
         result = self._run_in_pod(command, stdin=stdin, check=False)
-        if result.status == _WRONG_STATE and result.stderr.startswith("computer: "):
-            raise self._build_state_error(result.stderr.split()[-1])
+        if result.status == _WRONG_STATE_STATUS and result.stderr.startswith("computer: "):
+            raise self._build_wrong_state_error(result)
         if ran_out(result.status, timeout, began):
             # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
@@ -126,7 +126,7 @@ class PodNode(NamedNode):
 
     def console(self) -> str:
         """Return what the node printed before its journal began."""
-        result = self._lab.kubectl("logs", self._name, check=False)
+        result = self._location.kubectl("logs", self._name, check=False)
         if result.status != 0:
             raise self._build_kubectl_error(result)
         return result.stdout
@@ -139,10 +139,11 @@ class PodNode(NamedNode):
         """Yield the tar of `read_tree` in pieces."""
         tree = PurePosixPath(path)
         # After a restart of the pod's container, the node's disk is not mounted for a moment. The
-        # script reports that with status 9, to tell it apart from a missing path.
-        test_path = 'mountpoint --quiet /var || exit 9; test -e "$1"'
+        # script reports that with a status of its own, to tell it apart from a missing path.
+        not_mounted_status = 9
+        test_path = f'mountpoint --quiet /var || exit {not_mounted_status}; test -e "$1"'
         status = self._run_in_pod(["sh", "-c", test_path, "sh", path], check=False).status
-        if status == 9:
+        if status == not_mounted_status:
             raise NoAnswer(f"{self._name} is starting", todo=["see: invoke status"])
         if status != 0:
             raise NotFound(f"{self._name} has no {path}")
@@ -156,12 +157,13 @@ class PodNode(NamedNode):
     @dry_run.forbidden
     def stop(self) -> None:
         """Shut the node down cleanly."""
-        self._act("stop", f'"$@" && {_UNPLUG}')
+        # In the script, "$@" is the action itself: stop first, and unplug the network afterwards.
+        self._run_action("stop", script=f'"$@" && {_UNPLUG_NETWORK_SCRIPT}')
 
     @dry_run.forbidden
     def start(self) -> None:
         """Start the node again after `stop` or `kill`."""
-        self._act("start")
+        self._run_action("start")
 
     @dry_run.forbidden
     def kill(self) -> None:
@@ -169,22 +171,23 @@ class PodNode(NamedNode):
 
         The node sends no more packets, not even to close a connection.
         """
-        self._act("kill", f'{_UNPLUG} && "$@"')
+        # Unplug the network first. In the script, "$@" is the action itself.
+        self._run_action("kill", script=f'{_UNPLUG_NETWORK_SCRIPT} && "$@"')
 
     @dry_run.forbidden
     def pause(self) -> None:
         """Freeze every process in the node."""
-        self._act("pause")
+        self._run_action("pause")
 
     @dry_run.forbidden
     def resume(self) -> None:
         """Let the processes of a paused node continue."""
-        self._act("resume")
+        self._run_action("resume")
 
     @dry_run.forbidden
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
-        self._lab.delete_pod(self._name)
+        self._location.delete_pod(self._name)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
         """Return the local command that runs `command` in the node, with a terminal."""
@@ -200,7 +203,7 @@ class PodNode(NamedNode):
         return shell.attached(argv, added=_EXIT_CODE_LINE)
 
     def _exec_argv(self, flags: Sequence[str], command: Sequence[str]) -> list[str]:
-        settings = [f"{key}={value}" for key, value in self._lab.host.environment().items()]
+        settings = [f"{key}={value}" for key, value in self._location.host.environment().items()]
         return ["env", *settings, *self._kubectl_argv("exec", *flags, self._name, "--", *command)]
 
     def _inside_node(self, command: Sequence[str]) -> list[str]:
@@ -209,7 +212,7 @@ class PodNode(NamedNode):
             command = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf", *command]
         return [*_COMPUTER_SH, "run", *command]
 
-    def _act(self, action: str, script: str = "") -> None:
+    def _run_action(self, action: str, script: str = "") -> None:
         """Run a subcommand of computer.sh, such as 'stop'.
 
         Args:
@@ -219,8 +222,8 @@ class PodNode(NamedNode):
         result = self._run_in_pod(
             [*wrapper, *_COMPUTER_SH, action], check=False, timeout=_ACTION_SECONDS
         )
-        if result.status == _WRONG_STATE:
-            raise self._build_state_error(result.stderr.split()[-1])
+        if result.status == _WRONG_STATE_STATUS:
+            raise self._build_wrong_state_error(result)
         if result.status != 0:
             raise KubedrillError(
                 f"{self._name} did not {action}",
@@ -229,7 +232,7 @@ class PodNode(NamedNode):
             )
 
     def _kubectl_argv(self, *arguments: str) -> list[str]:
-        return self._lab.host.argv(f"--namespace={self._lab.namespace}", *arguments)
+        return self._location.host.argv(f"--namespace={self._location.namespace}", *arguments)
 
     def _pasteable(self, argv: Sequence[str]) -> str:
         """Return a `kubectl exec` line that names a failed command in an error."""
@@ -245,7 +248,7 @@ class PodNode(NamedNode):
     ) -> Result:
         """Run a command in the node's pod."""
         flags = ["--stdin"] if stdin is not None else []
-        result = self._lab.kubectl(
+        result = self._location.kubectl(
             "exec", *flags, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout
         )
         exit_code_line = _EXIT_CODE_LINE.format(result.status)
@@ -267,18 +270,23 @@ class PodNode(NamedNode):
         if result.status != 0:
             raise self._build_kubectl_error(result)
 
+    def _build_wrong_state_error(self, result: Result) -> KubedrillError:
+        """Return the error for computer.sh's refusal, whose last word is the node's state."""
+        actual_state = result.stderr.split()[-1]
+        return self._build_state_error(actual_state)
+
     def _build_kubectl_error(self, result: Result) -> KubedrillError:
         """Return the error for a failure of kubectl itself."""
-        if any(words.format(self._name) in result.stderr for words in _POD_IS_GONE):
+        if any(words.format(self._name) in result.stderr for words in _POD_GONE_MESSAGES):
             return NotFound(f"the node {self._name} is gone", todo=["see: invoke status"])
         evidence = result.output.splitlines()[-5:]
-        if any(words in result.stderr for words in _POD_IS_DOWN):
+        if any(words in result.stderr for words in _POD_DOWN_MESSAGES):
             return NoAnswer(
                 f"the pod of {self._name} does not run",
                 evidence=evidence,
                 todo=["see: invoke status"],
             )
-        _, *arguments = self._kubectl_argv("get", "pods")
+        _kubectl_path, *arguments = self._kubectl_argv("get", "pods")
         get_pods = pasteable(["kubectl", *arguments])
         return KubedrillError(
             f"the pod of {self._name} cannot be reached",

@@ -35,6 +35,7 @@ ENTRANCE = "entrance"
 PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
 _PROXY_HOST_NUMBER = 3
+_GATEWAY_HOST_NUMBER = 1
 # Names of ConfigMaps: the network with its metadata, and the script that boots a node in a pod.
 NETWORK = "network"
 SCRIPT = "computer"
@@ -68,7 +69,7 @@ def home(cluster: str, namespace: str) -> Object:
 def network_map(network: NetworkSpec) -> Object:
     """Return the ConfigMap that holds a lab's subnet and metadata."""
     metadata = json.dumps(dict(network.metadata))
-    return _config_map(NETWORK, {"subnet": network.subnet, "metadata": metadata})
+    return _build_config_map(NETWORK, {"subnet": network.subnet, "metadata": metadata})
 
 
 def network_of(found: Mapping[str, Any]) -> NetworkSpec:
@@ -97,14 +98,14 @@ def namespace_objects(
     """
     return [
         network_map(network),
-        _config_map(SCRIPT, {f"{SCRIPT}.sh": script}),
-        *_role_with_binding(namespace, constraints=constraints),
-        _proxy_service(node_port),
-        _proxy_deployment(namespace, network, image),
+        _build_config_map(SCRIPT, {f"{SCRIPT}.sh": script}),
+        *_build_role_with_binding(namespace, constraints=constraints),
+        _build_proxy_service(node_port),
+        _build_proxy_deployment(namespace, network, image),
     ]
 
 
-def _role_with_binding(namespace: str, *, constraints: bool) -> list[Object]:
+def _build_role_with_binding(namespace: str, *, constraints: bool) -> list[Object]:
     """Return the objects that let the pods of a lab find each other."""
     name = "pods"
     rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch"]}]
@@ -133,7 +134,7 @@ def _role_with_binding(namespace: str, *, constraints: bool) -> list[Object]:
     return [role, binding]
 
 
-def _proxy_service(node_port: int | None) -> Object:
+def _build_proxy_service(node_port: int | None) -> Object:
     port = {"port": PORT}
     if node_port:
         port["nodePort"] = node_port
@@ -145,9 +146,9 @@ def _proxy_service(node_port: int | None) -> Object:
     }
 
 
-def _proxy_deployment(namespace: str, network: NetworkSpec, image: str) -> Object:
-    address = _address(network.subnet, _PROXY_HOST_NUMBER)
-    container = _container(namespace, network.subnet, address, image, "entrance")
+def _build_proxy_deployment(namespace: str, network: NetworkSpec, image: str) -> Object:
+    address = _host_address(network.subnet, _PROXY_HOST_NUMBER)
+    container = _build_container(namespace, network.subnet, address, image, subcommand="entrance")
     container["readinessProbe"] = {"tcpSocket": {"port": PORT}, "periodSeconds": 1}
     proxy = urlsplit(network.metadata.get(PROXY, ""))
     if proxy.password:
@@ -161,7 +162,7 @@ def _proxy_deployment(namespace: str, network: NetworkSpec, image: str) -> Objec
             "selector": {"matchLabels": {"app": ENTRANCE}},
             "template": {
                 "metadata": {"labels": {"app": ENTRANCE}, "annotations": _DO_NOT_EVICT},
-                "spec": _pod_spec(container, []),
+                "spec": _build_pod_spec(container, []),
             },
         },
     }
@@ -174,7 +175,7 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
     """
     labels = {ROLE: spec.role, ADDRESS: spec.address}
     cores, memory = _REQUESTS[spec.role]
-    container = _container(namespace, subnet, spec.address, spec.image, "serve")
+    container = _build_container(namespace, subnet, spec.address, spec.image, subcommand="serve")
     container["env"] += [
         {"name": "KUBEDRILL_ROLE", "value": spec.role},
         # The Kubernetes version whose preloaded container images the node uses.
@@ -187,7 +188,7 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
     ]
     disk = {"name": "disk", "emptyDir": {}}
     modules = {"name": "modules", "hostPath": {"path": "/lib/modules"}}
-    pod_spec = _pod_spec(container, [disk, modules])
+    pod_spec = _build_pod_spec(container, [disk, modules])
     pod_spec["topologySpreadConstraints"] = [
         {
             "maxSkew": 1,
@@ -234,12 +235,14 @@ def why_waiting(pod: Mapping[str, Any]) -> str:
     status = pod.get("status", {})
     reasons = []
     for container in status.get("containerStatuses", []):
-        if waiting := container.get("state", {}).get("waiting"):
+        waiting = container.get("state", {}).get("waiting")
+        if waiting:
             reasons.append(f"{waiting['reason']}: {waiting.get('message', '')}")
     for condition in status.get("conditions", []):
         if condition.get("reason") == "Unschedulable":
             reasons.append(condition.get("message", ""))
-    if explanation := "; ".join(reasons):
+    explanation = "; ".join(reasons)
+    if explanation:
         return explanation
     phase = status.get("phase")
     return "" if phase == "Running" else f"the pod is {phase}"
@@ -261,15 +264,18 @@ def is_local(image: str) -> bool:
     return image.startswith("kubedrill.local/")
 
 
-def _container(namespace: str, subnet: str, address: str, image: str, task: str) -> Object:
-    """Return a privileged container that runs computer.sh with the subcommand `task`."""
+def _build_container(
+    namespace: str, subnet: str, address: str, image: str, subcommand: str
+) -> Object:
+    """Return a privileged container that runs computer.sh with a subcommand."""
     # The ID of the lab's overlay network is 24 bits of a hash of the namespace, and never 0. With
     # separate IDs, the traffic of two labs never mixes, even if a pod IP is reused by another lab.
-    wire_id = int(hashlib.sha256(namespace.encode()).hexdigest()[:6], 16) or 1
+    digest = hashlib.sha256(namespace.encode()).hexdigest()
+    wire_id = max(int(digest[:6], 16), 1)
     variables = {
         "ADDRESS": address,
         "SUBNET": subnet,
-        "GATEWAY": _address(subnet, 1),
+        "GATEWAY": _host_address(subnet, _GATEWAY_HOST_NUMBER),
         "WIRE_ID": str(wire_id),
     }
     variables_from_pod = {"POD_IP": "status.podIP", "NAMESPACE": "metadata.namespace"}
@@ -281,14 +287,14 @@ def _container(namespace: str, subnet: str, address: str, image: str, task: str)
         "image": image,
         # Images that users load by hand are in no registry.
         "imagePullPolicy": "Never" if is_local(image) else "IfNotPresent",
-        "command": ["/bin/sh", f"/{SCRIPT}/{SCRIPT}.sh", task],
+        "command": ["/bin/sh", f"/{SCRIPT}/{SCRIPT}.sh", subcommand],
         "securityContext": {"privileged": True},
         "env": env,
         "volumeMounts": [{"name": SCRIPT, "mountPath": f"/{SCRIPT}"}],
     }
 
 
-def _pod_spec(container: Object, volumes: list[Object]) -> Object:
+def _build_pod_spec(container: Object, volumes: list[Object]) -> Object:
     return {
         "enableServiceLinks": False,
         # The image was built for this machine's CPU architecture.
@@ -301,11 +307,11 @@ def _pod_spec(container: Object, volumes: list[Object]) -> Object:
     }
 
 
-def _config_map(name: str, data: Mapping[str, str]) -> Object:
+def _build_config_map(name: str, data: Mapping[str, str]) -> Object:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": dict(data)}
 
 
-def _address(subnet: str, number: int) -> str:
+def _host_address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
 
 

@@ -47,8 +47,8 @@ _PULL_SECONDS = 120
 _ROOM_SECONDS = 300
 # Seconds to tolerate rejected pods, since controllers take a while to set up a new namespace.
 _REFUSAL_SECONDS = 60
-_NO_POD = "the pod is not there yet"
-_SEE_DOCTOR = (
+_NO_POD_YET = "the pod is not there yet"
+_SEE_DOCTOR_HINT = (
     "see what the host cluster must allow: invoke doctor --provider kubernetes --context CTX"
 )
 # Transient API error: the controller manager has not yet created the new namespace's
@@ -56,7 +56,7 @@ _SEE_DOCTOR = (
 _NO_SERVICE_ACCOUNT_YET = 'serviceaccount "default" not found'
 
 
-class _Refused(KubedrillError):
+class _ObjectRefused(KubedrillError):
     """Object that the host cluster refuses."""
 
     def __init__(self, kind: str, what: str, **more: Sequence[str]) -> None:
@@ -87,7 +87,7 @@ class KubernetesProvider:
         self._list_kubeconfigs = files
         self._home = home or paths.state() / "kubernetes"
         # Set to abort all threads that are waiting for pods (see `kept_open`).
-        self._given_up = threading.Event()
+        self._abort_waits = threading.Event()
 
     def check(self) -> None:
         """Do nothing: there is no host cluster to check until a lab names one."""
@@ -116,43 +116,53 @@ class KubernetesProvider:
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the lab's namespace, its proxy, and all that its nodes will need."""
-        host = self._host
-        if HOST in network.metadata:
-            host = HostCluster.from_json(network.metadata[HOST])
-        if host is None:
-            raise KubedrillError(
-                f"no host cluster is named for {cluster}", todo=["name it: --context CTX"]
-            )
-        if cluster in self.clusters():
-            raise KubedrillError(f"the network of {cluster} already exists")
-        new_subnet = IPv4Network(network.subnet)
-        for subnet in self.used_subnets():
-            if new_subnet.overlaps(IPv4Network(subnet)):
-                raise KubedrillError(
-                    f"the network {network.subnet} overlaps {subnet}, which another cluster uses"
-                )
+        host = self._choose_host_cluster(cluster, network)
+        self._require_unused_name_and_subnet(cluster, network.subnet)
         lab = ClusterLocation(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
         # Save the file first, so that `remove_cluster` can clean up if this process is killed.
         lab.save(self._file(cluster))
         port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
-            _create(lab, objects.home(cluster, lab.namespace))  # the Namespace
+            _create_object(lab, objects.home(cluster, lab.namespace))
             # On OpenShift, the pods need permission to use a SecurityContextConstraint.
             constraints = kubectl.has_constraints(host.kubectl)
             manifests = objects.namespace_objects(
                 lab.namespace, network, script, host.image, port, constraints=constraints
             )
             for manifest in manifests:
-                _create(lab, manifest)
+                _create_object(lab, manifest)
         except BaseException as error:
-            if isinstance(error, _Refused) and error.kind == "Namespace":
-                # There is nothing to remove in the host cluster, and no permission to try.
-                self._file(cluster).unlink()
-            else:
-                with contextlib.suppress(KubedrillError):  # `down` can try again
-                    self.remove_cluster(cluster)
+            self._clean_up_failed_creation(cluster, error)
             raise
+
+    def _choose_host_cluster(self, cluster: str, network: NetworkSpec) -> HostCluster:
+        """Return the host cluster that a new lab's metadata name, or else the default."""
+        if HOST in network.metadata:
+            return HostCluster.from_json(network.metadata[HOST])
+        if self._host is None:
+            raise KubedrillError(
+                f"no host cluster is named for {cluster}", todo=["name it: --context CTX"]
+            )
+        return self._host
+
+    def _require_unused_name_and_subnet(self, cluster: str, subnet: str) -> None:
+        if cluster in self.clusters():
+            raise KubedrillError(f"the network of {cluster} already exists")
+        new_subnet = IPv4Network(subnet)
+        for used_subnet in self.used_subnets():
+            if new_subnet.overlaps(IPv4Network(used_subnet)):
+                raise KubedrillError(
+                    f"the network {subnet} overlaps {used_subnet}, which another cluster uses"
+                )
+
+    def _clean_up_failed_creation(self, cluster: str, error: BaseException) -> None:
+        if isinstance(error, _ObjectRefused) and error.kind == "Namespace":
+            # There is nothing to remove in the host cluster, and no permission to try.
+            self._file(cluster).unlink()
+            return
+        with contextlib.suppress(KubedrillError):  # `down` can try again
+            self.remove_cluster(cluster)
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the lab's network, or None if it is missing."""
@@ -193,8 +203,8 @@ class KubernetesProvider:
         try:
             yield
         except BaseException:
-            self._given_up.set()
-            self._given_up = threading.Event()  # later waits start afresh
+            self._abort_waits.set()
+            self._abort_waits = threading.Event()  # later waits start afresh
             raise
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
@@ -231,10 +241,10 @@ class KubernetesProvider:
         self, cluster: str, lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec
     ) -> Node:
         """Wait for a node's pod and for the lab's proxy, then start the node."""
-        _await_pod(lab, f"--field-selector=metadata.name={spec.name}", self._given_up)
-        _await_pod(lab, f"--selector=app={objects.ENTRANCE}", self._given_up)
+        _await_pod(lab, f"--field-selector=metadata.name={spec.name}", self._abort_waits)
+        _await_pod(lab, f"--selector=app={objects.ENTRANCE}", self._abort_waits)
         if PROXY in network.metadata:
-            host_cluster.require_way(network.metadata[PROXY])  # raises if it is unreachable
+            host_cluster.require_way(network.metadata[PROXY])
         node = PodNode(lab, spec.name, spec.role, spec.address, self._observer)
         node.start()
         # Measure the lab's slowdown once, on its first node.
@@ -293,10 +303,10 @@ def _create_pod(lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec) -> N
     # Always use the image with which the lab was created. The image of a newer kubedrill may lack
     # container images that the lab needs.
     spec = replace(spec, image=lab.host.image or spec.image)
-    _create(lab, objects.node_pod(lab.namespace, network.subnet, spec))
+    _create_object(lab, objects.node_pod(lab.namespace, network.subnet, spec))
 
 
-def _create(lab: ClusterLocation, manifest: Object) -> None:
+def _create_object(lab: ClusterLocation, manifest: Object) -> None:
     """Create the namespace of a lab, or an object in it."""
     kind = manifest["kind"]
     flags = [] if kind == "Namespace" else [f"--namespace={lab.namespace}"]
@@ -323,57 +333,66 @@ def _create(lab: ClusterLocation, manifest: Object) -> None:
             evidence=evidence,
             todo=["see whether kubectl reaches it, then run the command again"],
         )
-    raise _Refused(
+    raise _ObjectRefused(
         kind,
         f"{lab.host.context} refuses the {kind} {manifest['metadata']['name']}",
         evidence=evidence,
-        todo=[_SEE_DOCTOR],
+        todo=[_SEE_DOCTOR_HINT],
     )
 
 
-def _await_pod(lab: ClusterLocation, selector: str, given_up: threading.Event) -> None:
+def _await_pod(lab: ClusterLocation, selector: str, abort: threading.Event) -> None:
     """Wait until a pod runs. Give up early if the same obstacle lasts too long.
 
     Args:
         selector: the flag of kubectl that selects the pod.
-        given_up: an event that aborts the wait when it is set.
+        abort: an event that aborts the wait when it is set.
     """
-    waiting_reason = ""
-    obstacle = ""
-    obstacle_since = 0.0
-
-    def read_pods() -> list[Object]:
-        if given_up.is_set():
-            raise KubedrillError("given up, since another step failed")
-        return lab.get("pods", selector)
-
-    def is_running(pods: list[Object]) -> CheckResult:
-        nonlocal waiting_reason
-        waiting_reason = objects.why_waiting(pods[0]) if pods else _NO_POD
-        return not waiting_reason, waiting_reason
-
-    def explain_delay() -> KubedrillError | None:
-        """Return why the pod is delayed, and track for how long the same obstacle has lasted."""
-        nonlocal obstacle, obstacle_since
-        refusal = _find_refusal(lab) if waiting_reason == _NO_POD else ""
-        current_obstacle = "refusal" if refusal else objects.lacks(waiting_reason)
-        if current_obstacle != obstacle:
-            obstacle = current_obstacle
-            obstacle_since = time.monotonic()
-        seconds = time.monotonic() - obstacle_since
-        if not obstacle:
-            return None
-        return _build_obstacle_error(lab.host, obstacle, refusal or waiting_reason, seconds)
-
+    watcher = _PodStartWatcher(lab, selector, abort)
     until(
-        read_pods,
-        is_running,
+        watcher.read_pods,
+        watcher.check_running,
         within=_START_SECONDS,
         every=0.3,
         what="a pod of the cluster",
         transient=(CommandFailed,),
-        because=explain_delay,
+        because=watcher.explain_delay,
     )
+
+
+class _PodStartWatcher:
+    """Tracks why a pod does not run yet, and for how long the same obstacle has lasted."""
+
+    def __init__(self, lab: ClusterLocation, selector: str, abort: threading.Event) -> None:
+        self._lab = lab
+        self._selector = selector
+        self._abort = abort
+        self._waiting_reason = ""
+        self._obstacle = ""
+        self._obstacle_since = 0.0
+
+    def read_pods(self) -> list[Object]:
+        if self._abort.is_set():
+            raise KubedrillError("given up, since another step failed")
+        return self._lab.get("pods", self._selector)
+
+    def check_running(self, pods: list[Object]) -> CheckResult:
+        self._waiting_reason = objects.why_waiting(pods[0]) if pods else _NO_POD_YET
+        is_running = not self._waiting_reason
+        return is_running, self._waiting_reason
+
+    def explain_delay(self) -> KubedrillError | None:
+        """Return an error that describes the current obstacle; None if no obstacle is known."""
+        refusal = _find_refusal(self._lab) if self._waiting_reason == _NO_POD_YET else ""
+        obstacle = "refusal" if refusal else objects.lacks(self._waiting_reason)
+        if obstacle != self._obstacle:
+            self._obstacle = obstacle
+            self._obstacle_since = time.monotonic()
+        seconds = time.monotonic() - self._obstacle_since
+        if not obstacle:
+            return None
+        reason = refusal or self._waiting_reason
+        return _build_obstacle_error(self._lab.host, obstacle, reason, seconds)
 
 
 def _build_obstacle_error(
@@ -389,7 +408,7 @@ def _build_obstacle_error(
     """
     if obstacle == "refusal":
         headline = f"{host.context} refuses pods of the cluster"
-        todo = [_SEE_DOCTOR]
+        todo = [_SEE_DOCTOR_HINT]
         is_hopeless = seconds >= _REFUSAL_SECONDS
     elif obstacle == "room":
         headline = f"{host.context} has no room for a node of the cluster"

@@ -64,6 +64,21 @@ class CheckpointFiles:
 
     def save(self, cluster: VmCluster, hypervisor: Hypervisor) -> Checkpoint:
         """Copy the disks of a stopped cluster. On failure, remove the incomplete checkpoint."""
+        self._require_savable(cluster, hypervisor)
+        self.remove()  # whatever an interrupted save has left
+        self.directory.mkdir()
+        try:
+            for vm in cluster.vms:
+                hypervisor.save_disk(vm.domain, self.disk(vm))
+                _copy_host_key(vm, self.cluster_directory, self.directory)
+            self._write_index(cluster)
+        except BaseException:
+            self.remove()
+            raise
+        return self.summary()
+
+    def _require_savable(self, cluster: VmCluster, hypervisor: Hypervisor) -> None:
+        """Raise unless the cluster has nodes, all are stopped, and the checkpoint's name is new."""
         if not cluster.vms:
             raise NotFound(f"the cluster {cluster.name} has no nodes", todo=["see: invoke status"])
         if self.index.exists():
@@ -81,24 +96,17 @@ class CheckpointFiles:
                 evidence=running,
                 todo=[f"run: invoke stop --name {cluster.name}"],
             )
-        self.remove()  # whatever an interrupted save has left
-        self.directory.mkdir()
-        try:
-            for vm in cluster.vms:
-                hypervisor.save_disk(vm.domain, self.disk(vm))
-                _copy_host_key(vm, self.cluster_directory, self.directory)
-            index = {
-                "kept": asdict(cluster),  # the key that `from_json` reads
-                "taken": time.time(),
-                "mebibytes": facts.mebibytes(self.directory),
-            }
-            temporary = self.directory / "index"
-            temporary.write_text(json.dumps(index))
-            temporary.replace(self.index)
-        except BaseException:
-            self.remove()
-            raise
-        return self.summary()
+
+    def _write_index(self, cluster: VmCluster) -> None:
+        """Write the index atomically, which completes the checkpoint."""
+        index = {
+            "kept": asdict(cluster),  # the key that `from_json` reads
+            "taken": time.time(),
+            "mebibytes": facts.mebibytes(self.directory),
+        }
+        temporary = self.directory / "index"
+        temporary.write_text(json.dumps(index))
+        temporary.replace(self.index)
 
     def require_restorable(self) -> None:
         """Raise if the checkpoint is missing, or if a file that its VMs need is missing.

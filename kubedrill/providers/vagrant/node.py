@@ -36,6 +36,7 @@ from kubedrill.system.wait import until
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
 # gives one service.
 _STOP_SECONDS = 180
+_SSH_MARGIN_SECONDS = 90
 _JOURNAL_FLAGS = ["--no-pager", "--output=short-precise"]
 # Command that sets a VM's system clock from its hardware clock (RTC), which libvirt keeps at UTC.
 # It is needed after the system clock stood still or was set wrong.
@@ -81,7 +82,7 @@ class VagrantNode(NamedNode):
         command = limited(argv, timeout)
         # `limited` enforces the caller's timeout inside the VM. The longer timeout of ssh is for a
         # VM that stops responding.
-        ssh_timeout = None if timeout is None else timeout + 90
+        ssh_timeout = None if timeout is None else timeout + _SSH_MARGIN_SECONDS
         with self._translating_ssh_failures():
             result = self._ssh.command(
                 command, self._environment(), stdin=stdin, timeout=ssh_timeout

@@ -23,7 +23,7 @@ from kubedrill.system import shell
 # images/nodes/vagrant_box.py).
 OFFSET = 2048 * 512
 # What debugfs(8) prints if a file is missing.
-_NO_FILE = "File not found by ext2_lookup"
+_NO_FILE_MESSAGE = "File not found by ext2_lookup"
 
 
 class Offline:
@@ -50,7 +50,7 @@ class Offline:
         download: Callable[[Path], None] | None = None,
     ) -> None:
         self._disk = disk
-        self._copy = folder / f"{name}.offline"
+        self._cached_file_system = folder / f"{name}.offline"
         self._name = name
         self._download = download
         # debugfs and e2fsck are in /sbin, which an ordinary user's PATH may lack.
@@ -64,8 +64,10 @@ class Offline:
         """Yield the tar of `tree` in pieces."""
         name = PurePosixPath(path).name
         # Work next to the cached file system, because /tmp may be a small tmpfs.
-        with tempfile.TemporaryDirectory(prefix=".tree-", dir=self._copy.parent) as directory:
-            self._dump(path, Path(directory))
+        with tempfile.TemporaryDirectory(
+            prefix=".tree-", dir=self._cached_file_system.parent
+        ) as directory:
+            self._copy_out(path, Path(directory))
             archive = Path(directory, f"{name}.tar")
             with tarfile.open(archive, mode="w") as tar:
                 tar.add(Path(directory, name), name)
@@ -74,17 +76,17 @@ class Offline:
     def journal(self, options: list[str]) -> str:
         """Return the VM's systemd journal, read by this machine's journalctl with `options`."""
         with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-            self._dump("/var/log/journal", Path(directory))
+            self._copy_out("/var/log/journal", Path(directory))
             command = ["journalctl", f"--directory={directory}/journal", *options]
             return self._run(command, check=False, timeout=120).stdout
 
     def forget(self) -> None:
         """Remove the copy of the file system."""
-        self._copy.unlink(missing_ok=True)
+        self._cached_file_system.unlink(missing_ok=True)
 
-    def _dump(self, path: str, directory: Path) -> None:
+    def _copy_out(self, path: str, directory: Path) -> None:
         """Copy a file or directory of the disk into a directory of this machine."""
-        source = self._file_system()
+        source = self._ensure_file_system()
         # debugfs accepts a path in quotes, but has no way to write a quote inside them.
         if '"' in path or "\n" in path:
             raise NotFound(f"{self._name} has no {path}")
@@ -92,40 +94,41 @@ class Offline:
         result = self._run(command, check=False, timeout=300)
         # debugfs exits with status 0 even on errors, so check whether the copy exists.
         if not (directory / PurePosixPath(path).name).exists():
-            if _NO_FILE in result.stderr:
+            if _NO_FILE_MESSAGE in result.stderr:
                 raise NotFound(f"{self._name} has no {path}")
             raise KubedrillError(
                 f"the disk of {self._name} cannot be read", evidence=result.output.splitlines()[-5:]
             )
 
-    def _file_system(self) -> Path:
+    def _ensure_file_system(self) -> Path:
         """Return a copy of the file system with its journal replayed, as after a boot."""
-        if self._copy.exists() and self._copy.stat().st_mtime > self._disk.stat().st_mtime:
-            return self._copy
-        suffix = self._disk.suffix
-        disk_format = suffix.lstrip(".") if suffix in (".vmdk", ".vdi") else "qcow2"
-        with tempfile.TemporaryDirectory(prefix=".disk-", dir=self._copy.parent) as directory:
-            disk = self._disk
-            if self._download and not os.access(disk, os.R_OK):
-                disk = Path(directory, "disk")
-                self._download(disk)
-            # Options of qemu-img that present the partition inside the disk as a raw image.
-            partition = (
-                f"driver=raw,offset={OFFSET},file.driver={disk_format},"
-                f"file.file.driver=file,file.file.filename={disk}"
-            )
+        if self._is_cache_current():
+            return self._cached_file_system
+        cache_directory = self._cached_file_system.parent
+        with tempfile.TemporaryDirectory(prefix=".disk-", dir=cache_directory) as directory:
+            readable_disk = self._disk
+            if self._download and not os.access(self._disk, os.R_OK):
+                readable_disk = Path(directory, "disk")
+                self._download(readable_disk)
             unfinished = Path(directory, "file-system")
-            extract = [
-                "qemu-img",
-                "convert",
-                "--image-opts",
-                "-O",
-                "raw",
-                partition,
-                str(unfinished),
-            ]
-            self._run(extract, timeout=600)
+            self._extract_partition(readable_disk, unfinished)
             replay_journal = ["e2fsck", "-p", "-E", "journal_only", str(unfinished)]
             self._run(replay_journal, check=False, timeout=300)
-            unfinished.replace(self._copy)
-        return self._copy
+            unfinished.replace(self._cached_file_system)
+        return self._cached_file_system
+
+    def _is_cache_current(self) -> bool:
+        cache = self._cached_file_system
+        return cache.exists() and cache.stat().st_mtime > self._disk.stat().st_mtime
+
+    def _extract_partition(self, readable_disk: Path, target: Path) -> None:
+        """Write the partition of the VM's disk, or of a copy of that disk, to a raw file."""
+        suffix = self._disk.suffix
+        disk_format = suffix.lstrip(".") if suffix in (".vmdk", ".vdi") else "qcow2"
+        # Options of qemu-img that present the partition inside the disk as a raw image.
+        partition = (
+            f"driver=raw,offset={OFFSET},file.driver={disk_format},"
+            f"file.file.driver=file,file.file.filename={readable_disk}"
+        )
+        extract = ["qemu-img", "convert", "--image-opts", "-O", "raw", partition, str(target)]
+        self._run(extract, timeout=600)

@@ -105,12 +105,7 @@ class VagrantProvider:
             raise KubedrillError(
                 f"the network of {cluster} already exists", evidence=[str(directory)]
             )
-        new_subnet = IPv4Network(network.subnet)
-        for subnet in self.used_subnets():
-            if new_subnet.overlaps(IPv4Network(subnet)):
-                raise KubedrillError(
-                    f"the network {network.subnet} overlaps {subnet}, which another cluster uses"
-                )
+        self._require_unused_subnet(network.subnet)
         driver = self._choose_driver(network.metadata.get(DRIVER, "auto"))
         vm_cluster = VmCluster(cluster, network.subnet, driver, network.metadata)
         shutil.rmtree(directory, ignore_errors=True)  # whatever a killed run has left
@@ -125,6 +120,14 @@ class VagrantProvider:
         except BaseException:
             shutil.rmtree(directory)
             raise
+
+    def _require_unused_subnet(self, subnet: str) -> None:
+        new_subnet = IPv4Network(subnet)
+        for used_subnet in self.used_subnets():
+            if new_subnet.overlaps(IPv4Network(used_subnet)):
+                raise KubedrillError(
+                    f"the network {subnet} overlaps {used_subnet}, which another cluster uses"
+                )
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing."""
@@ -167,9 +170,10 @@ class VagrantProvider:
             raise _build_creation_error(spec, error) from error
         try:
             self._boot(directory, vm, Path(spec.image))
+            first_store_version = next(iter(spec.stores), "")
             environment = {
                 "KUBEDRILL_ROLE": spec.role,
-                "KUBEDRILL_STORE": next(iter(spec.stores), ""),
+                "KUBEDRILL_STORE": first_store_version,
                 **spec.environment,
             }
             node.become(environment)
@@ -303,7 +307,8 @@ class VagrantProvider:
                 # in parallel, each would get its own host-only network.
                 stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
             pool = stack.enter_context(ThreadPoolExecutor(max_workers=1))
-            if is_virtualbox or hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
+            is_box_ready = is_virtualbox or hypervisor.has_volume(f"{vm.box}_vagrant_box_image")
+            if is_box_ready:
                 vagrant_up = pool.submit(machines.up, vm.name)
             else:
                 with file_lock(paths.state() / f"box-{vm.box}.lock"):

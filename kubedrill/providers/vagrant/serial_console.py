@@ -16,7 +16,7 @@ from kubedrill.providers.vagrant.hypervisor import Hypervisor
 # Number of console lines that an error shows.
 _EVIDENCE_LINES = 12
 # Text that shows a failed boot, and the stage of the boot in which that text appears.
-_DEAD_ENDS = (
+_FAILED_BOOT_SIGNS = (
     ("No bootable device", "its firmware"),
     ("grub>", "its boot loader"),
     ("grub rescue>", "its boot loader"),
@@ -66,12 +66,13 @@ class SerialConsole:
         except KubedrillError as error:
             return [f"the console cannot be read: {error.what}"]
         lines = ["".join(filter(str.isprintable, line)).strip() for line in text.splitlines()]
-        return [f"console: {line}" for line in lines if line][-_EVIDENCE_LINES:]
+        evidence = [f"console: {line}" for line in lines if line]
+        return evidence[-_EVIDENCE_LINES:]
 
     def require_booting(self) -> None:
         """Raise BootStopped if the last lines show that the boot has stopped."""
         lines = self.last_lines()
-        for message, stage in _DEAD_ENDS:
+        for message, stage in _FAILED_BOOT_SIGNS:
             if any(message in line for line in lines):
                 raise BootStopped(
                     f"{self._node} does not boot: it stopped in {stage}", evidence=lines

@@ -29,7 +29,7 @@ BOOT_TIMEOUT = 600
 # cache fills up, QEMU discards it and translates everything again. With 256 MiB, a control plane's
 # cache filled up 21 times in ten minutes of cluster creation; with 1024 MiB, twice in 15 minutes.
 # Only the filled part of the cache uses memory.
-_BUFFER_SIZES: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-balancer": 64}
+_CODE_CACHE_MIB: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-balancer": 64}
 # CPU features that are disabled under emulation, because they make it slower:
 # - erms: Linux and Go then copy and clear memory byte by byte, and QEMU emulates each byte
 #   separately (a pipe took 6 times longer, fresh memory in huge pages 5 times).
@@ -41,7 +41,7 @@ _COSTLY_FEATURES = ("erms", "la57", "smap", "smep", "pku", "pks", "mpx", "monito
 # vagrant-libvirt has no setting for the size of QEMU's cache, so this string injects the XML. The
 # plugin writes each "feature" unescaped between '<' and '/>', which yields a <tcg> element followed
 # by the usual <pae/>.
-_BUFFER_FEATURE = "tcg><tb-cache unit='MiB'>{}</tb-cache></tcg><pae"
+_CODE_CACHE_XML = "tcg><tb-cache unit='MiB'>{}</tb-cache></tcg><pae"
 
 
 @dataclass(frozen=True)
@@ -219,7 +219,7 @@ def _virtualbox_settings(vm: Vm, directory: Path) -> dict[str, Any]:
 
 def _libvirt_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
     is_emulated = cluster.driver == "qemu"
-    pae_feature = _BUFFER_FEATURE.format(_BUFFER_SIZES[vm.role]) if is_emulated else "pae"
+    pae_feature = _CODE_CACHE_XML.format(_CODE_CACHE_MIB[vm.role]) if is_emulated else "pae"
     settings = {
         "uri": "qemu:///system",
         "default_prefix": PREFIX,
@@ -241,15 +241,31 @@ def _libvirt_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, 
         "management_network_mac": mac(vm.address),
         "management_network_keep": True,
     }
-    qemu_arguments = []
+    return {
+        "libvirt": {
+            "settings": settings,
+            "arguments": _qemu_arguments(is_emulated=is_emulated),
+            "disks": _image_store_disks(vm),
+            "console": str(directory / f"{vm.name}.console"),
+        }
+    }
+
+
+def _qemu_arguments(*, is_emulated: bool) -> list[str]:
+    arguments = []
     if is_emulated:
         # vagrant-libvirt accepts CPU features only together with a CPU model, so pass a second -cpu
         # option instead. QEMU uses the last one.
         disabled = [f"-{feature}" for feature in _COSTLY_FEATURES]
-        qemu_arguments += ["-cpu", ",".join(["max", *disabled])]
+        arguments += ["-cpu", ",".join(["max", *disabled])]
     # Redirect the screen output of the firmware and the boot loader to the serial console.
-    qemu_arguments += ["-machine", "graphics=off"]
-    disks = [
+    arguments += ["-machine", "graphics=off"]
+    return arguments
+
+
+def _image_store_disks(vm: Vm) -> list[dict[str, Any]]:
+    """Return the settings that attach a VM's disks with container images as vdb, vdc and so on."""
+    return [
         {
             "path": Path(path).name,
             "size": "1G",
@@ -261,18 +277,9 @@ def _libvirt_settings(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, 
         }
         for letter, path in zip("bcdefgh", vm.stores.values(), strict=False)
     ]
-    console = str(directory / f"{vm.name}.console")
-    return {
-        "libvirt": {
-            "settings": settings,
-            "arguments": qemu_arguments,
-            "disks": disks,
-            "console": console,
-        }
-    }
 
 
 def _escape_xml(text: str) -> str:
     from xml.sax.saxutils import quoteattr
 
-    return quoteattr(text)[1:-1]
+    return quoteattr(text)[1:-1]  # without the enclosing quotes

@@ -22,7 +22,7 @@ from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
 # Exit status of ssh itself when it failed (ssh(1), 'EXIT STATUS').
-_SSH_FAILED = 255
+_SSH_FAILED_STATUS = 255
 # Declare a VM dead after a minute of silence, which is long enough for a VM that is only slow.
 _KEEP_ALIVE = {"ServerAliveInterval": "10", "ServerAliveCountMax": "6"}
 # Timeout of a request to the master process.
@@ -67,10 +67,10 @@ class Ssh:
             CommandFailed: the command ran out of time.
         """
         self._connect()
-        ssh = [*self._ssh(), "-T", self._destination, _remote_command(argv, environment)]
+        ssh = [*self._ssh_argv(), "-T", self._destination, _remote_command(argv, environment)]
         result = self.run(ssh, stdin=stdin, check=False, timeout=timeout)
         # The remote command may also exit with 255, so check whether the connection is gone.
-        if result.status == _SSH_FAILED and not self._is_connected():
+        if result.status == _SSH_FAILED_STATUS and not self._is_connected():
             raise Unreachable(
                 f"the connection to {self.address} broke", evidence=result.stderr.splitlines()[-5:]
             )
@@ -79,13 +79,13 @@ class Ssh:
     def copy_in(self, source: Path, argv: Sequence[str], timeout: float | None = None) -> Result:
         """Run a program in the VM with a file of this machine as its standard input."""
         self._connect()
-        ssh = [*self._ssh(), "-T", self._destination, _remote_command(argv)]
+        ssh = [*self._ssh_argv(), "-T", self._destination, _remote_command(argv)]
         return self.pipe(ssh, source=source, timeout=timeout)
 
     def copy_out(self, argv: Sequence[str], sink: Path, timeout: float | None = None) -> Result:
         """Run a program in the VM and write its standard output to a file of this machine."""
         self._connect()
-        ssh = [*self._ssh(), "-T", "-n", self._destination, _remote_command(argv)]
+        ssh = [*self._ssh_argv(), "-T", "-n", self._destination, _remote_command(argv)]
         return self.pipe(ssh, sink=sink, timeout=timeout)
 
     def terminal(self, argv: Sequence[str], environment: Mapping[str, str]) -> list[str]:
@@ -97,20 +97,25 @@ class Ssh:
     ) -> list[str]:
         """Return the local command that runs a program in the VM on the caller's streams."""
         terminal_flag = "-t" if terminal else "-T"
-        return [*self._ssh(), terminal_flag, self._destination, _remote_command(argv, environment)]
+        return [
+            *self._ssh_argv(),
+            terminal_flag,
+            self._destination,
+            _remote_command(argv, environment),
+        ]
 
     def forget(self) -> None:
         """Close the persistent connection. Call this when the VM shuts down or is replaced."""
         with self._lock, contextlib.suppress(CommandFailed):
-            self._control("exit")
-            self._socket.unlink(missing_ok=True)
+            self._send_to_master("exit")
+            self._control_socket.unlink(missing_ok=True)
 
     @property
     def _destination(self) -> str:
         return f"root@{self.address}"
 
     @property
-    def _socket(self) -> Path:
+    def _control_socket(self) -> Path:
         """Path of the master's control socket, which is unique to the VM."""
         # Use the runtime directory, not kubedrill's state directory, because a socket's path is
         # limited to 108 characters.
@@ -123,10 +128,10 @@ class Ssh:
             )
         return directory / hashlib.sha256(f"{self.known}".encode()).hexdigest()[:16]
 
-    def _ssh(self) -> list[str]:
+    def _ssh_argv(self) -> list[str]:
         settings = {
             "BatchMode": "yes",
-            "ControlPath": str(self._socket),
+            "ControlPath": str(self._control_socket),
             "StrictHostKeyChecking": "accept-new",
             "UserKnownHostsFile": str(self.known),
             "GlobalKnownHostsFile": "/dev/null",
@@ -139,25 +144,25 @@ class Ssh:
         identities = [f"-i{key}" for key in self.keys if key.exists()]
         return ["ssh", "-F", "none", *options, *identities]
 
-    def _control(self, request: str) -> Result:
+    def _send_to_master(self, request: str) -> Result:
         """Send a control command, such as 'check' or 'exit', to the master process."""
-        ssh = [*self._ssh(), "-O", request, self._destination]
+        ssh = [*self._ssh_argv(), "-O", request, self._destination]
         return self.run(ssh, check=False, timeout=_CHECK_SECONDS)
 
     def _is_connected(self) -> bool:
         try:
-            return self._control("check").status == 0
+            return self._send_to_master("check").status == 0
         except CommandFailed:
             return False
 
     def _connect(self) -> None:
         with self._lock:
-            if self._socket.exists() and self._is_connected():
+            if self._control_socket.exists() and self._is_connected():
                 return
-            self._socket.unlink(missing_ok=True)
+            self._control_socket.unlink(missing_ok=True)
             # This connection continues in the background, until the VM stops or `forget` closes it.
             master = [
-                *self._ssh(),
+                *self._ssh_argv(),
                 "-oControlMaster=yes",
                 "-oControlPersist=yes",
                 "-f",

@@ -64,9 +64,12 @@ class Virsh:
     def disk(self, domain: str) -> Path:
         """Return the file of a VM's own disk."""
         for line in self._virsh("domblklist", domain).stdout.splitlines():
-            columns = line.split(maxsplit=1)  # the device, and its file
-            if len(columns) == 2 and columns[0] in ("vda", "sda", "hda"):
-                return Path(columns[1].strip())
+            columns = line.split(maxsplit=1)
+            if len(columns) != 2:
+                continue
+            device, file = columns
+            if device in ("vda", "sda", "hda"):
+                return Path(file.strip())
         raise NotFound(f"{domain} has no disk")
 
     def save_disk(self, domain: str, copy: Path) -> None:
@@ -160,9 +163,8 @@ class Virsh:
         argv = ["virsh", "--connect", URI, "--quiet", *arguments]
         result = self._run(argv, check=False, timeout=timeout)
         if check and result.status != 0:
-            messages = re.sub(
-                r"^error: ", "", result.stderr.strip(), flags=re.MULTILINE
-            ).splitlines()
+            without_prefixes = re.sub(r"^error: ", "", result.stderr.strip(), flags=re.MULTILINE)
+            messages = without_prefixes.splitlines()
             # These words are virsh's own. The rest of an error may be in libvirtd's language.
             if any("failed to get domain" in line for line in messages):
                 raise NotFound(f"there is no VM {arguments[-1]}", evidence=messages)

@@ -42,7 +42,8 @@ _STATES: dict[str, State] = {
     "saved": "stopped",
     "gurumeditation": "stopped",
 }
-_VERBS: dict[Verb, tuple[str, ...]] = {
+# Arguments of VBoxManage for each action. "{}" stands for the name of the VM.
+_ARGUMENTS_BY_ACTION: dict[Verb, tuple[str, ...]] = {
     "start": ("startvm", "{}", "--type", "headless"),
     "destroy": ("controlvm", "{}", "poweroff"),
     "suspend": ("controlvm", "{}", "pause"),
@@ -79,7 +80,7 @@ class VBox:
 
     def state(self, domain: str) -> State:
         """Return whether a VM is running, paused or stopped."""
-        state = self._field(domain, "VMState")
+        state = self._read_vm_field(domain, "VMState")
         if state not in _STATES:
             raise KubedrillError(f"VirtualBox reports an unknown state of {domain}: '{state}'")
         return _STATES[state]
@@ -90,11 +91,11 @@ class VBox:
 
     def act(self, what: Verb, domain: str) -> None:
         """Start, switch off, suspend or resume a VM."""
-        self._vboxmanage(*(word.format(domain) for word in _VERBS[what]))
+        self._vboxmanage(*(word.format(domain) for word in _ARGUMENTS_BY_ACTION[what]))
 
     def disk(self, domain: str) -> Path:
         """Return the file of a VM's own disk."""
-        return Path(self._field(domain, "SATA Controller-0-0"))
+        return Path(self._read_vm_field(domain, "SATA Controller-0-0"))
 
     def save_disk(self, domain: str, copy: Path) -> None:
         """Copy the own disk of a stopped VM.
@@ -162,8 +163,9 @@ class VBox:
         arguments = ["clonemedium", "disk", str(source), str(target), "--format", "VDI"]
         self._vboxmanage(*arguments, timeout=_COPY_SECONDS)
 
-    def _field(self, domain: str, name: str) -> str:
+    def _read_vm_field(self, domain: str, name: str) -> str:
         text = self._vboxmanage("showvminfo", domain, "--machinereadable").stdout
+        # Lines look like NAME="VALUE", and the name may be in quotes too.
         match = re.search(rf'^"?{re.escape(name)}"?="(.*)"$', text, flags=re.MULTILINE)
         if not match:
             raise NotFound(f"{domain} has no '{name}'")

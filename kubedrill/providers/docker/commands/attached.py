@@ -22,6 +22,7 @@ import termios
 import time
 import tty
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import Any, TextIO
@@ -35,11 +36,16 @@ from kubedrill.system.shell import may_read
 from kubedrill.system.wait import until
 
 _READ_SIZE = 1 << 16
+# File descriptor of the user's terminal: standard input.
+_TERMINAL = 0
+# Shells report death by a signal as this number plus the signal's number.
+_SIGNAL_STATUS_BASE = 128
 _START_TIMEOUT_SECONDS = 60.0
 # Seconds to wait for Docker to report the exit status after a command's output has ended.
 _STATUS_SECONDS = 10
 # Seconds that a command has to end after SIGTERM, or after the terminal was closed.
 _GRACE_SECONDS = 10.0
+_WAKE_UP_SECONDS = 1.0
 # Docker's API cannot send a signal to an exec'd command. So each command gets this environment
 # variable with a unique value, by which `_SEND_SIGNAL` finds the command's processes.
 _MARKER_VARIABLE = "KUBEDRILL_COMMAND"
@@ -111,7 +117,7 @@ class Relay:
             writes = [self._stream] if self._unsent else []
             # Wake up each second: a signal handler may have called `end_within`, or this process
             # may have come to the foreground.
-            readable, writable, _ = select.select(reads, writes, [], 1.0)
+            readable, writable, _ = select.select(reads, writes, [], _WAKE_UP_SECONDS)
             if self._stream.fileno() in readable and not self._receive_output():
                 return True
             if self._source in readable:
@@ -184,53 +190,77 @@ def run(
         KubedrillError: Docker refuses, or the output cannot be written.
     """
     marker = f"{_MARKER_VARIABLE}={secrets.token_hex(8)}"
-    variables = [f"{key}={value}" for key, value in environment.items()]
-    if terminal:
-        columns, lines = os.get_terminal_size(0)
-        argv = ["sh", "-c", _SET_SIZE_AND_RUN, "sh", str(lines), str(columns), *argv]
-    settings = {
-        "Cmd": list(argv),
-        "AttachStdin": True,
-        "Tty": terminal,
-        "DetachKeys": _DETACH_KEYS,
-        "Env": [*variables, marker],
+    exec_settings = _build_exec_settings(argv, environment, marker, terminal=terminal)
+    exec_id = _create_exec(docker, container, exec_settings)
+    stream = _start_exec(docker, container, exec_id, terminal=terminal)
+
+    send_signal = partial(_send_signal, docker, container, marker)
+    resize = partial(_resize_terminal, docker, exec_id) if terminal else None
+    sinks = {
+        STDOUT: _file_descriptor(sys.stdout, usual=1),
+        STDERR: _file_descriptor(sys.stderr, usual=2),
     }
-    exec_id = _create_exec(docker, container, settings)
-    body = json.dumps({"Detach": False, "Tty": terminal})
-    stream = docker_socket.take_over(docker, f"/exec/{exec_id}/start", body, _START_TIMEOUT_SECONDS)
-    if stream is None:
-        raise KubedrillError(
-            f"Docker did not start the command in {container}", todo=["see: invoke status"]
-        )
-
-    def send_signal(name: str) -> None:
-        argv = ["sh", "-c", _SEND_SIGNAL, "sh", marker, name]
-        with contextlib.suppress(KubedrillError, OSError):
-            sender_id = _create_exec(docker, container, {"Cmd": argv})
-            docker_socket.call(docker, "POST", f"/exec/{sender_id}/start", {"Detach": True})
-
-    def resize() -> None:
-        with contextlib.suppress(OSError):
-            columns, lines = os.get_terminal_size(0)
-            docker_socket.call(docker, "POST", f"/exec/{exec_id}/resize?h={lines}&w={columns}")
-
-    sinks = {STDOUT: _file_descriptor(sys.stdout, 1), STDERR: _file_descriptor(sys.stderr, 2)}
-    relay = Relay(stream, _file_descriptor(sys.stdin, 0), sinks, framed=not terminal)
+    relay = Relay(stream, _file_descriptor(sys.stdin, usual=0), sinks, framed=not terminal)
     try:
         with (
             stream,
-            _forwarding_signals(relay, send_signal, resize if terminal else None),
+            _forwarding_signals(relay, send_signal, resize),
             _raw_terminal() if terminal else contextlib.nullcontext(),
         ):
             has_ended = relay.run()
     except OutputLost as error:
         send_signal("HUP")
         cause = error.__cause__
+        # EPIPE and EIO mean that the reader has gone away, which is no error.
         if isinstance(cause, OSError) and cause.errno not in (errno.EPIPE, errno.EIO):
             raise KubedrillError("the output cannot be written", evidence=[str(cause)]) from cause
-        # Shells report death by a signal as 128 plus the signal's number.
-        return 128 + signal.SIGPIPE
-    return _await_status(docker, exec_id) if has_ended else 128 + signal.SIGTERM
+        return _SIGNAL_STATUS_BASE + signal.SIGPIPE
+    if not has_ended:
+        return _SIGNAL_STATUS_BASE + signal.SIGTERM
+    return _await_status(docker, exec_id)
+
+
+def _build_exec_settings(
+    argv: Sequence[str], environment: Mapping[str, str], marker: str, *, terminal: bool
+) -> dict[str, Any]:
+    """Return Docker's settings for a command whose environment includes `marker` (NAME=VALUE)."""
+    variables = [f"{key}={value}" for key, value in environment.items()]
+    if terminal:
+        columns, lines = os.get_terminal_size(_TERMINAL)
+        argv = ["sh", "-c", _SET_SIZE_AND_RUN, "sh", str(lines), str(columns), *argv]
+    return {
+        "Cmd": list(argv),
+        "AttachStdin": True,
+        "Tty": terminal,
+        "DetachKeys": _DETACH_KEYS,
+        "Env": [*variables, marker],
+    }
+
+
+def _start_exec(docker: Path, container: str, exec_id: str, *, terminal: bool) -> socket.socket:
+    """Start a registered command, and return the raw connection to its streams."""
+    body = json.dumps({"Detach": False, "Tty": terminal})
+    stream = docker_socket.take_over(docker, f"/exec/{exec_id}/start", body, _START_TIMEOUT_SECONDS)
+    if stream is None:
+        raise KubedrillError(
+            f"Docker did not start the command in {container}", todo=["see: invoke status"]
+        )
+    return stream
+
+
+def _send_signal(docker: Path, container: str, marker: str, signal_name: str) -> None:
+    """Send a signal such as 'HUP' to the container's processes whose environment has `marker`."""
+    argv = ["sh", "-c", _SEND_SIGNAL, "sh", marker, signal_name]
+    with contextlib.suppress(KubedrillError, OSError):
+        sender_id = _create_exec(docker, container, {"Cmd": argv})
+        docker_socket.call(docker, "POST", f"/exec/{sender_id}/start", {"Detach": True})
+
+
+def _resize_terminal(docker: Path, exec_id: str) -> None:
+    """Give the command's pseudo-terminal the current size of the user's terminal."""
+    with contextlib.suppress(OSError):
+        columns, lines = os.get_terminal_size(_TERMINAL)
+        docker_socket.call(docker, "POST", f"/exec/{exec_id}/resize?h={lines}&w={columns}")
 
 
 def _create_exec(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
@@ -337,10 +367,10 @@ def _forwarding_signals(
 @contextlib.contextmanager
 def _raw_terminal() -> Iterator[None]:
     """Put the terminal in raw mode, so that each key, even Ctrl-C, goes straight to the command."""
-    before = termios.tcgetattr(0)
-    tty.setraw(0)
+    before = termios.tcgetattr(_TERMINAL)
+    tty.setraw(_TERMINAL)
     try:
         yield
     finally:
         with contextlib.suppress(termios.error):  # the terminal is closed
-            termios.tcsetattr(0, termios.TCSADRAIN, before)
+            termios.tcsetattr(_TERMINAL, termios.TCSADRAIN, before)

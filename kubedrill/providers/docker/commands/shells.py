@@ -27,10 +27,10 @@ from kubedrill.system.shell import Result
 # therefore follow the command on the same stream, where `head` reads it (see `_build_script`).
 SHELL = ("bash", "--norc", "--noprofile")
 # File for a command's standard input. /run is in memory. Each shell runs one command at a time.
-_STDIN = "/run/kubedrill-stdin-$$"
+_STDIN_FILE = "/run/kubedrill-stdin-$$"
 _READ_SIZE = 1 << 16
 # Seconds without output after which a waiting caller checks whether the node is still running.
-_SILENCE = 60.0
+_SILENCE_SECONDS = 60.0
 
 
 class Shell:
@@ -38,7 +38,7 @@ class Shell:
 
     def __init__(self, stream: socket.socket) -> None:
         self._stream = stream
-        self._stream.settimeout(_SILENCE)
+        self._stream.settimeout(_SILENCE_SECONDS)
         self._unparsed = b""
         self._is_usable = True
 
@@ -57,7 +57,7 @@ class Shell:
             return False
         finally:
             with contextlib.suppress(OSError):
-                self._stream.settimeout(_SILENCE)
+                self._stream.settimeout(_SILENCE_SECONDS)
         return False
 
     def run(
@@ -147,8 +147,8 @@ class Shells:
         self._open_shell = opened
         self._lock = threading.Lock()
         self._open_contexts = 0
-        self._booted: set[str] = set()
-        self._idle: dict[str, list[Shell]] = {}
+        self._booted_containers: set[str] = set()
+        self._idle_shells: dict[str, list[Shell]] = {}
 
     @contextlib.contextmanager
     def kept(self) -> Iterator[None]:
@@ -160,7 +160,9 @@ class Shells:
         finally:
             with self._lock:
                 self._open_contexts -= 1
-                container_names = [] if self._open_contexts else [*self._booted, *self._idle]
+                container_names = (
+                    [] if self._open_contexts else [*self._booted_containers, *self._idle_shells]
+                )
             for name in container_names:
                 self.forget(name)
 
@@ -173,7 +175,7 @@ class Shells:
         """
         with self._lock:
             if self._open_contexts:
-                self._booted.add(name)
+                self._booted_containers.add(name)
 
     def forget(self, name: str) -> None:
         """Close the idle shells of a container that is about to stop.
@@ -181,8 +183,8 @@ class Shells:
         No new shell is opened until the container has booted again.
         """
         with self._lock:
-            self._booted.discard(name)
-            idle = self._idle.pop(name, [])
+            self._booted_containers.discard(name)
+            idle = self._idle_shells.pop(name, [])
         for shell in idle:
             shell.close()
 
@@ -207,9 +209,9 @@ class Shells:
         try:
             result = shell.run(argv, stdin, look)
             with self._lock:
-                is_back_in_pool = name in self._booted and shell.idle()
+                is_back_in_pool = name in self._booted_containers and shell.idle()
                 if is_back_in_pool:
-                    self._idle.setdefault(name, []).append(shell)
+                    self._idle_shells.setdefault(name, []).append(shell)
         finally:
             if not is_back_in_pool:
                 shell.close()
@@ -221,9 +223,9 @@ class Shells:
     def _take_shell(self, name: str, environment: Mapping[str, str]) -> Shell | None:
         """Return an idle or new shell in a container; None if the container has not booted."""
         with self._lock:
-            if name not in self._booted:
+            if name not in self._booted_containers:
                 return None
-            idle = self._idle.get(name, [])
+            idle = self._idle_shells.get(name, [])
             while idle:
                 shell = idle.pop()
                 if shell.idle():
@@ -238,28 +240,40 @@ def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
 
     The code is enclosed in braces, so that bash runs nothing if only a part of it arrives.
     """
-    # `exec` always runs a program, even if the shell has a builtin of the same name. If a command
-    # is killed, bash prints a message of its own. To drop that message, the shell's stderr goes to
-    # /dev/null below, and the command gets the real stderr through descriptor 3.
+    # `exec` always runs a program, even if the shell has a builtin of the same name.
     run = f"exec {shlex.join(argv)}"
-    end = f"printf '%s>%d;' {mark} $status; printf '%s>0;' {mark} >&2"
+    print_begin_marks = f"printf '%s<' {mark}; printf '%s<' {mark} >&2"
+    print_end_marks = f"printf '%s>%d;' {mark} $status; printf '%s>0;' {mark} >&2"
     if stdin is None:
-        body = f"{{ ({run}) 2>&3 3>&- </dev/null; status=$?; }} 3>&2 2>/dev/null; {end}"
+        body = f"{_in_subshell(run, stdin_file='/dev/null')}; {print_end_marks}"
     else:
-        # Save the input in a file, then run the command with that file as stdin. `tee` consumes all
-        # input even if /run is full. `read -t 0` succeeds only if the input was cut off (end of
-        # file). After either failure the shell exits, so that it never runs leftover input as
-        # commands.
+        # Save the input in a file. `tee` consumes all input even if /run is full.
+        save_input = (
+            f"(set -o pipefail; umask 077; head --bytes {len(stdin)} "
+            f"| tee {_STDIN_FILE} >/dev/null)"
+        )
+        # `read -t 0` succeeds only at end of file, which means that the input was cut off.
+        is_input_complete = "! read -t 0"
+        run_with_input = _in_subshell(f"rm {_STDIN_FILE}; {run}", stdin_file=_STDIN_FILE)
+        report_failure = (
+            f"status=1; rm -f {_STDIN_FILE}; "
+            "echo 'the input was cut off, or did not fit into /run' >&2"
+        )
+        # After a failure the shell exits, so that it never runs leftover input as commands.
         body = (
-            "if (set -o pipefail; umask 077; "
-            f"head --bytes {len(stdin)} | tee {_STDIN} >/dev/null) && ! read -t 0; "
-            f"then {{ (rm {_STDIN}; {run}) 2>&3 3>&- <{_STDIN}; status=$?; }} 3>&2 "
-            f"2>/dev/null; {end}; "
-            f"else status=1; rm -f {_STDIN}; "
-            f"echo 'the input was cut off, or did not fit into /run' >&2; {end}; exit; "
+            f"if {save_input} && {is_input_complete}; "
+            f"then {run_with_input}; {print_end_marks}; "
+            f"else {report_failure}; {print_end_marks}; exit; "
             "fi"
         )
-    return f"{{ printf '%s<' {mark}; printf '%s<' {mark} >&2; {body}; }}\n".encode()
+    return f"{{ {print_begin_marks}; {body}; }}\n".encode()
+
+
+def _in_subshell(commands: str, stdin_file: str) -> str:
+    """Return bash code that runs commands in a subshell, and saves the exit status as $status."""
+    # If a command is killed, bash prints a message of its own. To drop that message, the shell's
+    # stderr goes to /dev/null, and the subshell gets the real stderr through descriptor 3.
+    return f"{{ ({commands}) 2>&3 3>&- <{stdin_file}; status=$?; }} 3>&2 2>/dev/null"
 
 
 def _interrupted_result(stdout: bytearray, stderr: bytearray, mark: bytes) -> Result | None:

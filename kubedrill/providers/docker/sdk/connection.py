@@ -31,11 +31,11 @@ class Connection:
     """Lazily opened connection to the Docker daemon."""
 
     def __init__(self) -> None:
-        self._connected: docker.DockerClient | None = None
+        self._connected_client: docker.DockerClient | None = None
 
     @property
     def _client(self) -> docker.DockerClient:
-        if self._connected is None:
+        if self._connected_client is None:
             # Always give the SDK a Unix socket; for a remote daemon, `local_socket` returns a
             # relay. The SDK itself needs an extra package for ssh:// addresses, and does not
             # support Docker contexts.
@@ -54,8 +54,8 @@ class Connection:
                 raise unavailable(error) from error
             logins.disable_library_logins(client.api)
             _forbid_changes_in_dry_runs(client.api)
-            self._connected = client
-        return self._connected
+            self._connected_client = client
+        return self._connected_client
 
     @property
     def _api(self) -> Any:

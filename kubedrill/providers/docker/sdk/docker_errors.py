@@ -71,7 +71,8 @@ def unavailable(error: Exception) -> DaemonUnavailable:
         )
     # A remote daemon is reached through a local relay. If the relay failed, its error says more.
     evidence = list(docker_socket.failure() or [reason])
-    if docker_host := os.environ.get("DOCKER_HOST"):
+    docker_host = os.environ.get("DOCKER_HOST")
+    if docker_host:
         evidence.append(f"DOCKER_HOST={docker_host}")
     return DaemonUnavailable(
         "Docker does not respond", evidence=evidence, todo=docker_check.remedies()

@@ -138,7 +138,7 @@ class ImageCalls(Connection):
                 tag, entrypoint=["/none"], labels=dict(labels), use_config_proxy=False
             )
             try:
-                pieces = self._api.get_archive(container, path)[0]
+                pieces, _file_status = self._api.get_archive(container, path)
                 with contextlib.closing(pieces):
                     sink.writelines(pieces)
             finally:
@@ -162,7 +162,8 @@ class ImageCalls(Connection):
         """Create the images of an archive under their names, as `docker load` does."""
         with translated():
             for message in self._api.load_image(archive):
-                if error := _error_in(message):
+                error = _error_in(message)
+                if error:
                     todo = ["check that there is free disk space: docker system df"]
                     raise KubedrillError(
                         "Docker could not load an image", evidence=[error], todo=todo
@@ -187,10 +188,12 @@ class ImageCalls(Connection):
             # Once the transfer has begun, the response has the status 200, and a failure is one of
             # its messages.
             for message in messages:
-                if error := _error_in(message):
+                error = _error_in(message)
+                if error:
                     raise KubedrillError(f"Docker could not {action} {tag}", evidence=[error])
                 status = str(message.get("status", ""))
-                if match := _DIGEST.search(status):
+                match = _DIGEST.search(status)
+                if match:
                     digest = match[1]
         return digest
 
@@ -218,7 +221,8 @@ class ImageCalls(Connection):
             for message in stream:
                 output = str(message.get("stream", ""))
                 lines += _COLOR_CODE.sub("", output).splitlines()
-                if error := _error_in(message):
+                error = _error_in(message)
+                if error:
                     self._remove_unfinished(lines)
                     raise BuildFailed(
                         f"building the image {tag} failed",
@@ -230,10 +234,13 @@ class ImageCalls(Connection):
         """Remove the nameless image that a failed build has left, given that build's output."""
         # Docker prints the ID of an intermediate image after each step.
         step_images = re.findall(r"^ ---> ([0-9a-f]{12})$", "\n".join(lines), flags=re.MULTILINE)
+        if not step_images:
+            return
+        last_image = step_images[-1]
         with contextlib.suppress(KubedrillError), translated():
-            if step_images and not self.image_names(step_images[-1]):
+            if not self.image_names(last_image):
                 # Without force: another build may be using the image.
-                self._api.remove_image(step_images[-1])
+                self._api.remove_image(last_image)
 
     def tag_image(self, tag: str, another: str) -> None:
         """Give an image an additional name."""

@@ -92,7 +92,7 @@ class DockerCheckpoints:
     def _save_nodes(self, cluster: str, checkpoint: str, containers: _Containers) -> int:
         """Copy the nodes' volumes and commit their containers. Return the volumes' size in MiB."""
         labels = {CLUSTER: cluster, CHECKPOINT: checkpoint}
-        copies = {disk(name): _copy_volume(cluster, checkpoint, name) for name in containers}
+        copies = {disk(name): _saved_disk_volume(cluster, checkpoint, name) for name in containers}
         for volume in copies.values():
             self._docker.create_volume(volume, labels)
 
@@ -115,7 +115,7 @@ class DockerCheckpoints:
             "taken": saved.taken,
             "mebibytes": mebibytes,
             "metadata": dict(network_spec.metadata) if network_spec else {},
-            "nodes": {name: _recipe(container) for name, container in containers.items()},
+            "nodes": {name: _extract_recipe(container) for name, container in containers.items()},
         }
         labels = {
             CLUSTER: cluster,
@@ -136,13 +136,8 @@ class DockerCheckpoints:
                 todo=[f"create it: invoke checkpoint {checkpoint} --name {cluster}"],
             )
         recipes: Mapping[str, Any] = index["nodes"]
-        # Check everything that could make the restore fail before any node is removed.
         self.drop_helpers(cluster)
-        self._require_complete(cluster, checkpoint, recipes)
-        self._require_mounted_volumes(cluster, checkpoint, recipes)
-        mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
-        mounts.require_usable(self._docker, mounted, "nothing was restored")
-        self._require_unused_disks(cluster)
+        self._require_restorable(cluster, checkpoint, recipes)
 
         # Mark the cluster as being restored, so that other commands notice an interruption.
         network_spec = docker_labels.read(self._docker, cluster)
@@ -153,7 +148,19 @@ class DockerCheckpoints:
         docker_labels.change(self._docker, cluster, index["metadata"])
         self._remove_unused_images(cluster)
 
+    def _require_restorable(
+        self, cluster: str, checkpoint: str, recipes: Mapping[str, Any]
+    ) -> None:
+        """Check everything that could make the restore fail, before any node is removed."""
+        self._require_complete(cluster, checkpoint, recipes)
+        self._require_mounted_volumes(cluster, checkpoint, recipes)
+        mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
+        mounts.require_usable(self._docker, mounted, "nothing was restored")
+        self._require_unused_disks(cluster)
+
     def _replace_nodes(self, cluster: str, checkpoint: str, recipes: Mapping[str, Any]) -> None:
+        """Remove all nodes and their disks, then create the nodes again from the saved copies."""
+
         def create_node(name: str) -> None:
             self._create_node(cluster, checkpoint, name, recipes[name])
 
@@ -167,7 +174,7 @@ class DockerCheckpoints:
             for name in recipes:
                 self._docker.create_volume(disk(name), {CLUSTER: cluster})
             any_image = _checkpoint_image(cluster, checkpoint, next(iter(recipes)))
-            copies = {_copy_volume(cluster, checkpoint, name): disk(name) for name in recipes}
+            copies = {_saved_disk_volume(cluster, checkpoint, name): disk(name) for name in recipes}
             self.copy(cluster, any_image, copies)
             _run_for_each(pool, recipes, create_node)
 
@@ -201,15 +208,18 @@ class DockerCheckpoints:
         if network_spec and network_spec.metadata.get(RESTORING) == checkpoint:
             require_no_unfinished_restore(cluster, checkpoint)  # always raises here
         self.drop_helpers(cluster)
-        # Remove the index volume first (it sorts first below). If the removal is interrupted, the
-        # remaining volumes then do not count as a checkpoint.
-        index = _index_volume(cluster, checkpoint)
         volumes = self._docker.volumes(f"{CHECKPOINT}={checkpoint}")
         names = [
             volume["Name"] for volume in volumes if (volume["Labels"] or {}).get(CLUSTER) == cluster
         ]
-        for name in sorted(names, key=lambda name: name != index):
-            self._docker.remove_volume(name)
+        # Remove the index volume first. If the removal is interrupted, the remaining volumes then
+        # do not count as a checkpoint.
+        index_volume = _index_volume(cluster, checkpoint)
+        if index_volume in names:
+            self._docker.remove_volume(index_volume)
+        for name in names:
+            if name != index_volume:
+                self._docker.remove_volume(name)
         self._remove_unused_images(cluster)
         return bool(names)
 
@@ -244,7 +254,7 @@ class DockerCheckpoints:
         Otherwise the restore would remove nodes that it cannot replace.
         """
         volumes = docker_labels.volume_names(self._docker, cluster)
-        copies = [_copy_volume(cluster, checkpoint, node) for node in nodes]
+        copies = [_saved_disk_volume(cluster, checkpoint, node) for node in nodes]
         missing = [f"no volume {copy}" for copy in copies if copy not in volumes]
         images = [_checkpoint_image(cluster, checkpoint, node) for node in nodes]
         missing += [f"no image {image}" for image in images if not self._docker.has_image(image)]
@@ -378,7 +388,8 @@ def images_of(docker: Docker, cluster: str) -> list[Mapping[str, Any]]:
 
 def _subnet(recipes: Mapping[str, Any]) -> str:
     """Return the subnet of the nodes. Every cluster has a /24."""
-    address = next(iter(recipes.values()))["labels"][ADDRESS]
+    any_recipe = next(iter(recipes.values()))
+    address = any_recipe["labels"][ADDRESS]
     return str(IPv4Network(f"{address}/24", strict=False))
 
 
@@ -387,7 +398,7 @@ def _index_volume(cluster: str, checkpoint: str) -> str:
     return f"kubedrill-checkpoint-{cluster}.{checkpoint}"
 
 
-def _copy_volume(cluster: str, checkpoint: str, node: str) -> str:
+def _saved_disk_volume(cluster: str, checkpoint: str, node: str) -> str:
     """Return the name of the volume with the copy of a node's disk."""
     # The names of clusters, checkpoints and nodes have no dots, so two different copies never get
     # the same name.
@@ -414,7 +425,7 @@ def _require_stopped(cluster: str, containers: _Containers) -> None:
         )
 
 
-def _recipe(container: Mapping[str, Any]) -> dict[str, Any]:
+def _extract_recipe(container: Mapping[str, Any]) -> dict[str, Any]:
     """Return the arguments of `create_container` that create a container like this one."""
     config = container["Config"]
     labels = {key: value for key, value in config["Labels"].items() if key != CHECKPOINT}

@@ -18,17 +18,14 @@ from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 from kubedrill.providers.metadata import JOINED
 
 # Marker file of a node that has joined the Kubernetes cluster, relative to the node's /var volume.
-_JOINED = JOINED.removeprefix("/var/")
+_JOINED_MARKER = JOINED.removeprefix("/var/")
 
+# Copies volumes. Takes the cluster, an image for the helper container, and {from: to}; returns MiB.
 Copy = Callable[[str, str, Mapping[str, str]], int]
 
 
 class DockerDisks:
-    """Disks that lost nodes left, of all clusters of a Docker daemon.
-
-    Args:
-        copy: copies volumes. Takes the cluster, an image for the helper container, and {from: to}.
-    """
+    """Disks that lost nodes left, of all clusters of a Docker daemon."""
 
     @old_parameters(engine="docker")
     def __init__(self, docker: Docker, copy: Copy) -> None:
@@ -86,7 +83,7 @@ class DockerDisks:
             return True
         result, _ = self._docker.run_once(
             image,
-            ["test", "-e", f"/disk/{_JOINED}"],
+            ["test", "-e", f"/disk/{_JOINED_MARKER}"],
             host={"binds": [f"{volume}:/disk:ro"]},
             labels={BUILDER: "look", HELPS: cluster},
         )

@@ -70,28 +70,35 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
             host_path, _, _ = mount
             if host_path not in why_missing:
                 why_missing[host_path] = _describe_missing_path(docker, host_path)
-            problem = (
-                why_missing[host_path]
-                or _describe_wrong_kind(docker, mount)
-                or _describe_missing_mount_point(docker, mount, node_mounts)
-            )
+            problem = why_missing[host_path]
+            if not problem:
+                problem = _describe_wrong_kind(docker, mount)
+            if not problem:
+                problem = _describe_missing_mount_point(docker, mount, node_mounts)
             if problem:
                 nodes_by_problem.setdefault(problem, []).append(node)
-    if not nodes_by_problem:
-        return
+    if nodes_by_problem:
+        missing_paths = [path for path, reason in why_missing.items() if reason]
+        raise _build_mount_error(docker, nodes_by_problem, missing_paths, outcome)
 
+
+def _build_mount_error(
+    docker: Docker,
+    nodes_by_problem: Mapping[str, Sequence[str]],
+    missing_paths: Sequence[str],
+    outcome: str,
+) -> InvalidSpec:
     todo = [
         "correct the hostPath (for an existing node: "
         "bring that path back), then run the command again"
     ]
-    missing_paths = [path for path, reason in why_missing.items() if reason]
     where = " on Docker's host" if daemon_host.is_remote(docker) else ""
     if missing_paths:
         todo.append(
             f"or, for a new and empty directory{where}: mkdir -p {shlex.join(missing_paths)}"
         )
     evidence = [f"{', '.join(nodes)}: {problem}" for problem, nodes in nodes_by_problem.items()]
-    raise InvalidSpec(f"a mount cannot be used; {outcome}", evidence=evidence, todo=todo)
+    return InvalidSpec(f"a mount cannot be used; {outcome}", evidence=evidence, todo=todo)
 
 
 def nearest(path: Path) -> Path | None:
@@ -103,29 +110,34 @@ def nearest(path: Path) -> Path | None:
     existing = Path("/")
     with contextlib.suppress(OSError):
         for part in path.parts[1:]:
-            if not (existing / part).exists():
-                names = {
-                    child.name.lower(): child.name for child in existing.iterdir() if child.exists()
-                }
-                matches = difflib.get_close_matches(part.lower(), names, n=1, cutoff=0.7)
-                if not matches:
-                    return None
-                part = names[matches[0]]
-            existing /= part
+            name = part if (existing / part).exists() else _find_similar_name(existing, part)
+            if name is None:
+                return None
+            existing /= name
         return existing
     return None
 
 
+def _find_similar_name(directory: Path, name: str) -> str | None:
+    """Return the entry of a directory that is spelled most like `name`, ignoring case."""
+    names_by_lowercase = {
+        child.name.lower(): child.name for child in directory.iterdir() if child.exists()
+    }
+    matches = difflib.get_close_matches(name.lower(), names_by_lowercase, n=1, cutoff=0.7)
+    return names_by_lowercase[matches[0]] if matches else None
+
+
 def _describe_missing_path(docker: Docker, path: str) -> str:
     """Return a sentence if Docker's host lacks a path; otherwise ''."""
-    exists_here = _kind(path) != "missing"
+    exists_here = _read_path_kind(path) != "missing"
     is_remote = daemon_host.is_remote(docker)
     similar_path = None if exists_here else nearest(Path(path))
     hint = f"; did you mean {similar_path}?" if similar_path else ""
     if not is_remote:
         return "" if exists_here else f"{path} does not exist{hint}"
     # Docker is remote, so find out by letting it try the mount in a test container.
-    refusal = trial.mount_refusal(docker, for_docker([(path, "/mount", True)]))
+    read_only = True
+    refusal = trial.mount_refusal(docker, for_docker([(path, "/mount", read_only)]))
     if not refusal:
         return ""
     only_here = ", only on this machine" if exists_here else ""
@@ -139,7 +151,7 @@ def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
     if daemon_host.is_remote(docker):
         # The kind of a path on a remote host cannot be checked from here.
         return ""
-    host_kind = _kind(host_path)
+    host_kind = _read_path_kind(host_path)
     if host_kind not in ("file", "directory"):
         return ""
     # `mismatch` returns the kind of the path in the node if that kind differs, and '' otherwise.
@@ -172,7 +184,7 @@ def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence
     return f"{inner_path} is inside the mount at {closest}, so {mount_point} must exist"
 
 
-def _kind(path: str) -> str:
+def _read_path_kind(path: str) -> str:
     """Return what a local path is: 'file', 'directory', 'missing' or 'unknown'."""
     try:
         return "directory" if stat.S_ISDIR(Path(path).stat().st_mode) else "file"

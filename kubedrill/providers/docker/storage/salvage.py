@@ -16,7 +16,7 @@ from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 # Script that copies each directory in its arguments from /old to /new, and prints the copied paths.
 # It copies under a temporary name, so that the kubelet never sees half a directory. It then renames
 # the original, so that stale data are not copied again if the node is lost a second time.
-_COPY = """set -e
+_COPY_SCRIPT = """set -e
 for path; do
     old=/old${path#/var} new=/new${path#/var}
     if [ -d "$old" ] && [ ! -e "$new" ]; then
@@ -53,7 +53,7 @@ def copy_back(
     # Use a temporary container that mounts both volumes. Its labels let kubedrill clean it up.
     result, _ = docker.run_once(
         docker.inspect_container(node)["Image"],
-        ["sh", "-c", _COPY, "sh", *paths],
+        ["sh", "-c", _COPY_SCRIPT, "sh", *paths],
         host={"binds": [f"{kept}:/old", f"{disk(node)}:/new"]},
         labels={BUILDER: "salvage", HELPS: cluster},
     )
