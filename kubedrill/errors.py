@@ -15,7 +15,7 @@ _API_REJECTION = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).
 # Number of lines from the end of a failed command's output that its error shows.
 _EVIDENCE_LINES = 15
 # A suggestion (`todo`) for errors about features that work only if the nodes are containers.
-OF_CONTAINERS = "use a cluster of containers instead: invoke up --name OTHER"
+USE_CONTAINERS_HINT = "use a cluster of containers instead: invoke up --name OTHER"
 
 
 class KubedrillError(Exception):
@@ -112,5 +112,6 @@ class NoAnswer(NotFound):
     """Running node that does not answer. The content of its disk is unknown."""
 
 
-# Name of earlier releases.
+# Aliases for code that was written against earlier releases.
 EngineUnavailable = DaemonUnavailable
+OF_CONTAINERS = USE_CONTAINERS_HINT

@@ -16,10 +16,10 @@ from kubedrill.host.finding import DoctorFinding
 
 # Directory with one subdirectory for each loaded profile. Every user can read it, unlike the list
 # in apparmor/profiles. The files in /etc/apparmor.d would mislead: they may be empty or disabled.
-LOADED = Path("/sys/kernel/security/apparmor/policy/profiles")
+PROFILES_DIRECTORY = Path("/sys/kernel/security/apparmor/policy/profiles")
 # Writing a profile's name to this file unloads the profile. The advice uses this file because
 # `apparmor_parser --remove` needs the profile's source file, which may be gone.
-REMOVE = "/sys/kernel/security/apparmor/.remove"
+UNLOAD_FILE = "/sys/kernel/security/apparmor/.remove"
 # Servers that run in pods and have a profile in a distribution. Profiles that a stock host
 # enforces, such as those of rsyslogd and chronyd, are left out: everybody would get the warning.
 SERVERS = ("clamd", "mariadbd", "mysqld", "named", "php-fpm", "slapd", "squid", "unbound")
@@ -29,7 +29,7 @@ def confined_servers() -> tuple[str, ...]:
     """Return the names of the profiles that this host enforces on one of SERVERS."""
     names = []
     try:
-        profiles = list(LOADED.iterdir())
+        profiles = list(PROFILES_DIRECTORY.iterdir())
     except OSError:  # the kernel has no AppArmor, or hides it
         return ()
     for profile in profiles:
@@ -44,12 +44,14 @@ def confined_servers() -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
-def findings(profiles: Sequence[str]) -> list[DoctorFinding]:
+def build_findings(profiles: Sequence[str]) -> list[DoctorFinding]:
     """Return a list with the warning about these profiles; an empty list if there are none."""
     if not profiles:
         return []
     servers = ", ".join(_binary_of(name) for name in profiles)
-    commands = "; ".join(f"printf {shlex.quote(name)} | sudo tee {REMOVE}" for name in profiles)
+    commands = "; ".join(
+        f"printf {shlex.quote(name)} | sudo tee {UNLOAD_FILE}" for name in profiles
+    )
     summary = f"confines {', '.join(profiles)} in pods too"
     consequence = (
         "such pods may fail with 'Permission denied'; to unload until the next boot, "

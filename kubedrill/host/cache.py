@@ -25,7 +25,7 @@ _LOCKED_PREFIX = ".work"
 
 
 @contextlib.contextmanager
-def workplace(parent: Path) -> Iterator[Path]:
+def locked_temporary_directory(parent: Path) -> Iterator[Path]:
     """Yield a temporary directory in `parent`, and remove it afterwards.
 
     This process holds a lock on the directory. If the process is killed, the kernel releases the
@@ -45,7 +45,7 @@ def workplace(parent: Path) -> Iterator[Path]:
 
 
 def is_abandoned(directory: Path) -> bool:
-    """Return whether a directory is a `workplace` whose process has ended."""
+    """Return whether a directory is a `locked_temporary_directory` whose process has ended."""
     if not directory.name.startswith(_LOCKED_PREFIX):
         return False
     try:
@@ -79,7 +79,7 @@ def ensure(
     with file_lock(f"{target}.lock"):
         if target.exists():  # another process built it while this one waited for the lock
             return target
-        with workplace(target.parent) as directory:
+        with locked_temporary_directory(target.parent) as directory:
             unfinished = directory / target.name
             with report or contextlib.nullcontext():
                 make(unfinished)

@@ -46,7 +46,7 @@ INOTIFY_PER_NODE = facts.Inotify(instances=32, watches=8192)
 # Minimum inotify limits that `invoke setup` sets. kind advises 512 instances and 524288 watches
 # (https://kind.sigs.k8s.io/docs/user/known-issues). The instances are doubled here, because a drill
 # (a failure test) may add nodes.
-INOTIFY = facts.Inotify(instances=1024, watches=524288)
+RECOMMENDED_INOTIFY = facts.Inotify(instances=1024, watches=524288)
 DOCKER_ROOT = Path("/var/lib/docker")
 
 
@@ -57,7 +57,7 @@ class MemoryAndDisk(NamedTuple):
     disk_mib: int
 
 
-def needs(spec: ClusterSpec, *, built: bool = False) -> MemoryAndDisk:
+def estimate_needs(spec: ClusterSpec, *, built: bool = False) -> MemoryAndDisk:
     """Return the memory and disk that a cluster needs.
 
     Args:
@@ -134,7 +134,7 @@ def preflight(
     if spec.kind.elsewhere:  # the nodes are pods in another cluster, and use nothing of this host
         return
     available_memory = memory().available
-    available_disk = free_for_cluster(docker_root, free_disk)
+    available_disk = free_disk_for_cluster(docker_root, free_disk)
     _require_room(spec, beside, available_memory, available_disk, is_image_built=built)
 
     if spec.kind.virtual:  # each VM has its own kernel, and so its own limits
@@ -154,10 +154,10 @@ def _require_room(
     is_image_built: bool,
 ) -> None:
     """Raise if the available MiB do not suffice for what `spec` needs beyond `running_spec`."""
-    needed_memory, needed_disk = needs(spec, built=is_image_built)
+    needed_memory, needed_disk = estimate_needs(spec, built=is_image_built)
     unit = "MiB"
     if running_spec is not None:
-        used_memory, used_disk = needs(running_spec, built=True)
+        used_memory, used_disk = estimate_needs(running_spec, built=True)
         needed_memory -= used_memory
         needed_disk -= used_disk
         unit = "MiB more"
@@ -182,7 +182,7 @@ def docker_root(info: Mapping[str, Any] | None) -> Path:
     return Path((info or {}).get("DockerRootDir") or DOCKER_ROOT)
 
 
-def free_for_cluster(
+def free_disk_for_cluster(
     docker_root: Path = DOCKER_ROOT, free_disk: Callable[[Path], int] = facts.free_disk
 ) -> int:
     """Return the free MiB for nodes and builds.
@@ -194,9 +194,9 @@ def free_for_cluster(
 
 
 def at_least_recommended(inotify: facts.Inotify) -> facts.Inotify:
-    """Return inotify limits, each increased to that in INOTIFY if it is lower."""
-    instances = max(inotify.instances, INOTIFY.instances)
-    watches = max(inotify.watches, INOTIFY.watches)
+    """Return inotify limits, each increased to that in RECOMMENDED_INOTIFY if it is lower."""
+    instances = max(inotify.instances, RECOMMENDED_INOTIFY.instances)
+    watches = max(inotify.watches, RECOMMENDED_INOTIFY.watches)
     return facts.Inotify(instances, watches)
 
 
@@ -221,5 +221,8 @@ def describe(spec: ClusterSpec) -> str:
 
 
 # Aliases for code that was written against earlier releases.
+INOTIFY = RECOMMENDED_INOTIFY
+free_for_cluster = free_disk_for_cluster
 limits = describe_inotify
 lower = is_too_low
+needs = estimate_needs

@@ -20,6 +20,8 @@ from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
 
+from kubedrill._renamed import OldName
+
 # A clock that keeps counting during a suspend. macOS lacks CLOCK_BOOTTIME, but its CLOCK_MONOTONIC
 # includes suspended time, which time.monotonic() leaves out.
 _BOOT_CLOCK_ID = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
@@ -132,7 +134,7 @@ class RunClock:
             jumps.append(Jump(after.since, slept, stepped))
         return jumps
 
-    def of_wall(self, wall: float) -> float:
+    def convert_wall_time(self, wall: float) -> float:
         """Convert a Unix timestamp of this host's wall clock to seconds of the run.
 
         If the clock was set back and showed that time twice, the later occurrence is returned.
@@ -147,7 +149,9 @@ class RunClock:
         nearest = min(reversed(self._stretches), key=distance_from)
         return wall - nearest.zero
 
-    def of_process(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float]:
+    def build_process_converter(
+        self, lines: Sequence[tuple[float, float]]
+    ) -> Callable[[float], float]:
         """Return a function that converts another local process's times to seconds of the run.
 
         Such a process, for example a probe in a pod, reads the wall clock once at its start and
@@ -172,15 +176,17 @@ class RunClock:
             start_stretch = min(self._stretches, key=mismatch_if_begun_in)
         return lambda process_time: self._process_time_to_second(process_time, start_stretch)
 
-    def of_neighbour(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float] | None:
-        """Return a converter like `of_process`, for a process that may run on another host.
+    def build_converter_if_same_host(
+        self, lines: Sequence[tuple[float, float]]
+    ) -> Callable[[float], float] | None:
+        """Like `build_process_converter`, but for a process that may run on another host.
 
         Returns None if this host's clocks have not jumped, or if the process's log does not show
         the same jumps, in which case the process does not share this host's clocks.
         """
         if len(self._stretches) == 1 or not lines:
             return None
-        to_second = self.of_process(lines)
+        to_second = self.build_process_converter(lines)
         for wall_time, process_time in (lines[0], lines[-1]):
             expected_wall_time = self._wall_clock_at(to_second(process_time))
             if abs(expected_wall_time - wall_time) >= _MAX_LOG_DELAY_SECONDS:
@@ -209,6 +215,11 @@ class RunClock:
             if stretch.since <= second:
                 return second + stretch.zero
         return math.inf
+
+    # Aliases for code that was written against earlier releases.
+    of_wall = OldName("convert_wall_time")
+    of_process = OldName("build_process_converter")
+    of_neighbour = OldName("build_converter_if_same_host")
 
 
 def _ignore_noise(seconds: float) -> float:

@@ -22,16 +22,16 @@ from typing import NamedTuple
 from kubedrill.host import facts
 
 # Busy share, averaged over a run, from which a late result is excused.
-SATURATED = 0.85
+SATURATED_SHARE = 0.85
 # Share taken by the hypervisor or by other processes from which a late result at that moment is
 # excused. Unlike a high busy share, hardly any drill can cause this itself.
-TAKEN = 0.25
+TAKEN_SHARE = 0.25
 # Share stolen by the hypervisor, over a whole measurement, above which timings are unreliable.
-DISTURBED = 0.05
+DISTURBED_SHARE = 0.05
 # Busy share in the last second up to which the CPU counts as calm.
-CALM = 0.5
-# A CPU that is busier than CALM is still settling if its mean busy share in the last _TREND_SECONDS
-# is at least _MIN_DROP lower than in the _TREND_SECONDS before.
+CALM_SHARE = 0.5
+# A CPU that is busier than CALM_SHARE is still settling if its mean busy share in the last
+# _TREND_SECONDS is at least _MIN_DROP lower than in the _TREND_SECONDS before.
 _TREND_SECONDS = 5
 _MIN_DROP = 0.05
 # Margin before and after a period, because CpuLog has only one reading a second.
@@ -89,7 +89,7 @@ def parse(text: str) -> CpuTime:
     return CpuTime(total=sum(times), idle=idle + iowait + nice, stolen=stolen)
 
 
-def shares(before: CpuTime | None, after: CpuTime | None) -> CpuShares | None:
+def compute_shares(before: CpuTime | None, after: CpuTime | None) -> CpuShares | None:
     """Return the busy and the stolen share (0 to 1) of the CPU time between two readings.
 
     None if they are unknown.
@@ -102,15 +102,15 @@ def shares(before: CpuTime | None, after: CpuTime | None) -> CpuShares | None:
     return CpuShares(busy, stolen)
 
 
-def between(before: CpuTime | None, after: CpuTime | None) -> str:
+def describe_load(before: CpuTime | None, after: CpuTime | None) -> str:
     """Describe how busy the cores were between two readings. Empty if that is unknown."""
-    load = shares(before, after)
+    load = compute_shares(before, after)
     if load is None:
         return ""
-    return Taken(seconds=0, busy=load.busy, stolen=load.stolen).words
+    return TimeAndLoad(seconds=0, busy=load.busy, stolen=load.stolen).words
 
 
-def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
+def excuse_if_saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     """Return an excuse if the CPU was saturated between two readings; otherwise ''.
 
     A mean of 85% over a minute or more means that all cores were busy most of the time. A result
@@ -118,18 +118,18 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     a core. On a host whose hypervisor was serving other VMs, the same drills took two to four times
     their usual CPU time, and missed limits that they otherwise meet.
     """
-    load = shares(before, after)
+    load = compute_shares(before, after)
     if load is None:
         return ""
     busy, stolen = load
-    if busy < SATURATED:
+    if busy < SATURATED_SHARE:
         return ""
     # Mention the hypervisor only if it stole at least 1%.
-    how_busy = between(before, after) if stolen >= 0.01 else f"{busy:.0%} busy"
+    how_busy = describe_load(before, after) if stolen >= 0.01 else f"{busy:.0%} busy"
     return f"the host's CPU was {how_busy}: {TOO_BUSY}"
 
 
-def rest(busy: Sequence[float]) -> CpuSettling:
+def assess_settling(busy: Sequence[float]) -> CpuSettling:
     """Decide whether the CPU has settled, so that a wait for it can end.
 
     Args:
@@ -138,7 +138,7 @@ def rest(busy: Sequence[float]) -> CpuSettling:
     if not busy:
         return CpuSettling(has_settled=False, idle_share=1)
     latest_share = busy[-1]
-    if latest_share <= CALM:
+    if latest_share <= CALM_SHARE:
         return CpuSettling(has_settled=True, idle_share=1 - latest_share)
     recent_mean = fmean(busy[-_TREND_SECONDS:])
     earlier_shares = busy[-2 * _TREND_SECONDS : -_TREND_SECONDS]
@@ -149,7 +149,7 @@ def rest(busy: Sequence[float]) -> CpuSettling:
 
 
 @dataclass(frozen=True)
-class Taken:
+class TimeAndLoad:
     """Duration of some work, and how busy this host was meanwhile.
 
     Args:
@@ -180,11 +180,11 @@ class Stopwatch:
         self._began = clock()
         self._first_reading = read()
 
-    def taken(self) -> Taken:
+    def taken(self) -> TimeAndLoad:
         """Return the time and the load of the cores since the start."""
         seconds = self._clock() - self._began
-        load = shares(self._first_reading, self._read())
-        return Taken(seconds, load.busy, load.stolen) if load else Taken(seconds)
+        load = compute_shares(self._first_reading, self._read())
+        return TimeAndLoad(seconds, load.busy, load.stolen) if load else TimeAndLoad(seconds)
 
 
 class CpuLog:
@@ -241,10 +241,10 @@ class CpuLog:
         readings = [reading for second, reading in self._notes if second >= since]
         busy_shares = []
         for before, after in pairwise(readings):
-            load = shares(before, after)
+            load = compute_shares(before, after)
             if load is not None:
                 busy_shares.append(load.busy)
-        return rest(busy_shares)
+        return assess_settling(busy_shares)
 
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
         """Return a sentence that blames this host's CPU for a late result; '' if it is blameless.
@@ -256,12 +256,12 @@ class CpuLog:
         first_reading = None
         if self._notes:
             _, first_reading = self._notes[0]
-        return saturated(first_reading, self._read()) or self.taken(moments)
+        return excuse_if_saturated(first_reading, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
         """Return an excuse if the hypervisor or other processes took the CPU in all `moments`.
 
-        Returns '' if they took less than the share TAKEN in at least one of these periods.
+        Returns '' if they took less than TAKEN_SHARE in at least one of these periods.
         """
         self.note()
         taken_shares = [
@@ -269,7 +269,7 @@ class CpuLog:
             for start, end in moments
         ]
         smallest = min(taken_shares, default=0.0)
-        if smallest < TAKEN:
+        if smallest < TAKEN_SHARE:
             return ""
         _, last_reading = self._notes[-1]
         culprit = "the hypervisor or other processes" if last_reading.others else "the hypervisor"
@@ -290,12 +290,21 @@ class CpuLog:
         _, last_reading = self._notes[-1]
         before = earlier[-1] if earlier else first_reading
         after = later[0] if later else last_reading
-        load = shares(before, after)
+        load = compute_shares(before, after)
         if load is None:
             return 0.0
         taken_by_processes = (after.others - before.others) / (after.total - before.total)
         return load.stolen + taken_by_processes
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
+CALM = CALM_SHARE
+DISTURBED = DISTURBED_SHARE
 Diary = CpuLog
+SATURATED = SATURATED_SHARE
+TAKEN = TAKEN_SHARE
+Taken = TimeAndLoad
+between = describe_load
+rest = assess_settling
+saturated = excuse_if_saturated
+shares = compute_shares

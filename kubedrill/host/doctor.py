@@ -29,10 +29,10 @@ from kubedrill.host.capacity import (
     describe,
     describe_inotify,
     docker_root,
-    free_for_cluster,
+    estimate_needs,
+    free_disk_for_cluster,
     inotify_for_cluster,
     is_too_low,
-    needs,
 )
 from kubedrill.host.docker import base_images, docker_check, docker_socket
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
@@ -152,7 +152,7 @@ def collect_facts(
     except DaemonUnavailable:
         info = None
     go_required = go_toolchain.required_version()
-    go = go_toolchain.choose(go_required, go_toolchain.installed(), {}, may_install=False)
+    go = go_toolchain.choose(go_required, go_toolchain.find_installed(), {}, may_install=False)
 
     base_image = _find_base_image() if network and info else None
     missing_capabilities = _find_missing_capabilities(docker_host)
@@ -166,7 +166,7 @@ def collect_facts(
         missing_capabilities=missing_capabilities,
         inotify=host.inotify_limits(proc=docker_host.proc),
         memory=docker_host.memory(),
-        disk=free_for_cluster(docker_root(info), docker_host.free_disk()),
+        disk=free_disk_for_cluster(docker_root(info), docker_host.free_disk()),
         features=docker_host.kernel_features(),
         kvm=vm_drivers.kvm(),
         no_vms=why_no_vms(),
@@ -177,34 +177,34 @@ def collect_facts(
         apt=_archive_offers_systemd() if should_try_apt else None,
         official=unreachable() if network and unreachable else None,
         root=host.is_root(),
-        unwritable=system_errors.unwritable(),
+        unwritable=system_errors.describe_unwritable_directories(),
         base_image=base_image,
-        confined=apparmor.confined_servers() if docker_host.is_this_one else (),
-        uses_virtualbox=vm_drivers.choose("auto") == vm_drivers.VIRTUALBOX,
+        confined=apparmor.confined_servers() if docker_host.is_local else (),
+        uses_virtualbox=vm_drivers.resolve_driver("auto") == vm_drivers.VIRTUALBOX,
     )
 
 
 def _find_base_image() -> str:
     """Return the image that nodes can be made from; '' if none is usable."""
-    base = base_images.usable()
+    base = base_images.find_usable_base()
     return base.image if base else ""
 
 
 def _find_missing_capabilities(docker_host: DockerHost) -> tuple[str, ...] | None:
-    if docker_host.is_this_one:
+    if docker_host.is_local:
         return missing_docker_capabilities()
-    return tuple(docker_host.lacking())
+    return tuple(docker_host.missing_capabilities())
 
 
 def _archive_offers_systemd() -> bool:
     # `apt-cache policy` lists an installed package as a candidate even without an archive, so look
     # for a URL.
-    return "://" in prerequisites.policy(["systemd"])
+    return "://" in prerequisites.read_apt_policy(["systemd"])
 
 
 def why_no_vms() -> str:
     """Return why this machine can have no nodes in VMs. Empty if it can."""
-    return setup_vms.unavailable() if host.is_linux() else NEED_LINUX
+    return setup_vms.why_unavailable() if host.is_linux() else NEED_LINUX
 
 
 def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[DoctorFinding]:
@@ -222,7 +222,7 @@ def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Docto
     ]
     # AppArmor matters only if the nodes are containers on this host's kernel.
     if spec.kind.shares_kernel:
-        findings += apparmor.findings(facts.confined)
+        findings += apparmor.build_findings(facts.confined)
     return [*findings, _go_row(facts), _mmdebstrap_row(facts), *_source_rows(facts)]
 
 
@@ -248,8 +248,10 @@ def _capabilities_row(missing: Sequence[str] | None) -> DoctorFinding:
 
 
 def _unavailable_docker_row(headline: str) -> DoctorFinding:
-    summary = ": ".join([headline, *docker_socket.failure()])
-    return DoctorFinding("engine", summary, "fail", "; ".join(docker_check.remedies()))
+    summary = ": ".join([headline, *docker_socket.last_connection_failure()])
+    return DoctorFinding(
+        "engine", summary, "fail", "; ".join(docker_check.suggest_how_to_start_docker())
+    )
 
 
 def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
@@ -265,9 +267,9 @@ def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if driver == "vfs":
         consequence = "vfs copies each image into each node: this is slow and uses much disk"
         return DoctorFinding("engine", summary, "warn", consequence)
-    reason = docker_check.unsuitable(info)
+    reason = docker_check.why_unsuitable(info)
     if reason:
-        advice = "; ".join(docker_check.SETTINGS)
+        advice = "; ".join(docker_check.UNSUITABLE_DAEMON_HINTS)
         return DoctorFinding("engine", f"{summary}: {reason}", "fail", advice)
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
         advice = "nodes need a Docker daemon that runs as root"
@@ -291,7 +293,7 @@ def _capacity_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorF
             return DoctorFinding(name, summary, "ok")
         return DoctorFinding(name, summary, "fail", "use fewer nodes, or make room")
 
-    needed_memory, needed_disk = needs(spec, built=built)
+    needed_memory, needed_disk = estimate_needs(spec, built=built)
     memory = facts.memory
     memory_description = f"{memory.available} of {memory.total} MiB are available"
     return [
@@ -304,7 +306,7 @@ def _directories_row(unwritable: Sequence[str]) -> DoctorFinding:
     if not unwritable:
         return DoctorFinding("folders", "builds, runs and locks can be written", "ok")
     summary = f"cannot be written: {'; '.join(unwritable)}"
-    return DoctorFinding("folders", summary, "fail", system_errors.OTHER_FOLDERS)
+    return DoctorFinding("folders", summary, "fail", system_errors.USE_OTHER_DISK_HINT)
 
 
 def _kernel_row(spec: ClusterSpec, features: Sequence[Feature]) -> DoctorFinding:
@@ -436,4 +438,5 @@ Level = finding.Level
 OFFICIAL = versions.OFFICIAL
 inotify_needs = capacity.inotify_needs
 look = collect_facts
+needs = estimate_needs
 preflight = capacity.preflight

@@ -38,14 +38,14 @@ def program() -> str:
     cached: list[Path] = []
     # The cached binaries are built for the nodes. They run here only if this machine is Linux and
     # has the nodes' architecture.
-    if processor.is_the_same():
+    if processor.can_run_node_binaries():
         for pattern in _CACHED_KUBECTLS:
             cached += paths.cache().glob(pattern)
     # The cache may also hold a build for the nodes of another Docker host.
     usable = [path for path in cached if _architecture(path) in (None, facts.architecture())]
     if not usable:
         todo = ["install it: https://kubernetes.io/docs/tasks/tools/"]
-        if processor.is_the_same():
+        if processor.can_run_node_binaries():
             todo.append("or build one with the nodes: invoke build")
         raise MissingPrerequisite("there is no command 'kubectl' on this machine", todo=todo)
     newest = max(usable, key=lambda path: path.stat().st_mtime)
@@ -63,7 +63,7 @@ def _architecture(binary: Path) -> str | None:
     return None
 
 
-def offer(prefix: Path = Path(sys.prefix)) -> None:
+def link_into_virtualenv(prefix: Path = Path(sys.prefix)) -> None:
     """If kubectl is not on PATH, link the cached binary into the virtualenv at `prefix`."""
     # Equal prefixes mean that Python is not running in a virtualenv.
     if sys.prefix == sys.base_prefix or shutil.which("kubectl"):
@@ -79,7 +79,7 @@ def environment(files: Sequence[Path]) -> dict[str, str]:
     return {"KUBECONFIG": os.pathsep.join(map(str, files))}
 
 
-def has_constraints(kubectl: Callable[..., Result]) -> bool:
+def has_openshift_constraints(kubectl: Callable[..., Result]) -> bool:
     """Return whether a cluster has OpenShift's SecurityContextConstraints.
 
     These decide as which user a pod may run.
@@ -88,3 +88,8 @@ def has_constraints(kubectl: Callable[..., Result]) -> bool:
         kubectl: runs kubectl with the user's login. Every user may ask which APIs exist.
     """
     return '"security.openshift.io"' in kubectl("get", "--raw", "/apis", check=False).stdout
+
+
+# Aliases for code that was written against earlier releases.
+has_constraints = has_openshift_constraints
+offer = link_into_virtualenv

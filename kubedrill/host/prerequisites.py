@@ -16,8 +16,8 @@ from pathlib import Path
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import dry_run, paths, shell
 
-# Start of an apt command, written as in a shell so that it can be shown to the user. `apt` below
-# turns the first word into an environment variable.
+# Start of an apt command, written as in a shell so that it can be shown to the user. `run_apt`
+# below turns the first word into an environment variable.
 APT = ("DEBIAN_FRONTEND=noninteractive", "apt-get", "-o", "DPkg::Lock::Timeout=120")
 # --no-remove keeps apt from removing conflicting packages, such as containerd.io for docker.io.
 INSTALL = (*APT, "install", "-y", "--no-remove", "--no-install-recommends")
@@ -128,7 +128,7 @@ FOR_VMS = (VAGRANT, *FOR_LIBVIRT, *_FOR_EVERY_DRIVER)
 FOR_VMS_IN_VIRTUALBOX = (VAGRANT, *_FOR_EVERY_DRIVER)
 
 
-def policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> str:
+def read_apt_policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> str:
     """Return what `apt-cache policy` says of packages. Empty without apt."""
     try:
         return run(["apt-cache", "policy", *packages], check=False, timeout=60).stdout
@@ -136,7 +136,7 @@ def policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run
         return ""
 
 
-def candidates(policy: str) -> dict[str, str]:
+def parse_installable_versions(policy: str) -> dict[str, str]:
     """Return the installable version of each package in the output of `apt-cache policy`."""
     # Each package has a line "NAME:", followed by indented lines such as "  Candidate: VERSION".
     pairs = re.findall(r"^(\S+):\n(?:  .*\n)*?  Candidate: (\S+)", policy, flags=re.MULTILINE)
@@ -144,12 +144,15 @@ def candidates(policy: str) -> dict[str, str]:
 
 
 @dry_run.forbidden
-def apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> None:
+def run_apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> None:
     """Run an apt command that begins with the words in `APT`. Raises under `--dry`."""
     assignment, *argv = command
     variable, _, value = assignment.partition("=")
     run(argv, env={variable: value}, timeout=_APT_SECONDS)
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
 ENGINE = DOCKER
+apt = run_apt
+candidates = parse_installable_versions
+policy = read_apt_policy

@@ -14,7 +14,7 @@ from kubedrill.host.docker import docker_socket
 
 
 @functools.cache
-def of_nodes() -> str:
+def node_architecture() -> str:
     """Return the architecture of Docker's host, such as 'arm64'.
 
     If Docker does not answer, the architecture of this host is returned.
@@ -28,14 +28,20 @@ def of_nodes() -> str:
     return facts.architecture()
 
 
-def is_the_same() -> bool:
+def can_run_node_binaries() -> bool:
     """Return whether this machine can run binaries that were built for the nodes."""
-    return facts.is_linux() and of_nodes() == facts.architecture()
+    return facts.is_linux() and node_architecture() == facts.architecture()
 
 
-def mark() -> tuple[str, ...]:
+def cache_key_parts() -> tuple[str, ...]:
     """Return the architecture as extra components for a cache key, such as ('arm64',).
 
     For 'amd64' the tuple is empty, so that cache keys of releases that knew only amd64 stay valid.
     """
-    return () if of_nodes() == "amd64" else (of_nodes(),)
+    return () if node_architecture() == "amd64" else (node_architecture(),)
+
+
+# Aliases for code that was written against earlier releases.
+is_the_same = can_run_node_binaries
+mark = cache_key_parts
+of_nodes = node_architecture

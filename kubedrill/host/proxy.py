@@ -22,7 +22,7 @@ _UNUSABLE_PROXY = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
 _SCHEMES = ("http", "https")
 
 
-def of_docker(info: Mapping[str, Any]) -> dict[str, str]:
+def read_docker_proxies(info: Mapping[str, Any]) -> dict[str, str]:
     """Return the proxy through which Docker pulls images, given the output of `docker info`."""
     proxies = {}
     for key, field in (("http", "HttpProxy"), ("https", "HttpsProxy"), ("no", "NoProxy")):
@@ -42,8 +42,8 @@ def variables(
 
     Args:
         direct: subnets that are reached without the proxy, in addition to those in NO_PROXY.
-        docker: the result of `of_docker`. It is the fallback if this process's environment names
-            no proxy.
+        docker: the result of `read_docker_proxies`. It is the fallback if this process's
+            environment names no proxy.
     """
     return as_variables(_effective_proxies(docker), direct)
 
@@ -61,7 +61,7 @@ def as_variables(proxies: Mapping[str, str], direct: Sequence[str] = ()) -> dict
     return settings | {name.upper(): value for name, value in settings.items()}
 
 
-def of_url(url: str) -> str:
+def find_proxy_for_url(url: str) -> str:
     """Return the proxy that the environment names for a URL; '' for none, or for a local URL."""
     from requests.utils import get_environ_proxies, select_proxy
 
@@ -107,5 +107,6 @@ def _hostname(url: str) -> str:
     return urlsplit(url if "://" in url else f"//{url}").hostname or ""
 
 
-# Alias for code that was written against earlier releases.
-of_engine = of_docker
+# Aliases for code that was written against earlier releases.
+of_engine = read_docker_proxies
+of_url = find_proxy_for_url

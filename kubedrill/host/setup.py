@@ -1,7 +1,7 @@
 """Implement `invoke setup`, which installs and starts what this host lacks.
 
-`look` collects facts about the host, `plan` derives the necessary steps from them, and `setup`
-performs the steps, or tells a user without permission which commands to run.
+`inspect_machine` collects facts about the host, `plan` derives the necessary steps from them, and
+`setup` performs the steps, or tells a user without permission which commands to run.
 
 Only Docker is required. For root on Debian and Ubuntu, setup also installs optional packages: the
 tools that drills (failure tests) use, and mmdebstrap, which builds the nodes' file system if no
@@ -19,9 +19,13 @@ from typing import Literal
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, kernel
-from kubedrill.host.capacity import INOTIFY, at_least_recommended, is_too_low
+from kubedrill.host.capacity import RECOMMENDED_INOTIFY, at_least_recommended, is_too_low
 from kubedrill.host.docker import capabilities, docker_socket, dockerd
-from kubedrill.host.docker.docker_check import CONTEXT, ELSEWHERE, START
+from kubedrill.host.docker.docker_check import (
+    START_ANY_DAEMON_HINT,
+    START_CONTEXT_DAEMON_HINTS,
+    START_DOCKER_HOST_HINT,
+)
 from kubedrill.host.docker.docker_socket import docker_responds
 from kubedrill.host.docker.dockerd import ensure_docker
 from kubedrill.host.go import go_toolchain
@@ -30,9 +34,9 @@ from kubedrill.host.prerequisites import (
     CLIENT,
     DOCKER,
     INSTALL,
-    apt,
     path_exists,
     program_path,
+    run_apt,
 )
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
 from kubedrill.host.prerequisites import Prerequisite as Prerequisite  # a released name
@@ -94,7 +98,7 @@ class SetupStep:
 
 
 @old_parameters(engine="docker")
-def lacking(
+def find_missing_packages(
     *,
     docker: DockerState,
     unprivileged: bool,
@@ -122,13 +126,13 @@ def lacking(
     return tuple(missing)
 
 
-def look(answers: Callable[[], bool] = docker_responds) -> Machine:
+def inspect_machine(answers: Callable[[], bool] = docker_responds) -> Machine:
     """Find out what this host has and lacks."""
     root = facts.is_root()
     distribution = facts.distribution()
     docker = _docker_state(answers)
     can_install = root and distribution.has_apt
-    packages = lacking(docker=docker, unprivileged="SUDO_UID" in os.environ)
+    packages = find_missing_packages(docker=docker, unprivileged="SUDO_UID" in os.environ)
     # Without the ability to install, skip the optional packages instead of failing over them.
     if not can_install:
         packages = tuple(package for package in packages if package == DOCKER)
@@ -139,7 +143,7 @@ def look(answers: Callable[[], bool] = docker_responds) -> Machine:
         systemd=facts.systemd_runs(),
         packages=packages,
         docker=docker,
-        go=go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False),
+        go=go_toolchain.choose(required, go_toolchain.find_installed(), {}, may_install=False),
         inotify=facts.inotify_limits(),
         load_bridge_filter=facts.is_linux() and _should_load_bridge_filter(),
         in_group=_is_in_docker_group(),
@@ -157,7 +161,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     steps = _plan_package_steps(machine)
     # Nodes raise these limits themselves, but after a reboot Docker may start other containers
     # first.
-    if machine.root and is_too_low(machine.inotify, INOTIFY):
+    if machine.root and is_too_low(machine.inotify, RECOMMENDED_INOTIFY):
         command = facts.sysctl_command(at_least_recommended(machine.inotify))
         steps.append(SetupStep("inotify", "all nodes share these limits", (command,)))
     if machine.load_bridge_filter:
@@ -202,7 +206,7 @@ def _plan_docker_steps(machine: Machine) -> list[SetupStep]:
 def setup(
     answers: Callable[[], bool] = docker_responds,
     *,
-    look: Callable[[Callable[[], bool]], Machine] = look,
+    look: Callable[[Callable[[], bool]], Machine] = inspect_machine,
     run: Callable[..., shell.Result] = shell.run,
     start_engine: Callable[[Callable[[], bool]], str] = ensure_docker,
 ) -> list[str]:
@@ -212,6 +216,8 @@ def setup(
 
     Args:
         answers: returns whether Docker responds.
+        look: inspects this host.
+        start_engine: starts Docker, and returns a line of report.
 
     Raises:
         MissingPrerequisite: this process may not install what is missing (it is not root, or there
@@ -229,7 +235,7 @@ def setup(
     report: list[str] = []
     # Update apt's lists first and plan again, since the lists decide which packages exist.
     if steps and steps[0].kind == "update":
-        apt(steps[0].argv, run)
+        run_apt(steps[0].argv, run)
         report.append("updated apt's lists")
         machine = replace(look(answers), lists_fresh=True)
         steps = plan(machine)
@@ -243,18 +249,18 @@ def _require_startable_docker(docker: DockerState) -> None:
     if docker == "remote":
         raise MissingPrerequisite(
             "the Docker daemon that DOCKER_HOST names does not respond",
-            evidence=docker_socket.failure(),
-            todo=[ELSEWHERE],
+            evidence=docker_socket.last_connection_failure(),
+            todo=[START_DOCKER_HOST_HINT],
         )
     if docker == "silent" and not facts.is_linux():
-        raise MissingPrerequisite("no Docker daemon responds", todo=[START])
+        raise MissingPrerequisite("no Docker daemon responds", todo=[START_ANY_DAEMON_HINT])
     context = docker_socket.context() if docker == "elsewhere" else None
     if context:
         name, address = context
         raise MissingPrerequisite(
             f"the Docker daemon of the docker command's context '{name}' does not respond",
-            evidence=[f"its address is {address}", *docker_socket.failure()],
-            todo=CONTEXT,
+            evidence=[f"its address is {address}", *docker_socket.last_connection_failure()],
+            todo=START_CONTEXT_DAEMON_HINTS,
         )
 
 
@@ -298,17 +304,17 @@ def _perform(
     if step.kind == "engine":
         return start_docker(answers)
     if step.kind == "inotify":
-        facts.raise_inotify_limits(INOTIFY)
+        facts.raise_inotify_limits(RECOMMENDED_INOTIFY)
         facts.keep_inotify_limits(facts.inotify_limits())
         return (
-            f"raised the inotify limits to at least {INOTIFY.instances} and {INOTIFY.watches}, "
-            "for later boots too"
+            f"raised the inotify limits to at least {RECOMMENDED_INOTIFY.instances} "
+            f"and {RECOMMENDED_INOTIFY.watches}, for later boots too"
         )
     if step.kind == "bridge":
         if run(list(step.argv), check=False, timeout=30).status == 0:
             return "loaded br_netfilter"
         return "br_netfilter could not be loaded: see invoke doctor"
-    apt(step.argv, run)
+    run_apt(step.argv, run)
     packages = step.argv[len(INSTALL) :]
     return f"installed {', '.join(packages)}"
 
@@ -341,7 +347,7 @@ def _docker_state(answers: Callable[[], bool]) -> DockerState:
     if answers():
         return "answers"
     path = docker_socket.socket_path()
-    if path is not None and docker_socket.ask(path) == "forbidden":
+    if path is not None and docker_socket.ping(path) == "forbidden":
         return "forbidden"
     if docker_socket.context():
         return "elsewhere"
@@ -374,6 +380,9 @@ def _apt_offers(package: str) -> bool:
 
 # Aliases for code that was written against earlier releases.
 Engine = DockerState
+INOTIFY = RECOMMENDED_INOTIFY
 Step = SetupStep
 engine_answers = docker_responds
 ensure_engine = ensure_docker
+lacking = find_missing_packages
+look = inspect_machine

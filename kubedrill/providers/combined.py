@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from kubedrill.config.node_kinds import CONTAINERS, KINDS, PODS, VMS
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import OF_CONTAINERS, KubedrillError, NotFound
+from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError, NotFound
 from kubedrill.providers.base import (
     Checkpoint,
     CheckpointStore,
@@ -138,7 +138,7 @@ class AllProviders:
         if not isinstance(provider, Resizable):
             raise KubedrillError(
                 f"{cluster} is made of {self._nodes_noun(cluster)}, and cannot change its size",
-                todo=[OF_CONTAINERS],
+                todo=[USE_CONTAINERS_HINT],
             )
         provider.change(cluster, metadata)
 
@@ -180,7 +180,7 @@ class AllProviders:
         if not isinstance(provider, CheckpointStore):
             raise KubedrillError(
                 f"{cluster} is made of {self._nodes_noun(cluster)}, and has no checkpoints",
-                todo=[OF_CONTAINERS],
+                todo=[USE_CONTAINERS_HINT],
             )
         return provider
 

@@ -39,7 +39,7 @@ def has_file(node: Node, path: str) -> bool:
     return True
 
 
-def half_restored(name: str, checkpoint: str) -> str:
+def describe_unfinished_restore(name: str, checkpoint: str) -> str:
     """Return the status of a cluster whose restore was interrupted, with the command to resume."""
     command = resume_command(name, "restore", checkpoint)
     return f"being restored to the checkpoint {checkpoint} (continue: {command})"
@@ -56,7 +56,8 @@ def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
     require_finished(name, {"restore": checkpoint})
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
+half_restored = describe_unfinished_restore
 need_restored = require_no_unfinished_restore
 
 # Names that earlier releases exported from this module, and where each is defined. They are

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from kubedrill.providers.base import Node
 
 
-def ahead(node: Node, now: Callable[[], float] = time.time) -> float:
+def measure_seconds_ahead(node: Node, now: Callable[[], float] = time.time) -> float:
     """Return how many seconds the clock of a running node is ahead of this host's.
 
     The result is negative if the node's clock is behind.
@@ -24,3 +24,7 @@ def ahead(node: Node, now: Callable[[], float] = time.time) -> float:
     # Assume that the node read its clock halfway through the round trip.
     host_time = (before + now()) / 2
     return node_time - host_time
+
+
+# Alias for code that was written against earlier releases.
+ahead = measure_seconds_ahead

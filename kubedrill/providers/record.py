@@ -19,7 +19,7 @@ from typing import Literal, NamedTuple
 from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import Parts, from_json, to_json
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import OF_CONTAINERS, KubedrillError
+from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
 from kubedrill.providers.base import Provider, Resizable
 
 Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
@@ -217,7 +217,9 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
 def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
     """Replace all strings that are stored with a cluster."""
     if not isinstance(provider, Resizable):
-        raise KubedrillError("this cluster cannot change its size or version", todo=[OF_CONTAINERS])
+        raise KubedrillError(
+            "this cluster cannot change its size or version", todo=[USE_CONTAINERS_HINT]
+        )
     provider.change(name, strings)
 
 

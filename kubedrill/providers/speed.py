@@ -26,11 +26,11 @@ from kubedrill.system.wait import until
 # The shell benchmark. Emulation slows this loop down by about as much as it slows a Go program.
 _SHELL_LOOP = "i=0; while [ $i -lt 125000 ]; do i=$((i+1)); done"
 # bash command that runs the shell benchmark, and prints its CPU seconds to standard error.
-TIMED = f"TIMEFORMAT=%U; time sh -c '{_SHELL_LOOP}'"
+TIMED_SHELL_LOOP = f"TIMEFORMAT=%U; time sh -c '{_SHELL_LOOP}'"
 # CPU seconds that the shell benchmark takes on real hardware.
-REFERENCE = 0.2
+SHELL_LOOP_SECONDS = 0.2
 _MAX_SLOWDOWN = 30.0
-# The Python benchmark counts to _COUNT, which takes _COUNT_REFERENCE_SECONDS seconds on real hardware.
+# The Python benchmark counts to _COUNT, which takes _COUNT_REFERENCE_SECONDS on real hardware.
 _COUNT = 100_000
 _COUNT_REFERENCE_SECONDS = 0.0032
 # Smaller slowdowns are reported as 1. Kubernetes' defaults tolerate a node that is three times
@@ -39,12 +39,12 @@ _MIN_SLOWDOWN = 4.0
 # Seconds for which all measurements must be slow before this host counts as slow.
 _MEASURING_SECONDS = 5.0
 # Largest factor by which long timeouts and polling intervals are stretched.
-MOST_PATIENCE = 6.0
+MAX_STRETCH_FACTOR = 6.0
 # A timeout is stretched by the full slowdown only up to this many seconds. Longer timeouts already
 # have a wide margin.
 _SHORT_TIMEOUT_SECONDS = 300.0
 # Environment variable. Tests on emulated machines slow down all clocks, and set it to the factor.
-SLOWED = "KUBEDRILL_SLOWED_CLOCK"
+SLOWED_CLOCK_VARIABLE = "KUBEDRILL_SLOWED_CLOCK"
 
 
 def measure_processor(node: Node) -> float:
@@ -52,7 +52,7 @@ def measure_processor(node: Node) -> float:
 
     Only processor time counts, so that other work on a shared host makes no difference.
     """
-    result = node.run(["bash", "-c", TIMED], timeout=300, show=False)
+    result = node.run(["bash", "-c", TIMED_SHELL_LOOP], timeout=300, show=False)
     return processor_factor(result.stderr, node.name)
 
 
@@ -60,17 +60,17 @@ def processor_factor(timed: str, name: str) -> float:
     """Return the slowdown of a processor from the time that the shell loop took.
 
     Args:
-        timed: the output of the command `TIMED`.
+        timed: the output of the command `TIMED_SHELL_LOOP`.
         name: the name of the host, for the error.
     """
     try:
         seconds = float(timed.strip())
     except ValueError:
         raise KubedrillError(f"the speed of {name} cannot be measured", evidence=[timed]) from None
-    return _to_slowdown(seconds / REFERENCE)
+    return _to_slowdown(seconds / SHELL_LOOP_SECONDS)
 
 
-def this_machine() -> float:
+def measure_this_machine() -> float:
     """Return the slowdown of this host.
 
     Takes 20 ms on real hardware. Only the processor time of this thread counts, so that other work
@@ -99,10 +99,10 @@ def this_machine() -> float:
 
 def measure_docker_host(host: DockerHost) -> float:
     """Return the slowdown of Docker's host."""
-    if host.is_this_one:
-        return this_machine()
+    if host.is_local:
+        return measure_this_machine()
     # Docker is remote. The container that inspected its host has already run the shell benchmark.
-    timed = (host.files / docker_host.SPEED).read_text()
+    timed = (host.files / docker_host.BENCHMARK_FILE).read_text()
     return processor_factor(timed, "Docker's host")
 
 
@@ -125,33 +125,37 @@ def _time_python_benchmark() -> float:
     return time.thread_time() - began
 
 
-def patience(slow: float) -> float:
+def stretch_factor(slow: float) -> float:
     """Return the factor by which to stretch long timeouts for nodes with the slowdown `slow`.
 
     Stretching does not affect any measurement. These timeouts only end a wait for something that
     never happens.
     """
-    return min(slow, MOST_PATIENCE)
+    return min(slow, MAX_STRETCH_FACTOR)
 
 
-def limit(seconds: float, slow: float) -> float:
+def stretch_timeout(seconds: float, slow: float) -> float:
     """Stretch a timeout that suits real hardware for nodes with the slowdown `slow`.
 
     A short timeout grows by the full slowdown, up to `_SHORT_TIMEOUT_SECONDS`. A long timeout grows
-    by at most `MOST_PATIENCE`. The larger of the two results applies.
+    by at most `MAX_STRETCH_FACTOR`. The larger of the two results applies.
     """
-    as_long_limit = seconds * patience(slow)
+    as_long_limit = seconds * stretch_factor(slow)
     as_short_limit = min(seconds * slow, _SHORT_TIMEOUT_SECONDS)
     return max(as_long_limit, as_short_limit)
 
 
 def clock_slowdown() -> str:
     """Return the factor by which a test has slowed down the clock, as text; '' if it has not."""
-    return os.environ.get(SLOWED, "")
+    return os.environ.get(SLOWED_CLOCK_VARIABLE, "")
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
+REFERENCE = SHELL_LOOP_SECONDS
+TIMED = TIMED_SHELL_LOOP
 of = measure_docker_host
+patience = stretch_factor
+this_machine = measure_this_machine
 
 # Names that earlier releases exported from this module, and where each is defined.
 _MOVED = {

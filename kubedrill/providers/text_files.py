@@ -17,7 +17,7 @@ from kubedrill.system.shell import Result
 
 # Script that prints one line per file: its path and its content, both in base64. An argument that
 # is a directory stands for the files in it, except hidden files and files larger than 1 MiB.
-READ = r"""
+READ_SCRIPT = r"""
 show() { printf %s "$1" | base64 -w0 && printf ' ' && base64 -w0 "$1" && echo; }
 for path; do
     if [ -f "$path" ]; then show "$path" || exit; fi
@@ -28,7 +28,7 @@ done"""
 _TIMEOUT_SECONDS = 120
 
 
-class Runs(Protocol):
+class NodeCommandRunner(Protocol):
     """The subset of the `Node` protocol that this module needs: a name, and running commands."""
 
     @property
@@ -49,9 +49,11 @@ class Runs(Protocol):
         ...
 
 
-def read(node: Runs, *paths: str) -> dict[str, bytes]:
+def read(node: NodeCommandRunner, *paths: str) -> dict[str, bytes]:
     """Return the content of files by their paths. Missing files are left out."""
-    output = node.run(["sh", "-c", READ, "sh", *paths], show=False, timeout=_TIMEOUT_SECONDS).stdout
+    output = node.run(
+        ["sh", "-c", READ_SCRIPT, "sh", *paths], show=False, timeout=_TIMEOUT_SECONDS
+    ).stdout
     files = {}
     for line in output.splitlines():
         name, _, content = line.partition(" ")
@@ -59,13 +61,13 @@ def read(node: Runs, *paths: str) -> dict[str, bytes]:
     return files
 
 
-def has_text(path: str, text: str) -> str:
+def build_content_test(path: str, text: str) -> str:
     """Return the shell command that succeeds if a file has exactly this text."""
     digest = hashlib.sha256(text.encode()).hexdigest()
     return f'[ "$(sha256sum <{shlex.quote(path)})" = "{digest}  -" ]'
 
 
-def write_script(path: str, text: str) -> str:
+def build_write_script(path: str, text: str) -> str:
     """Return a shell script that atomically replaces the file `path` with its standard input.
 
     The caller must pass `text` as that input. The script verifies the input's checksum, because the
@@ -78,14 +80,17 @@ def write_script(path: str, text: str) -> str:
     new = shlex.quote(hidden)
     copy_mode = f"{{ [ ! -e {old} ] || cp -p {old} {new}; }}"
     save_input = f"(umask 077; cat >{new})"
-    verify = has_text(hidden, text)
+    verify = build_content_test(hidden, text)
     rename = f"mv {new} {old}"
     clean_up_and_fail = f"{{ rm -f {new}; false; }}"
     return f"{{ {copy_mode} && {save_input} && {verify} && {rename} || {clean_up_and_fail}; }}"
 
 
-def write(node: Runs, path: str, text: str) -> None:
+def write(node: NodeCommandRunner, path: str, text: str) -> None:
     """Replace a file of a node atomically."""
     node.run(
-        ["sh", "-c", write_script(path, text)], stdin=text, show=False, timeout=_TIMEOUT_SECONDS
+        ["sh", "-c", build_write_script(path, text)],
+        stdin=text,
+        show=False,
+        timeout=_TIMEOUT_SECONDS,
     )

@@ -9,23 +9,28 @@ from collections.abc import Sequence
 _TIMEOUT_STATUSES = (124, 137)
 
 
-def limited(argv: Sequence[str], seconds: float | None) -> list[str]:
+def with_timeout(argv: Sequence[str], seconds: float | None) -> list[str]:
     """Wrap a command so that it is stopped after `seconds`. None means no limit."""
     if seconds is None:
         return list(argv)
     return ["timeout", "--kill-after=5", f"{seconds:g}", *argv]
 
 
-def ran_out(status: int, seconds: float | None, began: float) -> bool:
-    """Return whether a command that `limited` wrapped ran out of time.
+def has_timed_out(status: int, seconds: float | None, began: float) -> bool:
+    """Return whether a command that `with_timeout` wrapped ran out of time.
 
     The exit status alone is not enough, because a command may exit with 124 or 137 by itself.
 
     Args:
-        seconds: the limit that was passed to `limited`.
+        seconds: the limit that was passed to `with_timeout`.
         began: the value of time.monotonic() just before the command began.
     """
     if seconds is None or status not in _TIMEOUT_STATUSES:
         return False
     elapsed = time.monotonic() - began
     return elapsed >= seconds
+
+
+# Aliases for code that was written against earlier releases.
+limited = with_timeout
+ran_out = has_timed_out

@@ -47,7 +47,7 @@ def require_open(proxy: str, closed: KubedrillError) -> None:
             address = (url.hostname or "", url.port or 80)
             socket.create_connection(address, timeout=_CONNECT_SECONDS).close()
         except OSError as error:
-            return connection_errors.plain(error)
+            return connection_errors.describe_cause(error)
         return ""
 
     until(

@@ -79,7 +79,7 @@ def workers(threads: int) -> Iterator[Background]:
         raise
 
 
-def is_current() -> bool:
+def is_worker_thread() -> bool:
     """Return whether the calling thread belongs to a pool of `workers`."""
     return hasattr(_thread_local, "background")
 

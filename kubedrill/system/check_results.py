@@ -15,12 +15,12 @@ from kubedrill.errors import KubedrillError
 from kubedrill.system.shell import Result
 
 
-class Slip(KubedrillError):
-    """A drill gave a value with which a requirement could not fail."""
+class VacuousCheck(KubedrillError):
+    """Mistake in a drill: a check was given a value with which it could never fail."""
 
 
-class NoTruthValue(Slip):
-    """A drill gave something that Python always takes for true."""
+class NoTruthValue(VacuousCheck):
+    """Mistake in a drill: a check returned an object that is always true in Python."""
 
 
 def read(result: object) -> tuple[bool, str]:
@@ -57,12 +57,12 @@ def describe(result: object, measured: object) -> tuple[bool, str]:
 
 
 def require_in_order(period: tuple[float, float] | None) -> None:
-    """Raise Slip if a period ends before it begins. No request would fall into it."""
+    """Raise VacuousCheck if a period ends before it begins. No request would fall into it."""
     if not period:
         return
     start, end = period
     if end < start:
-        raise Slip(
+        raise VacuousCheck(
             f"the period from {start:g} s to {end:g} s ends before it begins; give (start, end)"
         )
 

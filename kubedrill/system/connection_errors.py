@@ -46,7 +46,7 @@ _MAX_PHRASE_LENGTH = 300
 _NESTED_ERROR = re.compile(r"""\w+\((?:\d+, )?(['"])((?:(?!\1).)+)\1\)""")
 
 
-def plain(error: BaseException | str) -> str:
+def describe_cause(error: BaseException | str) -> str:
     """Return the cause of an error of ssl, urllib3, requests or a socket: 'connection refused'."""
     text = " ".join(str(error).split())
     for pattern, words in _CAUSES:

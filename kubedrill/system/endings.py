@@ -1,8 +1,8 @@
 """Turn Ctrl-C, SIGTERM, a closed terminal and a closed pipe into KeyboardInterrupt.
 
-These four events are called "endings". Inside `heeded()`, each of them raises KeyboardInterrupt in
-the main thread. So code that cleans up after Ctrl-C, for example by undoing a fault that it
-injected into a cluster, also cleans up after the others.
+These four events are called "endings". Inside `raising_interrupts()`, each of them raises
+KeyboardInterrupt in the main thread. So code that cleans up after Ctrl-C, for example by undoing a
+fault that it injected into a cluster, also cleans up after the others.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from typing import TextIO
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
-# The first ending signal since `heeded` began.
+# The first ending signal since `raising_interrupts` began.
 _first_signal: int | None = None
-# Whether a write to standard output or standard error has failed since `heeded` began.
+# Whether a write to standard output or standard error has failed since `raising_interrupts` began.
 _is_output_lost = False
 # Whether `request` was called. This flag persists even if code swallows the KeyboardInterrupt.
 _is_requested = False
 
 
 @contextlib.contextmanager
-def heeded() -> Iterator[None]:
+def raising_interrupts() -> Iterator[None]:
     """Install signal handlers, so that each ending raises KeyboardInterrupt in this context.
 
     Signals that have a handler, or are ignored as under `nohup`, stay as they are.
@@ -69,7 +69,7 @@ def interrupt(number: int, _frame: FrameType | None) -> None:
         # Silence streams whose terminal is gone, so that printing does not break the clean-up.
         for stream in (sys.stdout, sys.stderr):
             if _is_hung_up(stream):
-                discard(stream)
+                redirect_to_dev_null(stream)
     raise KeyboardInterrupt
 
 
@@ -86,7 +86,7 @@ def raise_if_requested() -> None:
         raise KeyboardInterrupt
 
 
-def unread(stream: TextIO) -> None:
+def handle_lost_output(stream: TextIO) -> None:
     """Handle a failed write to stdout or stderr: discard further output, and end this program.
 
     This sends a signal instead of raising, because any thread may have printed, and because code
@@ -94,7 +94,7 @@ def unread(stream: TextIO) -> None:
     is sent.
     """
     global _is_output_lost
-    discard(stream)
+    redirect_to_dev_null(stream)
     if _is_output_lost or _first_signal is not None:
         return
     _is_output_lost = True
@@ -111,7 +111,7 @@ def status() -> int:
     return 128 + (_first_signal or signal.SIGINT)
 
 
-def discard(stream: TextIO | None) -> None:
+def redirect_to_dev_null(stream: TextIO | None) -> None:
     """Redirect a standard stream to /dev/null, for this process and its future children."""
     with contextlib.suppress(OSError, ValueError, AttributeError):
         assert stream is not None
@@ -129,3 +129,9 @@ def _is_hung_up(stream: TextIO | None) -> bool:
         poll.register(stream.fileno(), 0)
         return bool(poll.poll(0))
     return False
+
+
+# Aliases for code that was written against earlier releases.
+discard = redirect_to_dev_null
+heeded = raising_interrupts
+unread = handle_lost_output

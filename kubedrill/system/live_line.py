@@ -1,10 +1,10 @@
 """Show a status line with a spinner at the bottom of the terminal while nothing else prints.
 
-The "live line" shows the elapsed time and what the command is waiting for. `shown` starts a thread
-that draws it. Any code can set its text, with `showing` or `running` for an "activity" that lasts
-for a context, or with `note` for a temporary message. All other output must be written inside
-`erased()`. If the output is not a terminal, `breaking_silence` occasionally prints the same text as
-an ordinary line.
+The "live line" shows the elapsed time and what the command is waiting for. `enabled` starts a
+thread that draws it. Any code can set its text, with `showing` or `waiting_for` for an "activity"
+that lasts for a context, or with `note` for a temporary message. All other output must be written
+inside `erased()`. If the output is not a terminal, `breaking_silence` occasionally prints the same
+text as an ordinary line.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class _Activity:
 _lock = threading.RLock()
 _activities: list[_Activity] = []
 _note = ""
-# Whether `shown` is active, and whether the line is on the screen at this moment.
+# Whether `enabled` is active, and whether the line is on the screen at this moment.
 _is_shown = False
 _is_drawn = False
 # The number of active `suspended` contexts.
@@ -54,7 +54,7 @@ _last_output_at = 0.0
 
 
 @contextlib.contextmanager
-def shown() -> Iterator[None]:
+def enabled() -> Iterator[None]:
     """Show the line during this context, if standard output is a terminal."""
     global _last_output_at, _is_shown
     is_terminal = sys.stdout is not None and sys.stdout.isatty()
@@ -148,7 +148,7 @@ def suspended() -> Iterator[None]:
             _suspensions -= 1
 
 
-def running(what: str) -> contextlib.AbstractContextManager[None]:
+def waiting_for(what: str) -> contextlib.AbstractContextManager[None]:
     """Show 'waiting for WHAT' in this context, such as 'waiting for the checks'."""
     return showing(f"waiting for {what}")
 
@@ -167,7 +167,7 @@ def showing(words: str) -> Iterator[None]:
             _activities.remove(activity)
 
 
-def now(present: str) -> None:
+def show_observed_state(present: str) -> None:
     """Append the latest observed state to this thread's newest activity.
 
     This function fits the `seen` parameter of `wait.until`.
@@ -193,7 +193,7 @@ def _compose_text() -> str:
     newest = _activities[-1]
     other_threads = len({activity.thread for activity in _activities}) - 1
     words = f"{newest.words} (and {other_threads} more)" if other_threads else newest.words
-    return wait_words.with_present(words, newest.present)
+    return wait_words.append_observed_state(words, newest.present)
 
 
 def _may_draw() -> bool:

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 _ENCODING_VARIABLES = ("LC_ALL", "LC_CTYPE", "LANG")
 
 
-def untranslated(environment: Mapping[str, str]) -> dict[str, str]:
+def with_c_locale(environment: Mapping[str, str]) -> dict[str, str]:
     """Return an environment in which programs print messages, numbers and dates as in the locale C.
 
     The encoding stays the user's, so that file names outside ASCII still work.

@@ -1,6 +1,6 @@
 """Provide file locks between kubedrill processes, and tell whether a process is still running.
 
-`only_one` keeps two commands from changing the same cluster. Next to its lock file, the holder
+`lock_cluster` keeps two commands from changing the same cluster. Next to its lock file, the holder
 writes two small "notes": what it is doing, for the error that others get, and on whose behalf.
 
 The second note exists because drills (failure tests) run in a child process of the command. If the
@@ -31,7 +31,7 @@ _CLEAN_UP_SECONDS = 180
 _command: Owner | None = None
 
 
-def serve_parent() -> None:
+def record_parent_command() -> None:
     """Record in later locks that this process runs drills for its parent.
 
     If the parent has ended, other processes then know that the lock will soon be free.
@@ -41,7 +41,7 @@ def serve_parent() -> None:
 
 
 @contextlib.contextmanager
-def only_one(name: str, doing: str = "") -> Iterator[None]:
+def lock_cluster(name: str, doing: str = "") -> Iterator[None]:
     """Lock a cluster, so that no other process of this user on this machine changes it.
 
     If the current holder is only cleaning up after a killed command, wait for it. A script's next
@@ -60,7 +60,7 @@ def only_one(name: str, doing: str = "") -> Iterator[None]:
     todo = "wait until it ends, or use another cluster: --name OTHER"
     with contextlib.ExitStack() as stack:
         try:
-            with live_line.running("the clean-up of an interrupted drill"):
+            with live_line.waiting_for("the clean-up of an interrupted drill"):
                 stack.enter_context(
                     _hold_lock(name, wait_seconds, f"using the cluster '{name}'", todo)
                 )
@@ -105,7 +105,7 @@ def _remove_note(file: Path) -> None:
         file.unlink()
 
 
-def directory(path: Path) -> contextlib.AbstractContextManager[None]:
+def lock_directory(path: Path) -> contextlib.AbstractContextManager[None]:
     """Lock a directory that a command will write to. Raise Busy if another process has done so."""
     name = hashlib.sha256(os.fsencode(path.resolve())).hexdigest()[:16]
     return _hold_lock(
@@ -113,7 +113,7 @@ def directory(path: Path) -> contextlib.AbstractContextManager[None]:
     )
 
 
-def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
+def lock_briefly(what: str) -> contextlib.AbstractContextManager[None]:
     """Lock a short operation. Other processes wait for their turn.
 
     Raises:
@@ -220,3 +220,8 @@ def file_lock(path: str | Path) -> Iterator[None]:
 
     with FileLock(path):
         yield
+
+
+# Aliases for code that was written against earlier releases.
+in_turn = lock_briefly
+only_one = lock_cluster

@@ -1,4 +1,4 @@
-"""Communicate with the parent process, from a child that `shell.tied` has started.
+"""Communicate with the parent process, from a child that `shell.run_tied_child` has started.
 
 kubedrill runs drills (failure tests) in such a child. The parent sends one request through a pipe,
 and the child sends replies through another pipe. If the request pipe closes, because the parent was
@@ -18,7 +18,7 @@ from kubedrill.system import endings
 
 
 class Parent:
-    """The process that has started this one with `shell.tied`."""
+    """The process that has started this one with `shell.run_tied_child`."""
 
     def __init__(self) -> None:
         # The parent appends the file descriptors of the two pipes to the command line.

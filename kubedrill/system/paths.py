@@ -98,7 +98,7 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
             return directory
 
 
-def write_whole(file: Path, text: str) -> None:
+def write_atomically(file: Path, text: str) -> None:
     """Write a file atomically, and create missing directories.
 
     A full disk leaves the file as it was.
@@ -121,10 +121,10 @@ def as_root(command: str) -> str:
     settings = " ".join(
         f"{name}={shlex.quote(str(directory))}" for name, directory in parents.items()
     )
-    return f'sudo env "PATH=$PATH" {settings} {command}; {take_over()}'
+    return f'sudo env "PATH=$PATH" {settings} {command}; {build_chown_command()}'
 
 
-def take_over() -> str:
+def build_chown_command() -> str:
     """Return the command that gives this user the caches and state that root has created."""
     directories = shlex.join(str(directory) for directory in folders())
     return f'sudo chown -R "$(id -u)" {directories}'
@@ -147,3 +147,8 @@ def _ensure_xdg_directory(variable: str, fallback: str) -> Path:
             todo=[f"set {variable} to a directory that you can write to"],
         ) from error
     return directory
+
+
+# Aliases for code that was written against earlier releases.
+take_over = build_chown_command
+write_whole = write_atomically

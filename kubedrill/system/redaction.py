@@ -2,8 +2,8 @@
 
 There are three techniques:
 
-- Known secrets are found by their pattern, or by the name of their flag or field (`scrub`, `value`,
-  `tree`).
+- Known secrets are found by their pattern, or by the name of their flag or field (`scrub`,
+  `redact_value`, `redact_tree`).
 - URLs and request bodies that the user gives to a probe (a client that measures downtime) may
   contain anything. They are shortened to parts that are known to be harmless (`shorten_url`).
 - The `list_*` functions return the possibly secret strings of such a request, which `hide_words`
@@ -65,7 +65,7 @@ _GO_ERROR_URL_PREFIX = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
 _MIN_SECRET_LENGTH = 6
 
 
-def value(name: str, text: str) -> str:
+def redact_value(name: str, text: str) -> str:
     """Return the value of a flag or field, with secrets replaced.
 
     Args:
@@ -79,7 +79,7 @@ def value(name: str, text: str) -> str:
 
 def holds_secret(name: str, text: str) -> bool:
     """Return whether the value of a flag or field is a secret, or contains one."""
-    return value(name, text) != text
+    return redact_value(name, text) != text
 
 
 def is_harmless_variable(name: str) -> bool:
@@ -94,13 +94,13 @@ def scrub(text: str) -> str:
     return text
 
 
-def tree(data: Any, name: str = "") -> Any:
+def redact_tree(data: Any, name: str = "") -> Any:
     """Return data from JSON or TOML with every secret replaced."""
     if isinstance(data, dict):
-        return {key: tree(item, str(key)) for key, item in data.items()}
+        return {key: redact_tree(item, str(key)) for key, item in data.items()}
     if isinstance(data, list):
-        return [tree(item, name) for item in data]
-    return value(name, data) if isinstance(data, str) else data
+        return [redact_tree(item, name) for item in data]
+    return redact_value(name, data) if isinstance(data, str) else data
 
 
 def hide_words(text: str, words: Iterable[str]) -> str:
@@ -179,3 +179,8 @@ def _split_url(text: str) -> dict[str, str]:
     match = _URL_PARTS.fullmatch(text)
     assert match  # each part may be empty
     return match.groupdict("")
+
+
+# Aliases for code that was written against earlier releases.
+tree = redact_tree
+value = redact_value

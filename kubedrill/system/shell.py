@@ -1,8 +1,9 @@
 """Run commands on this machine. This is the only module that calls subprocess.
 
 - `run` and `pipe` capture output for kubedrill to read, and so use the C locale (locales.py).
-- `interactive`, `attended` and `attached` hand the terminal to the command, in the user's locale.
-- `tied` starts a child that exchanges messages with this process, and exits with it.
+- `interactive`, `run_on_terminal` and `attached` hand the terminal to the command, in the user's
+  locale.
+- `run_tied_child` starts a child that exchanges messages with this process, and exits with it.
 - `start_daemon` starts a process that outlives this one.
 
 The "ending signals" are SIGINT, SIGTERM and SIGHUP. `live_line.suspended()` hides kubedrill's
@@ -84,7 +85,7 @@ def run(
         FileNotFoundError: `cwd` or the directory of `log` is missing.
     """
     command_line = pasteable(argv, env, cwd)
-    inherited = os.environ if keep_locale else locales.untranslated(os.environ)
+    inherited = os.environ if keep_locale else locales.with_c_locale(os.environ)
     full_env = {**inherited, **(env or {})}
     try:
         if log is not None:
@@ -130,7 +131,7 @@ def _run_to_end(
         stdin=subprocess.DEVNULL if stdin is None else subprocess.PIPE,
         stdout=sink or subprocess.PIPE,
         stderr=subprocess.STDOUT if sink else subprocess.PIPE,
-        process_group=0 if background.is_current() else None,
+        process_group=0 if background.is_worker_thread() else None,
     ) as process:
 
         def stop() -> None:
@@ -172,7 +173,7 @@ def pipe(
         try:
             process = subprocess.run(
                 list(argv),
-                env=locales.untranslated(os.environ),
+                env=locales.with_c_locale(os.environ),
                 stdin=stdin,
                 stdout=stdout,
                 stderr=subprocess.PIPE,
@@ -191,7 +192,7 @@ def interactive(argv: Sequence[str]) -> int:
     Ctrl-C reaches the command too. The command may have to clean up, so this function waits instead
     of killing it. SIGTERM to this process, or a closed terminal, is passed on as Ctrl-C.
     """
-    return attended(argv).status
+    return run_on_terminal(argv).status
 
 
 @dataclass(frozen=True)
@@ -208,7 +209,7 @@ class TerminalExit:
     interrupted: bool = False
 
 
-def attended(
+def run_on_terminal(
     argv: Sequence[str], *, stdin: int | None = None, stderr: int | None = None
 ) -> TerminalExit:
     """Run a command as `interactive` does, and also return whether the user interrupted it."""
@@ -248,7 +249,7 @@ class _InterruptForwarder:
             self._child.send_signal(signal.SIGINT)
 
 
-def tied(
+def run_tied_child(
     argv: Sequence[str],
     request: object,
     on_reply: Callable[[object], None],
@@ -339,7 +340,7 @@ def attached(argv: Sequence[str], *, added: str = "") -> int:
     """
     stdin = None if may_read(_STANDARD_INPUT) else subprocess.DEVNULL
     if not added:
-        return _to_shell_status(attended(argv, stdin=stdin).status)
+        return _to_shell_status(run_on_terminal(argv, stdin=stdin).status)
     return _run_hiding_status_line(argv, stdin, status_line=added)
 
 
@@ -357,7 +358,7 @@ def _run_hiding_status_line(argv: Sequence[str], stdin: int | None, status_line:
     copier = threading.Thread(target=copy_errors, daemon=True)
     copier.start()
     try:
-        status = _to_shell_status(attended(argv, stdin=stdin, stderr=write_end).status)
+        status = _to_shell_status(run_on_terminal(argv, stdin=stdin, stderr=write_end).status)
     finally:
         os.close(write_end)
         copier.join()
@@ -440,7 +441,7 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
         with log.open("a") as sink:
             process = subprocess.Popen(
                 list(argv),
-                env=locales.untranslated(os.environ),
+                env=locales.with_c_locale(os.environ),
                 stdin=subprocess.PIPE if tied else subprocess.DEVNULL,
                 stdout=sink,
                 stderr=sink,
@@ -466,5 +467,6 @@ def _decode(stream: str | bytes | None) -> str:
     return stream if isinstance(stream, str) else stream.decode(errors="replace")
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
 Ending = TerminalExit
+attended = run_on_terminal

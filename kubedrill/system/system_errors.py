@@ -1,8 +1,8 @@
 """Turn errors of the operating system, such as a full disk, into messages with advice.
 
-`explained` replaces the traceback of an OSError whose cause the user can fix. The other functions
-check in advance that kubedrill can write to its directories, which hold builds, locks, and the
-results of runs (executions of a failure test).
+`explain_error` replaces the traceback of an OSError whose cause the user can fix. The other
+functions check in advance that kubedrill can write to its directories, which hold builds, locks,
+and the results of runs (executions of a failure test).
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from kubedrill.system import paths
 
 # Free space that a directory needs at least, for the results, logs and locks of one run.
 _MINIMUM_BYTES = 2**20
-OTHER_FOLDERS = (
+USE_OTHER_DISK_HINT = (
     "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
 )
-_OR_OTHER_DISK = f"or {OTHER_FOLDERS}"
+_OR_OTHER_DISK = f"or {USE_OTHER_DISK_HINT}"
 # Message and advice by errno, for causes that a user can fix. Any other error is a bug in
 # kubedrill, and keeps its traceback.
 _REASONS = {
@@ -30,7 +30,7 @@ _REASONS = {
         "this user's disk quota is used up",
         ("make room: invoke prune", _OR_OTHER_DISK),
     ),
-    errno.EROFS: ("a directory of this machine is read-only", (OTHER_FOLDERS,)),
+    errno.EROFS: ("a directory of this machine is read-only", (USE_OTHER_DISK_HINT,)),
     errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _OR_OTHER_DISK)),
     errno.ESTALE: ("a network disk of this machine is gone", ("mount it again", _OR_OTHER_DISK)),
     errno.ENOTDIR: ("a file is in the place of a directory", ("rename that file", _OR_OTHER_DISK)),
@@ -48,7 +48,7 @@ _REASONS = {
 }
 
 
-def explained(error: OSError | RuntimeError) -> KubedrillError | None:
+def explain_error(error: OSError | RuntimeError) -> KubedrillError | None:
     """Return an error that names the cause and gives advice; None if the user cannot fix it."""
     if not isinstance(error, RuntimeError):
         return _explain_os_error(error)
@@ -69,7 +69,7 @@ def _explain_os_error(error: OSError) -> KubedrillError | None:
             "the current directory no longer exists", evidence=evidence, todo=["cd"]
         )
     if error.errno in (errno.EACCES, errno.EPERM):
-        todo = [f"if a command with sudo created it: {paths.take_over()}"]
+        todo = [f"if a command with sudo created it: {paths.build_chown_command()}"]
         return KubedrillError(
             "this user lacks the permission for a file", evidence=evidence, todo=todo
         )
@@ -88,7 +88,7 @@ def _explain_os_error(error: OSError) -> KubedrillError | None:
     return KubedrillError(message, evidence=evidence, todo=suggestions)
 
 
-def problem_with(folder: Path) -> str:
+def why_unwritable(folder: Path) -> str:
     """Return why a directory cannot take a test file of 1 MiB; '' if it can."""
     try:
         with tempfile.TemporaryFile(dir=folder) as test_file:
@@ -98,14 +98,14 @@ def problem_with(folder: Path) -> str:
     return ""
 
 
-def unwritable() -> tuple[str, ...]:
+def describe_unwritable_directories() -> tuple[str, ...]:
     """Return a line for the cache and for the state directory, if it cannot be written.
 
     A missing directory is not created; its nearest existing parent is tested instead.
     """
     problems = []
     for directory in paths.folders():
-        problem = problem_with(_nearest_existing(directory))
+        problem = why_unwritable(_nearest_existing(directory))
         if problem and problem not in problems:
             problems.append(problem)
     return tuple(problems)
@@ -115,7 +115,7 @@ def require_writable(*folders: Path) -> None:
     """Raise if a directory cannot be written. Call this before long work that needs it."""
     problems = []
     for directory in folders:
-        problem = problem_with(directory)
+        problem = why_unwritable(directory)
         if problem:
             problems.append(problem)
     if problems:
@@ -151,3 +151,10 @@ def _describe_full_disks() -> list[str]:
 def _nearest_existing(directory: Path) -> Path:
     """Return the directory, or its nearest parent that exists."""
     return next(path for path in (directory, *directory.parents) if path.exists())
+
+
+# Aliases for code that was written against earlier releases.
+OTHER_FOLDERS = USE_OTHER_DISK_HINT
+explained = explain_error
+problem_with = why_unwritable
+unwritable = describe_unwritable_directories

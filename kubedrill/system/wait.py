@@ -170,7 +170,9 @@ def _timeout_error(message: str, last_seen: str, reason: KubedrillError | None) 
 
 
 def _describe_error(error: Exception) -> str:
-    return str(error) if isinstance(error, KubedrillError) else connection_errors.plain(error)
+    return (
+        str(error) if isinstance(error, KubedrillError) else connection_errors.describe_cause(error)
+    )
 
 
 # Alias for code that was written against earlier releases.

@@ -34,7 +34,7 @@ _STEPS = (
 _MORE_THAN_A_NOUN = re.compile(r"[,:]|\w(ed|ing) ")
 
 
-def for_state(state: str) -> str:
+def describe_wait_for_state(state: str) -> str:
     """Return the progress message for a desired state.
 
     For example, 'all nodes are Ready' gives 'waiting for all nodes to be Ready'.
@@ -46,7 +46,7 @@ def for_state(state: str) -> str:
     return f"waiting for {clause['subject']} to {verb}{clause['rest']}"
 
 
-def for_step(title: str) -> str:
+def describe_wait_for_step(title: str) -> str:
     """Return the progress message for a step, given its title.
 
     For example, 'flannel applied' gives 'waiting for flannel to be applied'.
@@ -62,7 +62,7 @@ def for_step(title: str) -> str:
     return f"waiting for {title}"
 
 
-def with_present(wait: str, present: str) -> str:
+def append_observed_state(wait: str, present: str) -> str:
     """Append the first line of the currently observed state to a progress message."""
     first_line, _, _ = present.strip().partition("\n")
     return f"{wait}; now: {first_line}" if first_line else wait

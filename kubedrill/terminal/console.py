@@ -144,7 +144,7 @@ class _StandardStream:
         # This call discards further output and interrupts the program. It must be outside the
         # `except` block, because it checks whether the caller is handling an exception.
         if has_failed:
-            endings.unread(stream)
+            endings.handle_lost_output(stream)
 
 
 _OUT = cast(IO[str], _StandardStream("stdout"))
@@ -311,7 +311,7 @@ class Console:
         """Print how long a step took when it ends, or that it failed."""
         began = time.monotonic()
         try:
-            with live_line.showing(wait_words.for_step(self.redacted(what))):
+            with live_line.showing(wait_words.describe_wait_for_step(self.redacted(what))):
                 yield
         except dry_run.Stopped:
             raise  # `--dry` ended the command; the step did not fail

@@ -89,7 +89,7 @@ _MAY_OMIT_NAME_PATTERN = "|".join(sorted(_TASKS_WITH_NAME_FLAG - _DELETING_TASKS
 _cluster = ""
 
 
-def called() -> None:
+def record_program_call() -> None:
     """Record that the user ran `kubedrill`, so hints say so here and in child processes."""
     os.environ[VARIABLE] = "yes"
 
@@ -99,7 +99,7 @@ def program() -> str:
     return NAME if os.environ.get(VARIABLE) or paths.is_installed() else "invoke"
 
 
-def about(cluster: str) -> None:
+def set_hinted_cluster(cluster: str) -> None:
     """Set the cluster that later hints name with --name. '' or the default cluster adds no flag."""
     global _cluster
     cluster_of_variable = os.environ.get(CLUSTER_VARIABLE, "")
@@ -133,3 +133,7 @@ def _without_default_name(text: str) -> str:
     before_flag = rf"\binvoke (?:{_MAY_OMIT_NAME_PATTERN}){_END_OF_WORD}{arguments}"
     command = rf"({before_flag}) --name {default}{_END_OF_WORD}(?!.*--config)"
     return re.sub(command, r"\1", text)
+
+
+# Alias for code that was written against earlier releases.
+called = record_program_call

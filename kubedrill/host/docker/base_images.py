@@ -61,7 +61,7 @@ DEBIAN = Base(distribution="debian", codename="bookworm", image="debian:bookworm
 BASES = (UBUNTU, DEBIAN)
 
 
-def usable() -> Base | None:
+def find_usable_base() -> Base | None:
     """Return the first base whose image is available and whose archive, if known, responds."""
     for base in BASES:
         if is_available(base.image) and (not base.archive or archive_responds(base)):
@@ -71,7 +71,7 @@ def usable() -> Base | None:
 
 def is_available(image: str) -> bool:
     """Return whether Docker has an image for its processor, or can pull it."""
-    return fits(inspect(image)) or bool(published(image))
+    return has_node_architecture(inspect(image)) or bool(find_registry_digest(image))
 
 
 def inspect(image: str) -> Mapping[str, Any]:
@@ -82,13 +82,13 @@ def inspect(image: str) -> Mapping[str, Any]:
     return _get_from_docker(f"/images/{image}/json")
 
 
-def fits(details: Mapping[str, Any]) -> bool:
+def has_node_architecture(details: Mapping[str, Any]) -> bool:
     """Return whether a result of `inspect` is an image for the architecture of Docker's host."""
-    return details.get("Architecture") == processor.of_nodes()
+    return details.get("Architecture") == processor.node_architecture()
 
 
 @functools.cache  # the choice of a base must not change in the middle of a build
-def published(image: str) -> str:
+def find_registry_digest(image: str) -> str:
     """Return the digest of an image in its registry, without pulling the image.
 
     Returns '' if the registry is unreachable, or has no such image for the nodes' architecture.
@@ -97,7 +97,7 @@ def published(image: str) -> str:
     distribution = _get_from_docker(f"/distribution/{image}/json")
     platforms = distribution.get("Platforms") or ()
     architectures = [platform.get("architecture") for platform in platforms]
-    if processor.of_nodes() not in architectures:
+    if processor.node_architecture() not in architectures:
         return ""
     return str(distribution["Descriptor"]["digest"])
 
@@ -110,7 +110,7 @@ def archive_responds(base: Base) -> bool:
     """
     import requests
 
-    archive = base.archive if processor.of_nodes() == "amd64" else base.ports
+    archive = base.archive if processor.node_architecture() == "amd64" else base.ports
     proxies = _apt_proxies(archive)
     url = f"{archive}/dists/{base.codename}/InRelease"
     try:
@@ -145,7 +145,7 @@ def apt_settings() -> dict[str, str]:
     return settings
 
 
-def on_loopback(settings: Mapping[str, str]) -> list[str]:
+def list_loopback_proxies(settings: Mapping[str, str]) -> list[str]:
     """Return the names of the apt settings whose proxy is on this host's loopback address."""
     return [
         name

@@ -91,7 +91,7 @@ def missing_capabilities(pid: int, *, proc: Path = PROC) -> tuple[str, ...] | No
 def missing_docker_capabilities(
     *,
     socket: Path | None = None,
-    peer: Callable[[Path], int | None] = docker_socket.peer,
+    peer: Callable[[Path], int | None] = docker_socket.find_listener_pid,
     pid_file: Path = DOCKER_PID_FILE,
     proc: Path = PROC,
 ) -> tuple[str, ...] | None:

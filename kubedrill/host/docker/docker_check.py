@@ -21,20 +21,22 @@ from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket
 
 # Advice for the user, shown in errors and by `invoke doctor`.
-HERE = (
+UNREACHABLE_PORTS_HINTS = (
     "run kubedrill on Docker's host",
     "or give this container the network of that machine: docker run --network host",
 )
-SETTINGS = (
+UNSUITABLE_DAEMON_HINTS = (
     "remove that setting from /etc/docker/daemon.json, then restart Docker",
     "or use another Docker daemon: export DOCKER_HOST=ADDRESS",
 )
-ELSEWHERE = "start the Docker daemon that DOCKER_HOST names, or unset DOCKER_HOST"
-CONTEXT = (
+START_DOCKER_HOST_HINT = "start the Docker daemon that DOCKER_HOST names, or unset DOCKER_HOST"
+START_CONTEXT_DAEMON_HINTS = (
     "start the Docker daemon of the docker command's context",
     "or use the local Docker: docker context use default; then run: invoke setup",
 )
-START = "start Docker Desktop, colima, OrbStack or another Docker daemon, or set DOCKER_HOST"
+START_ANY_DAEMON_HINT = (
+    "start Docker Desktop, colima, OrbStack or another Docker daemon, or set DOCKER_HOST"
+)
 
 _LOOPBACK = "127.0.0.1"
 _ALL_ADDRESSES = "0.0.0.0"
@@ -60,18 +62,18 @@ class DockerLocation:
     ssh: str = ""
 
 
-def remedies() -> tuple[str, ...]:
+def suggest_how_to_start_docker() -> tuple[str, ...]:
     """Return advice for the user if no Docker daemon responds.
 
     `invoke setup` can only start a Docker daemon on this host, and only on Linux.
     """
     if docker_socket.remote_host():
         if os.environ.get("DOCKER_HOST"):
-            return (ELSEWHERE,)
-        return CONTEXT
+            return (START_DOCKER_HOST_HINT,)
+        return START_CONTEXT_DAEMON_HINTS
     if facts.is_linux():
         return ("run: invoke setup",)
-    return (START,)
+    return (START_ANY_DAEMON_HINT,)
 
 
 def is_own_address(address: str) -> bool:
@@ -114,8 +116,8 @@ def locate(
     gateways = list(gateways)
     has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
     is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
-    is_in_container = contained or _is_contained
-    find_default_gateway = router or _router
+    is_in_container = contained or _is_in_container
+    find_default_gateway = router or _find_default_gateway
     is_socket_served_here = served_here or _is_served_here
 
     def has_dockers_bridges() -> bool:
@@ -160,22 +162,22 @@ def _locate_on_other_host(host: str) -> DockerLocation:
 
 def _is_served_here() -> bool:
     path = docker_socket.socket_path()
-    pid = docker_socket.peer(path) if path else None
+    pid = docker_socket.find_listener_pid(path) if path else None
     # Under socket activation, systemd has made the socket.
     return pid is not None and capabilities.process_name(pid) in ("dockerd", "systemd")
 
 
-def _is_contained() -> bool:
+def _is_in_container() -> bool:
     marker_files = ("/.dockerenv", "/run/.containerenv", "/var/run/secrets/kubernetes.io")
     return any(Path(file).exists() for file in marker_files)
 
 
-def _router() -> str:
+def _find_default_gateway() -> str:
     route = facts.default_route()
     return str(route.gateway) if route else ""
 
 
-def unsuitable(info: Mapping[str, Any]) -> str:
+def why_unsuitable(info: Mapping[str, Any]) -> str:
     """Return why Docker cannot run nodes, although it answers.
 
     Empty if nothing speaks against it.
@@ -198,21 +200,30 @@ def require_usable(
     Args:
         found: the result of `locate`, if it is known.
     """
-    why = unsuitable(info)
+    why = why_unsuitable(info)
     if why:
         raise MissingPrerequisite(
-            "this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS
+            "this Docker daemon cannot run nodes", evidence=[why], todo=UNSUITABLE_DAEMON_HINTS
         )
     location = found or locate(info, gateways)
     if not location.host:
         raise MissingPrerequisite(
-            "the cluster's API could not be reached from here", evidence=[location.why], todo=HERE
+            "the cluster's API could not be reached from here",
+            evidence=[location.why],
+            todo=UNREACHABLE_PORTS_HINTS,
         )
 
 
 # Aliases for code that was written against earlier releases.
+CONTEXT = START_CONTEXT_DAEMON_HINTS
+ELSEWHERE = START_DOCKER_HOST_HINT
+HERE = UNREACHABLE_PORTS_HINTS
 Place = DockerLocation
+SETTINGS = UNSUITABLE_DAEMON_HINTS
+START = START_ANY_DAEMON_HINT
 place = locate
+remedies = suggest_how_to_start_docker
+unsuitable = why_unsuitable
 
 # A name that earlier releases exported from this module. It is imported on first access.
 _MOVED = {"elsewhere": "kubedrill._compat.clusters"}

@@ -13,14 +13,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from kubedrill._renamed import OldName
 from kubedrill.host import facts, kernel
 from kubedrill.host.docker import capabilities
 
 # Name of an extra file among the copies, which holds the free space on Docker's disk in MiB.
-FREE = "free-disk"
+FREE_DISK_FILE = "free-disk"
 # Name of an extra file among the copies, which holds the CPU seconds that a benchmark took
 # (providers/speed.py).
-SPEED = "speed"
+BENCHMARK_FILE = "speed"
 
 
 @dataclass(frozen=True)
@@ -37,7 +38,7 @@ class DockerHost:
     about: str = ""
 
     @property
-    def is_this_one(self) -> bool:
+    def is_local(self) -> bool:
         """Whether this process runs on the same host."""
         return self.files == Path("/")
 
@@ -52,7 +53,7 @@ class DockerHost:
 
     def cores(self) -> int:
         """Return the number of processor cores."""
-        if self.is_this_one:
+        if self.is_local:
             return facts.cores()
         # /proc/stat has a line for each core: cpu0, cpu1 and so on.
         return len(re.findall(r"^cpu\d", (self.proc / "stat").read_text(), flags=re.MULTILINE))
@@ -62,9 +63,9 @@ class DockerHost:
 
         For a remote host, the function ignores the path and returns the space on Docker's disk.
         """
-        if self.is_this_one:
+        if self.is_local:
             return facts.free_disk
-        return lambda _: int((self.files / FREE).read_text())
+        return lambda _: int((self.files / FREE_DISK_FILE).read_text())
 
     def cgroup_version(self) -> int:
         """Return the version of the host's cgroups."""
@@ -92,9 +93,9 @@ class DockerHost:
         )
         return facts.upstream_nameservers(**paths)
 
-    def lacking(self) -> frozenset[str]:
+    def missing_capabilities(self) -> frozenset[str]:
         """Return the Linux capabilities that a remote Docker daemon lacks; none if it is local."""
-        if self.is_this_one:
+        if self.is_local:
             return frozenset()
         # In the copies, the status of dockerd is stored as that of process 1.
         dockerd_pid = 1
@@ -102,7 +103,7 @@ class DockerHost:
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
         """Return which features the host's kernel has."""
-        return kernel.kernel_features() if self.is_this_one else kernel.features_in_copy(self.proc)
+        return kernel.kernel_features() if self.is_local else kernel.features_in_copy(self.proc)
 
     def has(self, path: str) -> bool:
         """Return whether the host has a path: /lib/modules, /dev/mapper or /dev/kmsg."""
@@ -110,7 +111,7 @@ class DockerHost:
 
     def words(self) -> str:
         """Describe the host in one line, for reports."""
-        if self.is_this_one:
+        if self.is_local:
             return facts.machine()
         return (
             f"{self.cores()} cores, {self.memory().total} MiB, {self.about}, "
@@ -119,8 +120,14 @@ class DockerHost:
 
     def _path_arguments_if_remote(self, **paths: Path) -> dict[str, Path]:
         """Return these keyword arguments for a remote host. For this host, the defaults apply."""
-        return {} if self.is_this_one else paths
+        return {} if self.is_local else paths
+
+    # Aliases for code that was written against earlier releases.
+    is_this_one = OldName("is_local")
+    lacking = OldName("missing_capabilities")
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
 Computer = DockerHost
+FREE = FREE_DISK_FILE
+SPEED = BENCHMARK_FILE

@@ -66,7 +66,7 @@ def address(environ: Mapping[str, str] | None = None) -> str:
 @functools.cache  # never switch daemons within a process, even if one stops responding for a while
 def _prefer_local_daemon(context_address: str) -> str:
     """Return the address of this Linux host's Docker daemon, or else that of the context."""
-    has_local_daemon = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
+    has_local_daemon = sys.platform == "linux" and ping(DEFAULT_SOCKET) != "silent"
     return f"{_UNIX_SCHEME}{DEFAULT_SOCKET}" if has_local_daemon else context_address
 
 
@@ -81,16 +81,16 @@ def local_socket() -> Path:
         return path
     from kubedrill.host.docker import relay
 
-    return relay.opened(address(), certificates(), not _skips_verification())
+    return relay.open_relay(address(), certificates(), not _skips_verification())
 
 
-def failure() -> tuple[str, ...]:
+def last_connection_failure() -> tuple[str, ...]:
     """Return why the latest connection to a remote Docker daemon failed, such as a TLS error."""
     if socket_path():
         return ()
     from kubedrill.host.docker import relay
 
-    return relay.failure()
+    return relay.last_connection_failure()
 
 
 def _skips_verification() -> bool:
@@ -185,7 +185,7 @@ def _context_id(name: str) -> str:
     return hashlib.sha256(name.encode()).hexdigest()
 
 
-def ask(path: Path) -> Answer:
+def ping(path: Path) -> Answer:
     """Ping Docker on a unix socket: it answers, is silent, or is forbidden to this user."""
     try:
         with socket.socket(socket.AF_UNIX) as client:
@@ -227,7 +227,7 @@ def call(
     return int(status_line["status"]), payload
 
 
-def take_over(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
+def hijack_connection(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
     """Send a POST request, and return its connection as a raw, two-way stream.
 
     Docker calls this hijacking; it connects to the streams of a command in a container. `path` is
@@ -276,12 +276,12 @@ def _http_request(first_line: str, body: bytes, *headers: str) -> bytes:
 def docker_responds() -> bool:
     """Return whether Docker answers."""
     try:
-        return ask(local_socket()) == "answers"
+        return ping(local_socket()) == "answers"
     except DaemonUnavailable:
         return False
 
 
-def peer(path: Path) -> int | None:
+def find_listener_pid(path: Path) -> int | None:
     """Return the id of the process that listens on a unix socket (SO_PEERCRED, unix(7)).
 
     None if it is not visible.
@@ -300,5 +300,8 @@ def peer(path: Path) -> int | None:
 
 
 # Aliases for code that was written against earlier releases.
+ask = ping
 engine_answers = docker_responds
+peer = find_listener_pid
+take_over = hijack_connection
 way = local_socket

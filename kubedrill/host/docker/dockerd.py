@@ -191,7 +191,7 @@ def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple
 
 
 def _build_permission_error(path: Path, systemd: bool) -> MissingPrerequisite:
-    if docker_socket.ask(path) == "forbidden":
+    if docker_socket.ping(path) == "forbidden":
         return MissingPrerequisite(
             "this user may not use Docker",
             evidence=[f"no permission to open {path}"],

@@ -2,7 +2,7 @@
 
 All other code then talks to a Unix socket, wherever Docker is. For tcp:// addresses, threads of
 this process copy the data, adding TLS if needed. For ssh:// addresses, an ssh process forwards the
-socket. `opened` is the entry point.
+socket. `open_relay` is the entry point.
 """
 
 from __future__ import annotations
@@ -48,19 +48,19 @@ _DEFAULT_PORT = 2375
 _DEFAULT_SOCKET = "/var/run/docker.sock"
 # Why the latest connection to the daemon failed; empty if it succeeded. This is recorded here
 # because a client of the relay sees only that its own connection is closed.
-_failure: deque[str] = deque(maxlen=1)
+_last_failure: deque[str] = deque(maxlen=1)
 
 
-def failure() -> tuple[str, ...]:
+def last_connection_failure() -> tuple[str, ...]:
     """Return why the latest connection to a Docker daemon on another host failed.
 
-    Empty if it did not.
+    Empty if that connection succeeded.
     """
-    return tuple(_failure)
+    return tuple(_last_failure)
 
 
 @functools.cache
-def opened(address: str, certificates: Path | None = None, verify: bool = True) -> Path:
+def open_relay(address: str, certificates: Path | None = None, verify: bool = True) -> Path:
     """Return a unix socket that leads to a Docker daemon as long as this process runs.
 
     Args:
@@ -111,12 +111,12 @@ def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
     def accept() -> None:
         while True:
             client, _ = server.accept()
-            threading.Thread(target=join, args=(client, connect), daemon=True).start()
+            threading.Thread(target=relay_connection, args=(client, connect), daemon=True).start()
 
     threading.Thread(target=accept, name="engine-relay", daemon=True).start()
 
 
-def join(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
+def relay_connection(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
     """Open a connection with `connect`, and relay `client` to it until both sides have closed."""
     # Errors need no report here: the client sees that its connection ends.
     with client, contextlib.suppress(OSError), connect() as docker:
@@ -181,7 +181,7 @@ def _receive(source: socket.socket) -> bytes | None:
     except OSError as error:  # it was cut off
         # With TLS 1.3, a refusal of our certificate comes after the handshake.
         if isinstance(error, ssl.SSLError):
-            _failure.append(connection_errors.plain(error))
+            _last_failure.append(connection_errors.describe_cause(error))
         return b""
 
 
@@ -192,9 +192,9 @@ def _connect(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.sock
         if tls:
             connection = tls.wrap_socket(connection, server_hostname=host)
     except OSError as error:
-        _failure.append(f"{host}:{port}: {connection_errors.plain(error)}")
+        _last_failure.append(f"{host}:{port}: {connection_errors.describe_cause(error)}")
         raise
-    _failure.clear()
+    _last_failure.clear()
     connection.settimeout(None)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE_OPTIONS.items():
@@ -255,10 +255,15 @@ def real_host(name: str) -> str:
 
 
 def _build_error(*evidence: str) -> DaemonUnavailable:
-    """Return the error for an unreachable daemon, and remember its evidence for `failure`."""
-    _failure.append("; ".join(evidence))
+    """Return the error for an unreachable daemon, and record it as the last failure."""
+    _last_failure.append("; ".join(evidence))
     return DaemonUnavailable(
         "Docker on the other host cannot be reached",
         evidence=list(evidence),
         todo=["check DOCKER_HOST, or the context of the docker command: docker context ls"],
     )
+
+
+# Aliases for code that was written against earlier releases.
+join = relay_connection
+opened = open_relay

@@ -30,7 +30,7 @@ _SETTINGS = (
 _LOGIN_SECONDS = 30.0
 
 
-def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
+def ensure_tunnel(address: str, cluster: str, ports: Collection[int]) -> None:
     """Start the tunnel for a cluster's TCP ports, unless it is already running.
 
     Args:
@@ -41,7 +41,7 @@ def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
     """
     control = _control_socket(address, cluster)
     # Lock, so that two processes do not start the same tunnel.
-    with locks.in_turn(f"ssh-{control.name}"):
+    with locks.lock_briefly(f"ssh-{control.name}"):
         if _is_tunnel_up(control):
             return
         control.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -69,7 +69,7 @@ def _forwarding_command(url: SplitResult, control: Path, ports: Collection[int])
     return ["sh", "-c", 'cd "$0" && exec "$@"', str(control.parent), *ssh]
 
 
-def end(address: str, cluster: str) -> None:
+def stop_tunnel(address: str, cluster: str) -> None:
     """Stop forwarding a cluster's ports. It is no error if none are forwarded."""
     control = _control_socket(address, cluster)
     _send_request(control, "exit")

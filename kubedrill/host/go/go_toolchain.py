@@ -28,10 +28,10 @@ from kubedrill.system import shell
 
 # Oldest Go release that switches to a newer toolchain by itself, with GOTOOLCHAIN
 # (https://go.dev/doc/toolchain).
-FETCHES_OTHERS = (1, 21, 0)
+MIN_TO_SWITCH_TOOLCHAIN = (1, 21, 0)
 # Oldest Go release that can download a module and verify it with the checksum database. Toolchains
 # are published as modules, so this suffices to fetch a newer Go. Debian 12 has only Go 1.19.
-FETCHES_MODULES = (1, 13, 0)
+MIN_TO_DOWNLOAD_MODULES = (1, 13, 0)
 USUAL_PLACES = ("/usr/local/go/bin/go", "/usr/lib/go-*/bin/go", "/usr/lib/go/bin/go")
 
 # With this value of GOTOOLCHAIN a go command does not switch to another release.
@@ -87,7 +87,7 @@ def required_version(components: Path | None = None) -> Version:
         match = re.search(r"^go (\S+)", go_mod.read_text(), flags=re.MULTILINE)
         if match:
             required.append(parse(match.group(1)))
-    return max(required, default=FETCHES_OTHERS)
+    return max(required, default=MIN_TO_SWITCH_TOOLCHAIN)
 
 
 def parse(text: str) -> Version:
@@ -111,7 +111,7 @@ def name(version: Version) -> str:
     return f"go{major}.{minor}.{max(patch, 0)}"
 
 
-def installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
+def find_installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
     """Find the go commands of this host: first the one on PATH, then those in the usual places."""
     on_path = shutil.which("go")
     paths = [on_path] if on_path else []
@@ -128,12 +128,15 @@ def installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
 
 def offered(packages: Sequence[str]) -> dict[str, Version]:
     """Return the releases of some packages that apt can install, by package. Empty without apt."""
-    return parse_policy(prerequisites.policy(packages))
+    return parse_policy(prerequisites.read_apt_policy(packages))
 
 
 def parse_policy(text: str) -> dict[str, Version]:
     """Return the releases in the output of `apt-cache policy`, by package."""
-    return {package: parse(version) for package, version in prerequisites.candidates(text).items()}
+    return {
+        package: parse(version)
+        for package, version in prerequisites.parse_installable_versions(text).items()
+    }
 
 
 def choose(
@@ -161,7 +164,7 @@ def choose(
         return Choice("package", newest, package)
     # No toolchain is new enough, so an older Go must fetch the required release. Prefer a Go that
     # does so by itself.
-    for minimum in (FETCHES_OTHERS, FETCHES_MODULES):
+    for minimum in (MIN_TO_SWITCH_TOOLCHAIN, MIN_TO_DOWNLOAD_MODULES):
         if newest and newest.version >= minimum:
             return Choice("fetches", newest)
         if package_version >= minimum:
@@ -179,16 +182,16 @@ def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str,
     """
     toolchain = choice.found
     if not toolchain or not choice.is_usable:
-        raise missing(choice, required)
+        raise build_missing_error(choice, required)
     if choice.kind == "enough":
         return [toolchain.path], {"GOTOOLCHAIN": _LOCAL}
-    if toolchain.version < FETCHES_OTHERS:
-        return [fetched(toolchain.path, name(required))], {"GOTOOLCHAIN": _LOCAL}
+    if toolchain.version < MIN_TO_SWITCH_TOOLCHAIN:
+        return [fetch_release(toolchain.path, name(required))], {"GOTOOLCHAIN": _LOCAL}
     return [toolchain.path], {"GOTOOLCHAIN": f"{name(required)}+auto"}
 
 
 @functools.cache
-def fetched(path: str, release: str) -> str:
+def fetch_release(path: str, release: str) -> str:
     """Fetch a Go release with a toolchain older than Go 1.21. Return the new go command's path.
 
     The release goes to Go's module cache, where a newer go command would put it too.
@@ -207,7 +210,7 @@ def fetched(path: str, release: str) -> str:
     return str(directory / "bin" / "go")
 
 
-def missing(choice: Choice, required: Version) -> MissingPrerequisite:
+def build_missing_error(choice: Choice, required: Version) -> MissingPrerequisite:
     """Return the error for a host without a usable Go toolchain."""
     toolchain = choice.found
     description = f"{name(toolchain.version)} at {toolchain.path}" if toolchain else "no go command"
@@ -231,7 +234,7 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
     A host without a usable Go toolchain gets one in kubedrill's cache.
     """
     required = required_version()
-    choice = choose(required, installed(), {}, may_install=False)
+    choice = choose(required, find_installed(), {}, may_install=False)
     if choice.is_usable:
         return command_for(choice, required)
     path = str(go_release.ensure(say))
@@ -246,24 +249,24 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
 def compiler() -> str:
     """Return the `go version` of `go_command`, such as 'go version go1.26.8 linux/amd64'."""
     argv, env = go_command()
-    return answer(argv[0], env["GOTOOLCHAIN"])
+    return read_version_line(argv[0], env["GOTOOLCHAIN"])
 
 
 def is_at_hand() -> bool:
     """Return whether `go_command` can return without downloading Go into kubedrill's cache."""
     required = required_version()
-    choice = choose(required, installed(), {}, may_install=False)
+    choice = choose(required, find_installed(), {}, may_install=False)
     return choice.is_usable or go_release.is_cached()
 
 
 def _read_version(path: str) -> Version | None:
     try:
-        return parse(answer(path))
+        return parse(read_version_line(path))
     except (CommandFailed, MissingPrerequisite):
         return None
 
 
-def answer(path: str, toolchain: str = _LOCAL) -> str:
+def read_version_line(path: str, toolchain: str = _LOCAL) -> str:
     """Return the output of `go version`, such as 'go version go1.26.8 linux/amd64'.
 
     The result is cached until the binary at `path` changes. `toolchain` is the GOTOOLCHAIN to use.
@@ -290,3 +293,12 @@ def _run_go_version(path: str, toolchain: str, *_cache_key: int) -> str:
 _MOVED = {"candidates": "kubedrill._compat.clusters"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)
+
+
+# Aliases for code that was written against earlier releases.
+FETCHES_MODULES = MIN_TO_DOWNLOAD_MODULES
+FETCHES_OTHERS = MIN_TO_SWITCH_TOOLCHAIN
+answer = read_version_line
+fetched = fetch_release
+installed = find_installed
+missing = build_missing_error

@@ -40,7 +40,7 @@ stdio_handler = "file"
 Run = Callable[..., shell.Result]
 
 
-def answers(run: Run = shell.run) -> bool:
+def responds(run: Run = shell.run) -> bool:
     """Return whether libvirt answers this user."""
     try:
         return run(["virsh", "--connect", URI, "uri"], check=False, timeout=10).status == 0
@@ -50,7 +50,7 @@ def answers(run: Run = shell.run) -> bool:
 
 def check(run: Run = shell.run) -> None:
     """Raise DaemonUnavailable if libvirt does not answer."""
-    if not answers(run):
+    if not responds(run):
         raise DaemonUnavailable(
             "libvirt does not respond",
             evidence=[f"tried {URI}"],
@@ -77,7 +77,7 @@ def ensure(
         root: whether this process is root; None to detect that.
     """
     report = "libvirt responds"
-    if not answers(run):
+    if not responds(run):
         systemd = facts.systemd_runs() if systemd is None else systemd
         root = facts.is_root() if root is None else root
         if not root:
@@ -108,7 +108,7 @@ def _start_daemon(
     conf: Path,
 ) -> str:
     wait = partial(
-        daemon.wait_for, "libvirt", "libvirtd", lambda: answers(run), within=_START_SECONDS
+        daemon.wait_for, "libvirt", "libvirtd", lambda: responds(run), within=_START_SECONDS
     )
     if systemd:
         run(["systemctl", "start", "libvirtd"])
@@ -131,3 +131,7 @@ def _ensure_pool(run: Run) -> None:
     if "running" not in run([*virsh, "pool-info", POOL]).stdout:
         run([*virsh, "pool-start", POOL])
         run([*virsh, "pool-autostart", POOL])
+
+
+# Alias for code that was written against earlier releases.
+answers = responds

@@ -36,7 +36,7 @@ NO_VAGRANT_PACKAGE_HINTS = (
 _HINTS_WITH_VIRTUALBOX = (INSTALL_VAGRANT_HINT, _RUN_AGAIN_HINT)
 
 
-def lacking(
+def find_missing_packages(
     which: Callable[[str], object] = program_path,
     exists: Callable[[str], bool] = path_exists,
     driver: str = "auto",
@@ -59,15 +59,15 @@ def _driver_to_set_up() -> str:
     # Root can start an installed libvirt, even if libvirt does not respond yet.
     if has_libvirt and facts.is_root():
         return _LIBVIRT_DRIVER
-    return vm_drivers.choose("auto")
+    return vm_drivers.resolve_driver("auto")
 
 
 def _find_packages_to_install() -> tuple[Prerequisite, ...]:
     """Return the packages that this host lacks for the hypervisor that `setup` prepares."""
-    return lacking(driver=_driver_to_set_up())
+    return find_missing_packages(driver=_driver_to_set_up())
 
 
-def drivers() -> tuple[str, ...]:
+def list_usable_drivers() -> tuple[str, ...]:
     """Return a value of `vm.driver` for each usable hypervisor. Each needs its own box."""
     if not vm_drivers.has_virtualbox():
         return (_LIBVIRT_DRIVER,)
@@ -76,7 +76,7 @@ def drivers() -> tuple[str, ...]:
     return (VIRTUALBOX,)
 
 
-def unavailable(
+def why_unavailable(
     *,
     missing: Callable[[], tuple[Prerequisite, ...]] = _find_packages_to_install,
     run: Callable[..., shell.Result] = shell.run,
@@ -98,8 +98,8 @@ def unavailable(
         has_apt = facts.distribution().has_apt
     if not has_apt:
         return ""
-    apt_cache_output = prerequisites.policy(missing_names, run)
-    installable = prerequisites.candidates(apt_cache_output)
+    apt_cache_output = prerequisites.read_apt_policy(missing_names, run)
+    installable = prerequisites.parse_installable_versions(apt_cache_output)
     # If apt knows none of the packages, its package lists have merely not been fetched yet.
     if not installable:
         return ""
@@ -167,15 +167,15 @@ def _install_packages(
     # Update apt's lists first, since they decide which packages the distribution offers.
     if may_install:
         dry_run.stop_before_change(f"install {', '.join(names)}")  # `--dry` ends here
-        prerequisites.apt((*prerequisites.APT, "update"), run)
-    obstacle = unavailable(missing=lambda: packages, run=run, has_apt=has_apt)
+        prerequisites.run_apt((*prerequisites.APT, "update"), run)
+    obstacle = why_unavailable(missing=lambda: packages, run=run, has_apt=has_apt)
     if obstacle:
         raise MissingPrerequisite(
             "this machine cannot run VMs", evidence=[obstacle], todo=hints_if_not_offered
         )
     if not may_install:
         raise _build_install_error(packages, has_apt=has_apt)
-    prerequisites.apt((*prerequisites.INSTALL, *names), run)
+    prerequisites.run_apt((*prerequisites.INSTALL, *names), run)
     return f"installed {', '.join(names)}"
 
 
@@ -197,3 +197,5 @@ def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> 
 OF_ITS_MAKER = NO_VAGRANT_PACKAGE_HINTS
 PREREQUISITES = prerequisites.FOR_VMS
 VAGRANT_HOME = prerequisites.VAGRANT_HOME
+lacking = find_missing_packages
+unavailable = why_unavailable

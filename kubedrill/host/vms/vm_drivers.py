@@ -41,10 +41,10 @@ def has_libvirt_plugin() -> bool:
 
 def can_use_libvirt() -> bool:
     """Return whether Vagrant can create VMs with libvirt for this user."""
-    return has_libvirt_plugin() and libvirtd.answers()
+    return has_libvirt_plugin() and libvirtd.responds()
 
 
-def choose(driver: str) -> str:
+def resolve_driver(driver: str) -> str:
     """Resolve 'auto' to 'virtualbox' if only VirtualBox is usable; otherwise return `driver`.
 
     A result of 'auto' means libvirt, with KVM if that works.
@@ -63,7 +63,7 @@ def require(driver: str) -> None:
                 evidence=["there is no command 'VBoxManage'"],
                 todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_RUN_SETUP_HINT}"],
             )
-    elif not libvirtd.answers():
+    elif not libvirtd.responds():
         raise DaemonUnavailable(
             f"libvirt does not respond, and the cluster needs it (vm.driver: {driver})",
             evidence=[f"tried {libvirtd.URI}"],
@@ -103,7 +103,7 @@ def kvm(
     test_result = facts.kvm(device=device, run=run)
     if not test_result.works:
         return replace(test_result, remedy=_ENABLE_KVM_HINT)
-    can_ask_libvirt = has_libvirt_plugin() and libvirtd.answers(run)
+    can_ask_libvirt = has_libvirt_plugin() and libvirtd.responds(run)
     if not can_ask_libvirt:
         return test_result
     return _ask_libvirt_for_kvm(run)
@@ -117,7 +117,7 @@ def _check_kvm_without_test_vm(
         reason = f"the processor has neither vmx nor svm, and this user may not test {device}"
         remedy = f"{_ENABLE_KVM_HINT}; or {_JOIN_KVM_GROUP_HINT}"
         return facts.Kvm(works=False, reason=reason, remedy=remedy)
-    if not libvirtd.answers(run):
+    if not libvirtd.responds(run):
         reason = f"this user may not open {device}, and libvirt, which may, does not respond"
         return facts.Kvm(works=False, reason=reason, remedy=_RUN_SETUP_HINT)
     return _ask_libvirt_for_kvm(run)

@@ -54,8 +54,8 @@ done
 for path in /lib/modules /dev/mapper /dev/kmsg; do
     [ ! -e "/host$path" ] || copy /dev/null "$path"
 done
-df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE}
-{{ {speed.TIMED}; }} 2>{_COPIES}/{docker_host.SPEED}
+df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE_DISK_FILE}
+{{ {speed.TIMED_SHELL_LOOP}; }} 2>{_COPIES}/{docker_host.BENCHMARK_FILE}
 """  # noqa: E501
 
 
@@ -147,7 +147,7 @@ def node_privileges(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     # The capabilities of a remote daemon cannot be detected from here, so inspect its host.
     if not missing and is_remote(docker) and has_image(docker):
         host = inspect_host(docker)
-        return isolation.node_privileges(host.lacking(), host.proc)
+        return isolation.node_privileges(host.missing_capabilities(), host.proc)
     return isolation.node_privileges(missing)
 
 

@@ -2,7 +2,7 @@
 
 The class `Docker` is kubedrill's client of the Docker daemon. Its base classes provide the
 connection (`self._api`, the SDK's low-level client) and the calls for images (sdk/image_calls.py).
-`with translated()` converts the SDK's exceptions into kubedrill's own errors.
+`with translating_errors()` converts the SDK's exceptions into kubedrill's own errors.
 
 A parameter named `host` holds the keyword arguments of Docker's HostConfig, not a host name.
 """
@@ -27,7 +27,7 @@ from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker.commands import stream as docker_stream
 from kubedrill.providers.docker.sdk.connection import CALL_TIMEOUT
-from kubedrill.providers.docker.sdk.docker_errors import stopped_is_not_found, translated
+from kubedrill.providers.docker.sdk.docker_errors import stopped_is_not_found, translating_errors
 from kubedrill.providers.docker.sdk.image_calls import ImageCalls
 from kubedrill.providers.files import save_file
 from kubedrill.system import background, dry_run
@@ -53,27 +53,27 @@ class Docker(ImageCalls):
     @cached_property
     def _daemon_default_overrides(self) -> Mapping[str, Any]:
         """Arguments of HostConfig that replace unsuitable defaults of Docker's daemon.json."""
-        return isolation.overrides(self.info())
+        return isolation.override_daemon_defaults(self.info())
 
     def networks(self, label: str) -> Sequence[Mapping[str, Any]]:
         """Return the networks with a label ('key' or 'key=value')."""
-        with translated():
+        with translating_errors():
             return list(self._api.networks(filters={"label": label}))
 
     def has_network(self, name: str) -> bool:
         """Return whether Docker has a network with this name."""
-        with translated():
+        with translating_errors():
             return any(network["Name"] == name for network in self._api.networks())
 
     def all_subnets(self) -> Sequence[str]:
         """Return the IPv4 subnets of all Docker's networks."""
-        with translated():
+        with translating_errors():
             networks = self._api.networks()
         return [pool["Subnet"] for pool in bridges.ipv4_pools(networks)]
 
     def bridges(self) -> Sequence[Mapping[str, Any]]:
         """Return Docker's bridge networks. Each is an interface of Docker's machine."""
-        with translated():
+        with translating_errors():
             return list(self._api.networks(filters={"driver": "bridge"}))
 
     def create_network(
@@ -93,7 +93,7 @@ class Docker(ImageCalls):
         pools = [docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=free_range)]
         if subnet6:
             pools.append(docker.types.IPAMPool(subnet=subnet6))
-        with translated():
+        with translating_errors():
             self._api.create_network(
                 name,
                 driver="bridge",
@@ -106,18 +106,18 @@ class Docker(ImageCalls):
 
     def remove_network(self, identity: str) -> None:
         """Remove a network. A missing network is no error."""
-        with translated(), contextlib.suppress(docker.errors.NotFound):
+        with translating_errors(), contextlib.suppress(docker.errors.NotFound):
             self._api.remove_network(identity)
 
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the volumes with a label ('key' or 'key=value'), or all volumes if it is ''."""
         filters = {"label": label} if label else None
-        with translated():
+        with translating_errors():
             return list(self._api.volumes(filters=filters)["Volumes"] or [])
 
     def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
         """Create a volume."""
-        with translated():
+        with translating_errors():
             self._api.create_volume(name, labels=dict(labels))
 
     def remove_volume(self, name: str) -> None:
@@ -126,17 +126,17 @@ class Docker(ImageCalls):
         Raises:
             KubedrillError: a container uses the volume.
         """
-        with translated(), contextlib.suppress(docker.errors.NotFound):
+        with translating_errors(), contextlib.suppress(docker.errors.NotFound):
             self._api.remove_volume(name, force=True)
 
     def volume_folder(self, name: str) -> Path:
         """Return the directory of a volume on Docker's host."""
-        with translated():
+        with translating_errors():
             return Path(self._api.inspect_volume(name)["Mountpoint"])
 
     def volume_sizes(self) -> Mapping[str, int]:
         """Return the size of each volume in MiB. This is slow: Docker scans all volumes."""
-        with translated():
+        with translating_errors():
             volumes = self._api.df()["Volumes"] or []
         return {
             str(volume["Name"]): int(volume["UsageData"]["Size"]) // 2**20 for volume in volumes
@@ -145,7 +145,7 @@ class Docker(ImageCalls):
     def containers(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the containers, running or not. A label ('key' or 'key=value') selects some."""
         filters = {"label": label} if label else None
-        with translated():
+        with translating_errors():
             return list(self._api.containers(all=True, filters=filters))
 
     def create_container(
@@ -163,7 +163,7 @@ class Docker(ImageCalls):
         endpoint = self._api.create_endpoint_config(
             ipv4_address=address, ipv6_address=address6 or None
         )
-        with translated():
+        with translating_errors():
             self._api.create_container(
                 image,
                 name=name,
@@ -209,7 +209,7 @@ class Docker(ImageCalls):
         has_writable_mount = any(not bind.endswith(":ro") for bind in host.get("binds", ()))
         if keep or has_writable_mount:
             dry_run.require_real_run(f"a container of {image} that writes")
-        with translated(), dry_run.leaving_no_trace():
+        with translating_errors(), dry_run.leaving_no_trace():
             container = self._api.create_container(
                 image,
                 entrypoint=[argv[0]],
@@ -239,8 +239,8 @@ class Docker(ImageCalls):
         # Fall back to the host's network if Docker has no default bridge. That is the case if its
         # daemon.json says "bridge": "none".
         if host.get("network_mode") == "bridge" and not self.has_network("bridge"):
-            host = {**host, **isolation.OF_HOST}
-        return isolation.network(host, self.info)
+            host = {**host, **isolation.HOST_NETWORK}
+        return isolation.choose_network(host, self.info)
 
     def _start_and_wait(self, container: str) -> Result:
         self._api.start(container)
@@ -277,12 +277,12 @@ class Docker(ImageCalls):
 
     def inspect_container(self, name: str) -> Mapping[str, Any]:
         """Return everything that Docker knows of a container."""
-        with translated():
+        with translating_errors():
             return dict(self._api.inspect_container(name))
 
     def act(self, action: str, name: str, **arguments: Any) -> None:
         """Call the SDK method `action`, such as 'start', 'stop' or 'pause', on a container."""
-        with translated():
+        with translating_errors():
             getattr(self._api, action)(name, **arguments)
 
     def remove_container(self, name: str) -> None:
@@ -290,7 +290,7 @@ class Docker(ImageCalls):
 
         A missing container is no error.
         """
-        with translated(), contextlib.suppress(docker.errors.NotFound):
+        with translating_errors(), contextlib.suppress(docker.errors.NotFound):
             self._api.remove_container(name, force=True, v=True)
 
     def execute(
@@ -301,7 +301,7 @@ class Docker(ImageCalls):
         Raises:
             NotFound: the container is missing or not running.
         """
-        with stopped_is_not_found(), translated():
+        with stopped_is_not_found(), translating_errors():
             created = self._api.exec_create(name, list(argv), environment=dict(environment or {}))
             exec_id = created["Id"]
             # Send the request directly. The SDK's exec_start loses output that arrives together
@@ -328,7 +328,7 @@ class Docker(ImageCalls):
             The connection. None if Docker refuses.
         """
         try:
-            with translated():
+            with translating_errors():
                 created = self._api.exec_create(
                     name, list(argv), stdin=True, environment=dict(environment)
                 )
@@ -336,11 +336,13 @@ class Docker(ImageCalls):
             return None
         path = f"/v{self._api.api_version}/exec/{created['Id']}/start"
         body = json.dumps({"Detach": False, "Tty": False})
-        return docker_socket.take_over(docker_socket.local_socket(), path, body, CALL_TIMEOUT)
+        return docker_socket.hijack_connection(
+            docker_socket.local_socket(), path, body, CALL_TIMEOUT
+        )
 
     def put_archive(self, name: str, folder: str, data: bytes | Iterator[bytes]) -> None:
         """Unpack a tar in a container, running or not."""
-        with translated():
+        with translating_errors():
             self._api.put_archive(name, folder, data)
 
     def get_archive(self, name: str, path: str) -> bytes:
@@ -353,13 +355,13 @@ class Docker(ImageCalls):
 
     def stream_archive(self, name: str, path: str) -> Iterator[bytes]:
         """Yield the tar of `get_archive` in pieces. Docker locks the container meanwhile."""
-        with translated():
+        with translating_errors():
             pieces, _ = self._api.get_archive(name, path)
             yield from pieces
 
     def logs(self, name: str) -> str:
         """Return what the container's first process printed."""
-        with translated():
+        with translating_errors():
             return str(self._api.logs(name).decode(errors="replace"))
 
 

@@ -35,7 +35,7 @@ _ADDRESS_LAST_OCTET = 3
 
 
 @old_parameters(place="location")
-def url(location: DockerLocation) -> str:
+def generate_url(location: DockerLocation) -> str:
     """Return the URL for a new proxy, with a free port.
 
     The URL includes a random password, because other machines may be able to reach the port.
@@ -50,13 +50,13 @@ def ensure(
     """Start the proxy of a cluster unless it exists, and wait until this host reaches it.
 
     Args:
-        proxy: the proxy's URL, as `url` returned it.
+        proxy: the proxy's URL, as `generate_url` returned it.
         image: the node image, which contains the proxy program.
 
     Raises:
         KubedrillError: this host does not reach the port.
     """
-    proxy_exists = reopen(docker, cluster)
+    proxy_exists = restart_if_stopped(docker, cluster)
     if proxy_exists:
         return
     proxy_url = urlsplit(proxy)
@@ -103,7 +103,7 @@ def _create_and_start(
 
 
 @old_parameters(engine="docker")
-def reopen(docker: Docker, cluster: str) -> bool:
+def restart_if_stopped(docker: Docker, cluster: str) -> bool:
     """Start the proxy of a cluster again if it is stopped. Return whether the proxy exists."""
     containers = docker.containers(f"{LABEL}={cluster}")
     for container in containers:
@@ -126,3 +126,8 @@ def remove(docker: Docker, cluster: str) -> None:
     """Remove the proxy of a cluster. A missing proxy is no error."""
     for container in docker.containers(f"{LABEL}={cluster}"):
         docker.remove_container(container["Id"])
+
+
+# Aliases for code that was written against earlier releases.
+reopen = restart_if_stopped
+url = generate_url

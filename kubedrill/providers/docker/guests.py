@@ -12,7 +12,7 @@ from typing import Any
 
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
-from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPS
+from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPER_OF
 
 
 def find_by_address(docker: Docker, cluster: str, address: str) -> str:
@@ -25,7 +25,7 @@ def find_by_address(docker: Docker, cluster: str, address: str) -> str:
     return ""
 
 
-def users_of(docker: Docker, cluster: str, volume: str) -> list[str]:
+def find_volume_users(docker: Docker, cluster: str, volume: str) -> list[str]:
     """Return the names of the user's containers that mount a volume, running or not."""
     users = []
     for name, container in _foreign_containers(docker, cluster).items():
@@ -70,7 +70,7 @@ def _is_part_of(cluster: str, container: Mapping[str, Any]) -> bool:
     """Return whether a container is a node or proxy of the cluster, or a temporary container."""
     labels = container.get("Labels") or {}
     is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
-    is_proxy_or_helper = cluster in (labels.get(ENTRANCE), labels.get(HELPS))
+    is_proxy_or_helper = cluster in (labels.get(ENTRANCE), labels.get(HELPER_OF))
     return is_node or is_proxy_or_helper or BUILDER in labels
 
 

@@ -22,12 +22,12 @@ _IN_SYS_ADMIN = ("PERFMON", "BPF", "CHECKPOINT_RESTORE")
 # network.
 ONLINE: Mapping[str, Any] = {"network_mode": "bridge"}
 # Arguments for a build container that uses the network of Docker's host instead.
-OF_HOST: Mapping[str, Any] = {"network_mode": "host", "userns_mode": "host"}
+HOST_NETWORK: Mapping[str, Any] = {"network_mode": "host", "userns_mode": "host"}
 # Runtimes that run a container as ordinary processes on the host's kernel, which nodes require.
 _PLAIN_RUNTIMES = ("runc", "crun", "io.containerd.runc.v2")
 
 
-def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
+def override_daemon_defaults(info: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return arguments of HostConfig that replace unsuitable defaults of Docker's daemon.json.
 
     kubedrill reads the logs of containers, which the log drivers 'none', 'syslog' and others do not
@@ -41,7 +41,7 @@ def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
     return arguments
 
 
-def network(
+def choose_network(
     host: Mapping[str, Any], docker_info: Callable[[], Mapping[str, Any]] = dict
 ) -> tuple[Mapping[str, Any], Mapping[str, str]]:
     """Choose the network mode of a build container, and its HTTP proxy variables.
@@ -61,7 +61,7 @@ def network(
         return host, proxy.variables()
 
     # The proxy listens on a loopback address, which only the host's own network has.
-    in_host_network = {**host, **OF_HOST}
+    in_host_network = {**host, **HOST_NETWORK}
     info = docker_info()
     if _is_docker_on_this_kernel(info):
         return in_host_network, proxy.variables()
@@ -69,7 +69,7 @@ def network(
     # Docker is in a VM or on another host, where this machine's loopback address is of no use. Use
     # the proxy that dockerd is configured with: colima sets it to the address at which the VM
     # reaches the proxy. Docker Desktop routes containers' traffic to the proxy by itself.
-    dockers_proxy = proxy.of_docker(info)
+    dockers_proxy = proxy.read_docker_proxies(info)
     environment = proxy.as_variables(dockers_proxy)
     if proxy.is_loopback(dockers_proxy):
         return in_host_network, environment
@@ -119,5 +119,8 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
     }
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
+OF_HOST = HOST_NETWORK
 isolation = node_privileges
+network = choose_network
+overrides = override_daemon_defaults

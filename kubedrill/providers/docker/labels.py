@@ -38,7 +38,7 @@ LOST = "kubedrill.lost"
 IMAGES = "kubedrill.images"
 # Label of a helper container, which works on a cluster's disks for a moment and is not a node: the
 # cluster's name.
-HELPS = "kubedrill.helps"
+HELPER_OF = "kubedrill.helps"
 # Label of the HTTP proxy through which a cluster on a remote Docker host is reached: the cluster's
 # name.
 ENTRANCE = "kubedrill.entrance"
@@ -152,3 +152,7 @@ def disks(docker: Docker, cluster: str) -> list[str]:
         for volume in volumes
         if labels_of_other_volumes.isdisjoint(volume["Labels"] or {})
     ]
+
+
+# Alias for code that was written against earlier releases.
+HELPS = HELPER_OF

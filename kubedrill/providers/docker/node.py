@@ -3,7 +3,7 @@
 The container runs systemd and acts as one machine of a cluster. Its disk is a Docker volume that is
 mounted at /var. A command runs through a pooled, long-lived shell (`Shells`) if one is available,
 because that is faster, and through Docker's exec API otherwise. Pooled shells do not survive a stop
-or pause, so `Shells.forget` closes them first.
+or pause, so `Shells.close_shells_of` closes them first.
 
 Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
 """
@@ -31,7 +31,7 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER
 from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.files import tar_of, tar_stream
-from kubedrill.providers.time_limit import limited, ran_out
+from kubedrill.providers.time_limit import has_timed_out, with_timeout
 from kubedrill.system import dry_run
 from kubedrill.system.shell import Result, pasteable
 
@@ -87,13 +87,13 @@ class DockerNode(NamedNode):
         """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
-        command = limited(argv, timeout)
+        command = with_timeout(argv, timeout)
         began_at = time.monotonic()
         input_bytes = None if stdin is None else stdin.encode()
         result = self._run_in_open_shell(command, input_bytes)
         if result is None:
             result = self._run_with_docker_exec(command, stdin)
-        if ran_out(result.status, timeout, began_at):
+        if has_timed_out(result.status, timeout, began_at):
             # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
         if check and result.status != 0:
@@ -142,7 +142,7 @@ class DockerNode(NamedNode):
             raise
         if result.status == 0:
             # A successful command shows that the node has booted, so pooled shells may be opened.
-            self._shells.has_booted(self._name)
+            self._shells.mark_booted(self._name)
         return result
 
     @dry_run.forbidden
@@ -167,7 +167,7 @@ class DockerNode(NamedNode):
 
     @cached_property
     def _mounts(self) -> Sequence[mounts.Mount]:
-        return mounts.of_container(self._docker.inspect_container(self._name)["HostConfig"])
+        return mounts.read_user_mounts(self._docker.inspect_container(self._name)["HostConfig"])
 
     def _may_write(self, path: str, *, is_needed: bool) -> bool:
         """Return whether a path is outside all host directories that the user has mounted.
@@ -201,7 +201,10 @@ class DockerNode(NamedNode):
         # A stopped node cannot read its own disk, so another container does.
         container = self._docker.inspect_container(self._name)
         host = {"binds": [f"{docker_labels.disk(self._name)}:/var:ro"]}
-        labels = {BUILDER: "journal", docker_labels.HELPS: container["Config"]["Labels"][CLUSTER]}
+        labels = {
+            BUILDER: "journal",
+            docker_labels.HELPER_OF: container["Config"]["Labels"][CLUSTER],
+        }
         result, _ = self._docker.run_once(container["Image"], command, host=host, labels=labels)
         return result.stdout
 
@@ -220,15 +223,15 @@ class DockerNode(NamedNode):
     @dry_run.forbidden
     def stop(self) -> None:
         """Shut the node down cleanly."""
-        self._shells.forget(self._name)
+        self._shells.close_shells_of(self._name)
         self._docker.act("stop", self._name, timeout=_STOP_SECONDS)
 
     @dry_run.forbidden
     def start(self) -> None:
         """Start the node again after `stop` or `kill`."""
-        self._shells.forget(self._name)
+        self._shells.close_shells_of(self._name)
         container = self._docker.inspect_container(self._name)
-        mounts_by_node = {self._name: mounts.of_container(container["HostConfig"])}
+        mounts_by_node = {self._name: mounts.read_user_mounts(container["HostConfig"])}
         mounts.require_usable(self._docker, mounts_by_node, "the node was not started")
         try:
             self._docker.act("start", self._name)
@@ -249,13 +252,13 @@ class DockerNode(NamedNode):
             self.resume()
         with contextlib.suppress(NotFound):  # a rebooting node has no network to take down
             self.run(["sh", "-c", _UNPLUG_NETWORK_SCRIPT])
-        self._shells.forget(self._name)
+        self._shells.close_shells_of(self._name)
         self._docker.act("kill", self._name)
 
     @dry_run.forbidden
     def pause(self) -> None:
         """Freeze every process in the node."""
-        self._shells.forget(self._name)
+        self._shells.close_shells_of(self._name)
         self._docker.act("pause", self._name)
 
     @dry_run.forbidden
@@ -266,7 +269,7 @@ class DockerNode(NamedNode):
     @dry_run.forbidden
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
-        self._shells.forget(self._name)
+        self._shells.close_shells_of(self._name)
         self._docker.remove_container(self._name)
         self._docker.remove_volume(docker_labels.disk(self._name))
 

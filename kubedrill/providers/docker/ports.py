@@ -23,10 +23,10 @@ from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 
 # Metadata key for the host ports that must listen only on the loopback address. Example value:
 # '8080/tcp 53/udp'.
-LOOPBACK = "loopback-ports"
+LOOPBACK_PORTS = "loopback-ports"
 
 
-def published_by(spec: ClusterSpec) -> list[PortMapping]:
+def list_published_ports(spec: ClusterSpec) -> list[PortMapping]:
     """Return the ports that the user publishes, including those for nodes that are added later."""
     ports: list[PortMapping] = []
     for node_settings in spec.nodes.values():
@@ -34,17 +34,19 @@ def published_by(spec: ClusterSpec) -> list[PortMapping]:
     return ports
 
 
-def settings(spec: ClusterSpec, location: DockerLocation) -> dict[str, str]:
+def build_metadata(spec: ClusterSpec, location: DockerLocation) -> dict[str, str]:
     """Return the metadata that record which ports of a new cluster must stay on loopback.
 
     These are the ports for which the user has set a listenAddress. No record is needed if Docker
     publishes all ports on the loopback address anyway.
     """
     loopback_ports = [
-        f"{port.host_port}/{port.protocol}" for port in published_by(spec) if port.listen_address
+        f"{port.host_port}/{port.protocol}"
+        for port in list_published_ports(spec)
+        if port.listen_address
     ]
     if loopback_ports and location.publish != LOCALHOST:
-        return {LOOPBACK: " ".join(loopback_ports)}
+        return {LOOPBACK_PORTS: " ".join(loopback_ports)}
     return {}
 
 
@@ -58,9 +60,11 @@ def locate_cluster(location: DockerLocation, metadata: Mapping[str, str]) -> Doc
     return location
 
 
-def address(location: DockerLocation, metadata: Mapping[str, str], port: int, protocol: str) -> str:
+def choose_listen_address(
+    location: DockerLocation, metadata: Mapping[str, str], port: int, protocol: str
+) -> str:
     """Return the address of Docker's host on which a port is published."""
-    if f"{port}/{protocol}" in metadata.get(LOOPBACK, "").split():
+    if f"{port}/{protocol}" in metadata.get(LOOPBACK_PORTS, "").split():
         return LOCALHOST
     return locate_cluster(location, metadata).publish
 
@@ -69,17 +73,17 @@ def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str])
     """Forward the proxy's port and the user's TCP ports to this machine, if Docker uses ssh://."""
     if not locate_cluster(location, metadata).ssh:
         return
-    published = published_by(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
+    published = list_published_ports(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
     tcp_ports = {port.host_port for port in published if port.protocol == "tcp"}
     proxy_port = urlsplit(metadata[PROXY]).port or 0
-    ssh_ports.ensure(location.ssh, cluster, {proxy_port, *tcp_ports})
+    ssh_ports.ensure_tunnel(location.ssh, cluster, {proxy_port, *tcp_ports})
 
 
 def describe(location: DockerLocation, metadata: Mapping[str, str], spec: ClusterSpec) -> list[str]:
     """Return a line for each published port that tells the user its address and who can connect."""
     location = locate_cluster(location, metadata)
     lines = []
-    for port in published_by(spec):
+    for port in list_published_ports(spec):
         endpoint = _describe_endpoint(location, metadata, port)
         lines.append(f"node port {port.node_port}/{port.protocol} is published at {endpoint}")
     if location.publish != LOCALHOST and PROXY in metadata:
@@ -95,7 +99,7 @@ def _describe_endpoint(
     location: DockerLocation, metadata: Mapping[str, str], port: PortMapping
 ) -> str:
     number = port.host_port
-    listen_address = address(location, metadata, number, port.protocol)
+    listen_address = choose_listen_address(location, metadata, number, port.protocol)
     if listen_address != LOCALHOST:
         return f"{location.host}:{number}, open to {_describe_audience(listen_address)}"
     # The port is on the loopback address of Docker's host. This machine reaches it only if Docker

@@ -46,7 +46,7 @@ from kubedrill.providers.docker.labels import ADDRESS, ADDRESS6, CLUSTER, META, 
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.storage import mounts
-from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints, images_of
+from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints, list_checkpoint_images
 from kubedrill.providers.docker.storage.disks import DockerDisks
 from kubedrill.providers.errors import DisksInUse
 from kubedrill.providers.nodes import in_order
@@ -126,8 +126,8 @@ class DockerProvider:
         location = daemon_host.locate(self._docker)
         is_remote = bool(location.why)
         if is_remote:
-            metadata[PROXY] = entrance.url(location)
-            metadata |= ports.settings(spec, location)
+            metadata[PROXY] = entrance.generate_url(location)
+            metadata |= ports.build_metadata(spec, location)
         if spec.ip_family != "ipv4":
             metadata[IPV6] = "yes"
         return metadata
@@ -188,7 +188,7 @@ class DockerProvider:
         if network is None:
             return None
         if PROXY in network.metadata:
-            entrance.reopen(self._docker, cluster)
+            entrance.restart_if_stopped(self._docker, cluster)
             ports.forward(daemon_host.locate(self._docker), cluster, network.metadata)
         self._slowness[cluster] = float(network.metadata.get(SLOWNESS, 1))
         return network
@@ -209,14 +209,14 @@ class DockerProvider:
 
     def kept_open(self) -> contextlib.AbstractContextManager[None]:
         """Return a context in which commands in nodes reuse open shells, which is faster."""
-        return self._shells.kept()
+        return self._shells.keeping_open()
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a container and start it."""
         limits = Limits()
         if spec.memory or spec.cpus:
             limits = Limits(spec.memory, spec.cpus).capped_to_host(self._docker.info())
-        self._shells.forget(spec.name)  # close the shells of an earlier node with this name
+        self._shells.close_shells_of(spec.name)  # an earlier node may have had this name
         mounts.require_usable(self._docker, {spec.name: spec.mounts}, "the node was not created")
         metadata = self._ensure_proxy(cluster, spec.image)
 
@@ -330,10 +330,10 @@ class DockerProvider:
         # Close the cluster's ssh tunnel, if Docker is reached by ssh://.
         ssh_address = daemon_host.locate(self._docker).ssh
         if ssh_address:
-            ssh_ports.end(ssh_address, cluster)
+            ssh_ports.stop_tunnel(ssh_address, cluster)
         users_by_volume = {}
         for volume in docker_labels.volume_names(self._docker, cluster):
-            users = guests.users_of(self._docker, cluster, volume)
+            users = guests.find_volume_users(self._docker, cluster, volume)
             if users:
                 users_by_volume[volume] = users
         if users_by_volume:
@@ -388,7 +388,7 @@ class DockerProvider:
         location = daemon_host.locate(self._docker)
         port_bindings = {}
         for (node_port, protocol), host_port in spec.publish.items():
-            host_address = ports.address(location, metadata, host_port, protocol)
+            host_address = ports.choose_listen_address(location, metadata, host_port, protocol)
             port_bindings[f"{node_port}/{protocol}"] = (host_address, host_port)
 
         config = {
@@ -396,7 +396,7 @@ class DockerProvider:
             # systemd must be PID 1, even if daemon.json enables Docker's own init process.
             "init": False,
             "binds": binds,
-            "Mounts": mounts.for_docker(spec.mounts),
+            "Mounts": mounts.to_docker_format(spec.mounts),
             # /tmp is deliberately no tmpfs: pods store data there, which checkpoints must include.
             "tmpfs": {"/run": ""},
             # The kubelet needs a kernel log. If the host has none, the entrypoint provides a
@@ -433,12 +433,12 @@ class _RemovalAttempt:
             unused_volumes = [
                 volume
                 for volume in docker_labels.volume_names(self._docker, self._cluster)
-                if not guests.users_of(self._docker, self._cluster, volume)
+                if not guests.find_volume_users(self._docker, self._cluster, volume)
             ]
             list(pool.map(self._remove_volume, unused_volumes))
 
     def remove_checkpoint_images(self) -> None:
-        for image in images_of(self._docker, self._cluster):
+        for image in list_checkpoint_images(self._docker, self._cluster):
             # Remove by tag, not by ID, so that Docker keeps layers on which a user's image is
             # based.
             tags = [tag for tag in image["RepoTags"] or () if "<none>" not in tag]
@@ -475,7 +475,7 @@ def _list_binds(spec: NodeSpec, docker_host: DockerHost) -> list[str]:
         binds.append(f"{volume}:{STORES}/{version}:ro")
     mounted_by_user = {node_paths.normal(node_path) for _, node_path, _ in spec.mounts}
     # Mount the host directories that every node needs, such as /lib/modules.
-    for path in mounts.OF_EVERY_NODE:
+    for path in mounts.STANDARD_HOST_PATHS:
         if docker_host.has(path) and path not in mounted_by_user:
             binds.append(f"{path}:{path}:ro")
     return binds

@@ -26,7 +26,7 @@ _MISSING_ENTRYPOINT = "/kubedrill-trial"
 
 
 @old_parameters(engine="docker")
-def refusal(docker: Docker, missing: frozenset[str]) -> str:
+def why_privileges_refused(docker: Docker, missing: frozenset[str]) -> str:
     """Return why Docker refuses containers with the privileges of a node; '' if it starts them.
 
     The reason may be a company's policy, or a proxy that filters the requests to Docker's socket.
@@ -43,7 +43,7 @@ def refusal(docker: Docker, missing: frozenset[str]) -> str:
         return " ".join(error.evidence) or error.what
 
 
-def mount_refusal(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
+def why_mounts_refused(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
     """Return Docker's error message if it refuses one of these HostConfig "Mounts".
 
     Returns '' if Docker accepts the mounts, or refuses the container for an unrelated reason.
@@ -77,3 +77,7 @@ def _import_empty_image(docker: Docker) -> None:
         with tarfile.open(archive, "w") as tar:
             tar.addfile(tarfile.TarInfo("empty"))
         docker.import_image(archive, _EMPTY_IMAGE)
+
+
+# Alias for code that was written against earlier releases.
+refusal = why_privileges_refused

@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers import way
@@ -93,7 +94,7 @@ class HostCluster:
         response: dict[str, Any] = json.loads(output)
         return list(response["items"]) if response["kind"] == "List" else [response]
 
-    def entrance(self) -> str:
+    def choose_proxy_url(self) -> str:
         """Choose the URL at which this machine will reach the proxy of a new lab.
 
         Returns:
@@ -104,17 +105,20 @@ class HostCluster:
         Raises:
             KubedrillError: no node is Ready.
         """
-        addresses = addresses_of(self.get("nodes"))
+        addresses = list_ready_addresses(self.get("nodes"))
         if not addresses:
             raise KubedrillError(
                 f"no node of {self.context} is Ready", todo=["see: kubectl get nodes"]
             )
-        responding = reachable(addresses)
+        responding = filter_reachable(addresses)
         host = responding[0] if responding else addresses[0]
         return f"http://lab:{secrets.token_hex(16)}@{host}:{random.choice(_NODE_PORTS)}"
 
+    # Alias for code that was written against earlier releases.
+    entrance = OldName("choose_proxy_url")
 
-def addresses_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
+
+def list_ready_addresses(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
     """Return the IPv4 addresses of nodes that are Ready."""
     addresses = []
     for node in nodes:
@@ -134,7 +138,7 @@ def _is_ready(node: Mapping[str, Any]) -> bool:
     )
 
 
-def reachable(addresses: Iterable[str]) -> list[str]:
+def filter_reachable(addresses: Iterable[str]) -> list[str]:
     """Return the addresses that respond, in the given order. A refused connection counts."""
     candidates = list(addresses)
     with ThreadPoolExecutor(max_workers=32) as pool:
@@ -224,7 +228,7 @@ def load(file: Path) -> ClusterLocation:
     return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"])
 
 
-def require_way(proxy: str) -> None:
+def require_reachable_proxy(proxy: str) -> None:
     """Wait until the lab's proxy, given by its URL, accepts connections. Raise if it does not."""
     unreachable = KubedrillError(
         "your machine does not reach node ports of the host cluster",
@@ -233,5 +237,8 @@ def require_way(proxy: str) -> None:
     way.require_open(proxy, unreachable)
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
 Lab = ClusterLocation
+addresses_of = list_ready_addresses
+reachable = filter_reachable
+require_way = require_reachable_proxy

@@ -23,7 +23,7 @@ from kubedrill.providers.base import File, NamedNode, Observer, Role, State
 from kubedrill.providers.files import read_pieces, tar_of
 from kubedrill.providers.kubernetes.host_cluster import ClusterLocation
 from kubedrill.providers.kubernetes.objects import SCRIPT
-from kubedrill.providers.time_limit import limited, ran_out
+from kubedrill.providers.time_limit import has_timed_out, with_timeout
 from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, pasteable
 
@@ -89,11 +89,11 @@ class PodNode(NamedNode):
         if show:
             self._observer(self._name, argv, stdin)
         began = time.monotonic()
-        command = self._inside_node(limited(argv, timeout))
+        command = self._inside_node(with_timeout(argv, timeout))
         result = self._run_in_pod(command, stdin=stdin, check=False)
         if result.status == _WRONG_STATE_STATUS and result.stderr.startswith("computer: "):
             raise self._build_wrong_state_error(result)
-        if ran_out(result.status, timeout, began):
+        if has_timed_out(result.status, timeout, began):
             # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
         if check and result.status != 0:

@@ -56,7 +56,7 @@ _DO_NOT_EVICT = {
 }
 
 
-def home(cluster: str, namespace: str) -> Object:
+def build_namespace(cluster: str, namespace: str) -> Object:
     """Return the Namespace object of a lab, labeled to allow privileged pods."""
     labels = {CLUSTER: cluster, "pod-security.kubernetes.io/enforce": "privileged"}
     return {
@@ -66,14 +66,14 @@ def home(cluster: str, namespace: str) -> Object:
     }
 
 
-def network_map(network: NetworkSpec) -> Object:
+def build_network_config_map(network: NetworkSpec) -> Object:
     """Return the ConfigMap that holds a lab's subnet and metadata."""
     metadata = json.dumps(dict(network.metadata))
     return _build_config_map(NETWORK, {"subnet": network.subnet, "metadata": metadata})
 
 
-def network_of(found: Mapping[str, Any]) -> NetworkSpec:
-    """Parse a ConfigMap that `network_map` built into the lab's subnet and metadata."""
+def parse_network_config_map(found: Mapping[str, Any]) -> NetworkSpec:
+    """Return the lab's subnet and metadata from a ConfigMap of `build_network_config_map`."""
     data = found["data"]
     return NetworkSpec(data["subnet"], json.loads(data["metadata"]))
 
@@ -97,7 +97,7 @@ def namespace_objects(
             pods then get permission to use the one that lets them be privileged.
     """
     return [
-        network_map(network),
+        build_network_config_map(network),
         _build_config_map(SCRIPT, {f"{SCRIPT}.sh": script}),
         *_build_role_with_binding(namespace, constraints=constraints),
         _build_proxy_service(node_port),
@@ -248,7 +248,7 @@ def why_waiting(pod: Mapping[str, Any]) -> str:
     return "" if phase == "Running" else f"the pod is {phase}"
 
 
-def lacks(why: str) -> str:
+def classify_obstacle(why: str) -> str:
     """Return what a waiting pod lacks, given the text from `why_waiting`.
 
     Returns:
@@ -315,5 +315,9 @@ def _host_address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
 furniture = namespace_objects
+home = build_namespace
+lacks = classify_obstacle
+network_map = build_network_config_map
+network_of = parse_network_config_map

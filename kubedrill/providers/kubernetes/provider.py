@@ -99,7 +99,7 @@ class KubernetesProvider:
         """Return the metadata of a new lab: its host cluster, and the URL of its proxy."""
         kubeconfigs = tuple(file.absolute() for file in self._list_kubeconfigs())
         host = HostCluster(spec.host_cluster.context, kubeconfigs, image)
-        return {HOST: host.to_json(), PROXY: host.entrance()}
+        return {HOST: host.to_json(), PROXY: host.choose_proxy_url()}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the lab's Kubernetes version, mapped to a placeholder.
@@ -124,9 +124,9 @@ class KubernetesProvider:
         port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
-            _create_object(lab, objects.home(cluster, lab.namespace))
+            _create_object(lab, objects.build_namespace(cluster, lab.namespace))
             # On OpenShift, the pods need permission to use a SecurityContextConstraint.
-            constraints = kubectl.has_constraints(host.kubectl)
+            constraints = kubectl.has_openshift_constraints(host.kubectl)
             manifests = objects.namespace_objects(
                 lab.namespace, network, script, host.image, port, constraints=constraints
             )
@@ -169,14 +169,14 @@ class KubernetesProvider:
         if cluster not in self.clusters():
             return None
         config_maps = self._load(cluster).get("configmap", objects.NETWORK)
-        return objects.network_of(config_maps[0]) if config_maps else None
+        return objects.parse_network_config_map(config_maps[0]) if config_maps else None
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a lab."""
         network = self.network(cluster)
         if network is None:
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
-        config_map = objects.network_map(NetworkSpec(network.subnet, metadata))
+        config_map = objects.build_network_config_map(NetworkSpec(network.subnet, metadata))
         self._load(cluster).kubectl("replace", "--filename=-", stdin=json.dumps(config_map))
 
     def slowness(self, cluster: str) -> float:
@@ -244,7 +244,7 @@ class KubernetesProvider:
         _await_pod(lab, f"--field-selector=metadata.name={spec.name}", self._abort_waits)
         _await_pod(lab, f"--selector=app={objects.ENTRANCE}", self._abort_waits)
         if PROXY in network.metadata:
-            host_cluster.require_way(network.metadata[PROXY])
+            host_cluster.require_reachable_proxy(network.metadata[PROXY])
         node = PodNode(lab, spec.name, spec.role, spec.address, self._observer)
         node.start()
         # Measure the lab's slowdown once, on its first node.
@@ -384,7 +384,7 @@ class _PodStartWatcher:
     def explain_delay(self) -> KubedrillError | None:
         """Return an error that describes the current obstacle; None if no obstacle is known."""
         refusal = _find_refusal(self._lab) if self._waiting_reason == _NO_POD_YET else ""
-        obstacle = "refusal" if refusal else objects.lacks(self._waiting_reason)
+        obstacle = "refusal" if refusal else objects.classify_obstacle(self._waiting_reason)
         if obstacle != self._obstacle:
             self._obstacle = obstacle
             self._obstacle_since = time.monotonic()

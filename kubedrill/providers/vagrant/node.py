@@ -4,8 +4,8 @@ Commands and file transfers use ssh. Starting, pausing and powering off go direc
 hypervisor (libvirt or VirtualBox), where the VM's name is its `domain`, and 'destroy' means "power
 off". Files of a stopped VM are read from a copy of its disk.
 
-`Ssh.forget` closes the shared ssh connection, which must happen whenever the VM goes down. Methods
-marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
+`Ssh.disconnect` closes the shared ssh connection, which must happen whenever the VM goes down.
+Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path, PurePosixPath
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound, TimedOut
 from kubedrill.providers.base import File, NamedNode, Observer, State
 from kubedrill.providers.files import read_pieces, tar_of
-from kubedrill.providers.time_limit import limited, ran_out
+from kubedrill.providers.time_limit import has_timed_out, with_timeout
 from kubedrill.providers.vagrant import state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.offline_disk import Offline
@@ -40,7 +41,7 @@ _SSH_MARGIN_SECONDS = 90
 _JOURNAL_FLAGS = ["--no-pager", "--output=short-precise"]
 # Command that sets a VM's system clock from its hardware clock (RTC), which libvirt keeps at UTC.
 # It is needed after the system clock stood still or was set wrong.
-RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"'
+SET_CLOCK_FROM_RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"'
 
 
 class VagrantNode(NamedNode):
@@ -56,7 +57,8 @@ class VagrantNode(NamedNode):
         self._directory = folder
         self._vm = vm
         self._hypervisor = hypervisor
-        # A new VM accepts only the box's key, until `become` replaces it with the cluster's key.
+        # A new VM accepts only the box's key, until `apply_identity` replaces it with the cluster's
+        # key.
         keys = [folder / "id_ed25519", folder / "box.key"]
         self._ssh = Ssh(vm.address, keys, folder / f"{vm.name}.known")
         self._console = SerialConsole(folder, vm.name, hypervisor)
@@ -79,15 +81,15 @@ class VagrantNode(NamedNode):
             self._observer(self.name, argv, stdin)
         self._require_running()
         began = time.monotonic()
-        command = limited(argv, timeout)
-        # `limited` enforces the caller's timeout inside the VM. The longer timeout of ssh is for a
-        # VM that stops responding.
+        command = with_timeout(argv, timeout)
+        # `with_timeout` enforces the caller's timeout inside the VM. The longer timeout of ssh is
+        # for a VM that stops responding.
         ssh_timeout = None if timeout is None else timeout + _SSH_MARGIN_SECONDS
         with self._translating_ssh_failures():
             result = self._ssh.command(
                 command, self._environment(), stdin=stdin, timeout=ssh_timeout
             )
-        if ran_out(result.status, timeout, began):
+        if has_timed_out(result.status, timeout, began):
             # An exit status of None means "timed out".
             raise CommandFailed(self._pasteable(argv), None, result.output, self.name)
         if check and result.status != 0:
@@ -168,7 +170,7 @@ class VagrantNode(NamedNode):
                 every=0.5,
                 what=f"the shutdown of {self.name}",
             )
-        self._ssh.forget()
+        self._ssh.disconnect()
         if self.state() != "stopped":
             self._hypervisor.act("destroy", self._vm.domain)
 
@@ -181,8 +183,8 @@ class VagrantNode(NamedNode):
                 f"{self.name} is paused and cannot be started", todo=["see: invoke status"]
             )
         if current_state == "stopped":
-            self._ssh.forget()
-            self._offline_disk().forget()  # the cached copy of the disk is about to be stale
+            self._ssh.disconnect()
+            self._offline_disk().remove_cache()  # the cached copy of the disk is about to be stale
             self._console.clear()
             self._hypervisor.start_network(state.load(self._directory).network)
             self._hypervisor.act("start", self._vm.domain)
@@ -193,7 +195,7 @@ class VagrantNode(NamedNode):
         """Stop the node immediately, as a power cut would. Data that was not synced is lost."""
         self._require_existing()
         self._hypervisor.act("destroy", self._vm.domain)
-        self._ssh.forget()
+        self._ssh.disconnect()
 
     @dry_run.forbidden
     def pause(self) -> None:
@@ -207,12 +209,12 @@ class VagrantNode(NamedNode):
         self._require_existing()
         self._hypervisor.act("resume", self._vm.domain)
         with contextlib.suppress(NotFound):
-            self.run(["sh", "-c", RTC], check=False, show=False, timeout=60)
+            self.run(["sh", "-c", SET_CLOCK_FROM_RTC], check=False, show=False, timeout=60)
 
     @dry_run.forbidden
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
-        self._ssh.forget()
+        self._ssh.disconnect()
         if self._hypervisor.exists(self._vm.domain):
             # Vagrant may be missing, or may not know the VM any more. The next steps remove what
             # Vagrant leaves.
@@ -235,7 +237,7 @@ class VagrantNode(NamedNode):
         """Run a command in the node on this process's standard streams. Return its exit status."""
         return shell.attached(self._ssh.attached(command, self._environment(), terminal=terminal))
 
-    def become(self, environment: Mapping[str, str]) -> None:
+    def apply_identity(self, environment: Mapping[str, str]) -> None:
         """Turn a freshly booted, generic VM into this node.
 
         This sets the host name, starts the services of the node's role, and replaces the box's ssh
@@ -316,3 +318,10 @@ class VagrantNode(NamedNode):
                 evidence=error.evidence,
                 todo=["see: invoke logs"],
             ) from error
+
+    # Alias for code that was written against earlier releases.
+    become = OldName("apply_identity")
+
+
+# Alias for code that was written against earlier releases.
+RTC = SET_CLOCK_FROM_RTC

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path, PurePosixPath
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import prerequisites
 from kubedrill.providers.files import read_pieces
@@ -21,7 +22,7 @@ from kubedrill.system import shell
 
 # Byte offset of the only partition on the disk of kubedrill's Vagrant box (see
 # images/nodes/vagrant_box.py).
-OFFSET = 2048 * 512
+PARTITION_OFFSET = 2048 * 512
 # What debugfs(8) prints if a file is missing.
 _NO_FILE_MESSAGE = "File not found by ext2_lookup"
 
@@ -80,7 +81,7 @@ class Offline:
             command = ["journalctl", f"--directory={directory}/journal", *options]
             return self._run(command, check=False, timeout=120).stdout
 
-    def forget(self) -> None:
+    def remove_cache(self) -> None:
         """Remove the copy of the file system."""
         self._cached_file_system.unlink(missing_ok=True)
 
@@ -127,8 +128,15 @@ class Offline:
         disk_format = suffix.lstrip(".") if suffix in (".vmdk", ".vdi") else "qcow2"
         # Options of qemu-img that present the partition inside the disk as a raw image.
         partition = (
-            f"driver=raw,offset={OFFSET},file.driver={disk_format},"
+            f"driver=raw,offset={PARTITION_OFFSET},file.driver={disk_format},"
             f"file.file.driver=file,file.file.filename={readable_disk}"
         )
         extract = ["qemu-img", "convert", "--image-opts", "-O", "raw", partition, str(target)]
         self._run(extract, timeout=600)
+
+    # Alias for code that was written against earlier releases.
+    forget = OldName("remove_cache")
+
+
+# Alias for code that was written against earlier releases.
+OFFSET = PARTITION_OFFSET

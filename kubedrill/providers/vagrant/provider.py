@@ -85,7 +85,7 @@ class VagrantProvider:
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return the driver for the VMs of a new cluster."""
-        return {DRIVER: vm_drivers.choose(spec.vm.driver)}
+        return {DRIVER: vm_drivers.resolve_driver(spec.vm.driver)}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the read-only disks with container images that the VMs use, by version."""
@@ -142,7 +142,7 @@ class VagrantProvider:
         if not state.exists(directory):
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
         with state.changing(directory) as stored:
-            stored.remember(metadata)
+            stored.replace_metadata(metadata)
 
     def slowness(self, cluster: str) -> float:
         """Return how many times slower than real hardware the cluster's first node was."""
@@ -176,7 +176,7 @@ class VagrantProvider:
                 "KUBEDRILL_STORE": first_store_version,
                 **spec.environment,
             }
-            node.become(environment)
+            node.apply_identity(environment)
             self._measure_speed_once(directory, node)
         except KubedrillError as error:
             node.remove()
@@ -335,7 +335,7 @@ def driver_of(spec: ClusterSpec, network: NetworkSpec | None) -> str:
         network: the cluster's network; None if the cluster does not exist yet.
     """
     if network is None:
-        return vm_drivers.choose(spec.vm.driver)
+        return vm_drivers.resolve_driver(spec.vm.driver)
     return network.metadata.get(DRIVER, spec.vm.driver)
 
 

@@ -15,6 +15,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any, Literal
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Role
 
@@ -93,13 +94,16 @@ class VmCluster:
         """Vagrant's name of the hypervisor."""
         return "virtualbox" if self.driver == "virtualbox" else "libvirt"
 
-    def having(self, vm: Vm) -> VmCluster:
+    def with_vm(self, vm: Vm) -> VmCluster:
         """Return the cluster with an additional VM."""
         return replace(self, vms=(*self.vms, vm))
 
     def without(self, name: str) -> VmCluster:
         """Return the cluster without the VM of this name."""
         return replace(self, vms=tuple(vm for vm in self.vms if vm.name != name))
+
+    # Alias for code that was written against earlier releases.
+    having = OldName("with_vm")
 
 
 def to_json(cluster: VmCluster, folder: Path) -> str:

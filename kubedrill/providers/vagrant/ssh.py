@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -104,7 +105,7 @@ class Ssh:
             _remote_command(argv, environment),
         ]
 
-    def forget(self) -> None:
+    def disconnect(self) -> None:
         """Close the persistent connection. Call this when the VM shuts down or is replaced."""
         with self._lock, contextlib.suppress(CommandFailed):
             self._send_to_master("exit")
@@ -160,7 +161,8 @@ class Ssh:
             if self._control_socket.exists() and self._is_connected():
                 return
             self._control_socket.unlink(missing_ok=True)
-            # This connection continues in the background, until the VM stops or `forget` closes it.
+            # This connection continues in the background, until the VM stops or `disconnect` closes
+            # it.
             master = [
                 *self._ssh_argv(),
                 "-oControlMaster=yes",
@@ -180,6 +182,9 @@ class Ssh:
                 raise Unreachable(
                     f"{self.address} does not respond", evidence=result.stderr.splitlines()[-5:]
                 )
+
+    # Alias for code that was written against earlier releases.
+    forget = OldName("disconnect")
 
 
 def _remote_command(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:

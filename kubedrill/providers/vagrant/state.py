@@ -13,6 +13,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.vagrant.spec import FILE, Vm, VmCluster, from_json, to_json
 from kubedrill.system.locks import file_lock
@@ -53,15 +54,18 @@ class StoredCluster:
                     f"{other.name} ({other.address}) already has the name or the address "
                     f"of {vm.name}"
                 )
-        self.cluster = self.cluster.having(vm)
+        self.cluster = self.cluster.with_vm(vm)
 
-    def remember(self, metadata: Mapping[str, str]) -> None:
+    def replace_metadata(self, metadata: Mapping[str, str]) -> None:
         """Replace all metadata."""
         self.cluster = replace(self.cluster, metadata=dict(metadata))
 
     def drop(self, name: str) -> None:
         """Remove the VM with this name."""
         self.cluster = self.cluster.without(name)
+
+    # Alias for code that was written against earlier releases.
+    remember = OldName("replace_metadata")
 
 
 @contextlib.contextmanager

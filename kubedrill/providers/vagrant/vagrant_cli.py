@@ -53,7 +53,7 @@ class Machines:
         log = self._directory / f"vagrant-{name}.log"
         open_log = partial(log.open, "ab")
         # Use the C locale, because Vagrant parses the output of VBoxManage and other programs.
-        env = locales.untranslated(os.environ)
+        env = locales.with_c_locale(os.environ)
         env |= {"VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1"}
         # VAGRANT_NO_PARALLEL keeps Vagrant's output in sequence. It costs no time, because each
         # call names a single VM.

@@ -240,7 +240,9 @@ def _build_exec_settings(
 def _start_exec(docker: Path, container: str, exec_id: str, *, terminal: bool) -> socket.socket:
     """Start a registered command, and return the raw connection to its streams."""
     body = json.dumps({"Detach": False, "Tty": terminal})
-    stream = docker_socket.take_over(docker, f"/exec/{exec_id}/start", body, _START_TIMEOUT_SECONDS)
+    stream = docker_socket.hijack_connection(
+        docker, f"/exec/{exec_id}/start", body, _START_TIMEOUT_SECONDS
+    )
     if stream is None:
         raise KubedrillError(
             f"Docker did not start the command in {container}", todo=["see: invoke status"]
@@ -271,8 +273,8 @@ def _create_exec(docker: Path, container: str, settings: Mapping[str, Any]) -> s
     except OSError as error:
         raise DaemonUnavailable(
             "Docker does not respond",
-            evidence=[connection_errors.plain(error)],
-            todo=docker_check.remedies(),
+            evidence=[connection_errors.describe_cause(error)],
+            todo=docker_check.suggest_how_to_start_docker(),
         ) from error
     if status != 201:
         raise KubedrillError(

@@ -20,6 +20,7 @@ import socket
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from kubedrill._renamed import OldName
 from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, decode_result, frames
 from kubedrill.system.shell import Result
 
@@ -42,7 +43,7 @@ class Shell:
         self._unparsed = b""
         self._is_usable = True
 
-    def idle(self) -> bool:
+    def is_idle(self) -> bool:
         """Return whether the shell can take a command: it is open, and has no unread output."""
         if not self._is_usable or self._unparsed:
             return False
@@ -134,6 +135,9 @@ class Shell:
             except OSError:
                 return b""
 
+    # Alias for code that was written against earlier releases.
+    idle = OldName("is_idle")
+
 
 class Shells:
     """Thread-safe pool of open shells, by container name.
@@ -151,7 +155,7 @@ class Shells:
         self._idle_shells: dict[str, list[Shell]] = {}
 
     @contextlib.contextmanager
-    def kept(self) -> Iterator[None]:
+    def keeping_open(self) -> Iterator[None]:
         """Enable the pool in this context. The last context to exit closes all idle shells."""
         with self._lock:
             self._open_contexts += 1
@@ -164,9 +168,9 @@ class Shells:
                     [] if self._open_contexts else [*self._booted_containers, *self._idle_shells]
                 )
             for name in container_names:
-                self.forget(name)
+                self.close_shells_of(name)
 
-    def has_booted(self, name: str) -> None:
+    def mark_booted(self, name: str) -> None:
         """Record that a container has finished booting, which allows shells to be opened in it.
 
         Call this after a command has succeeded in the container. A shell that was opened earlier,
@@ -177,7 +181,7 @@ class Shells:
             if self._open_contexts:
                 self._booted_containers.add(name)
 
-    def forget(self, name: str) -> None:
+    def close_shells_of(self, name: str) -> None:
         """Close the idle shells of a container that is about to stop.
 
         No new shell is opened until the container has booted again.
@@ -209,7 +213,7 @@ class Shells:
         try:
             result = shell.run(argv, stdin, look)
             with self._lock:
-                is_back_in_pool = name in self._booted_containers and shell.idle()
+                is_back_in_pool = name in self._booted_containers and shell.is_idle()
                 if is_back_in_pool:
                     self._idle_shells.setdefault(name, []).append(shell)
         finally:
@@ -217,7 +221,7 @@ class Shells:
                 shell.close()
         if result is None:
             # The shell died, perhaps because the container is rebooting. Drop its other shells too.
-            self.forget(name)
+            self.close_shells_of(name)
         return result
 
     def _take_shell(self, name: str, environment: Mapping[str, str]) -> Shell | None:
@@ -228,11 +232,16 @@ class Shells:
             idle = self._idle_shells.get(name, [])
             while idle:
                 shell = idle.pop()
-                if shell.idle():
+                if shell.is_idle():
                     return shell
                 shell.close()
         stream = self._open_shell(name, environment)
         return Shell(stream) if stream is not None else None
+
+    # Aliases for code that was written against earlier releases.
+    kept = OldName("keeping_open")
+    has_booted = OldName("mark_booted")
+    forget = OldName("close_shells_of")
 
 
 def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:

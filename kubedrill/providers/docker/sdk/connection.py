@@ -17,7 +17,7 @@ import requests.exceptions
 
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker.sdk import logins
-from kubedrill.providers.docker.sdk.docker_errors import translated, unavailable
+from kubedrill.providers.docker.sdk.docker_errors import build_unavailable_error, translating_errors
 from kubedrill.system import dry_run
 
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a
@@ -49,9 +49,9 @@ class Connection:
                 client.api.trust_env = False
                 client.ping()
             except (docker.errors.InvalidConfigFile, ValueError) as error:
-                raise logins.unreadable(error) from error
+                raise logins.build_malformed_login_error(error) from error
             except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-                raise unavailable(error) from error
+                raise build_unavailable_error(error) from error
             logins.disable_library_logins(client.api)
             _forbid_changes_in_dry_runs(client.api)
             self._connected_client = client
@@ -63,12 +63,12 @@ class Connection:
 
     def ping(self) -> None:
         """Raise if Docker does not answer. Costs less than `info`."""
-        with translated():
+        with translating_errors():
             self._api.ping()
 
     def info(self) -> Mapping[str, Any]:
         """Return what `docker info` shows."""
-        with translated():
+        with translating_errors():
             return dict(self._api.info())
 
 

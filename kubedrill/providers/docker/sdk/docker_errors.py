@@ -1,8 +1,8 @@
 """Convert the exceptions of the Docker SDK into kubedrill's errors.
 
-Every call to the SDK runs inside `translated()`, so no other code has to know the SDK's exceptions.
-A kubedrill error has a headline (`what`), lines of detail (`evidence`) and suggestions for the user
-(`todo`).
+Every call to the SDK runs inside `translating_errors()`, so no other code has to know the SDK's
+exceptions. A kubedrill error has a headline (`what`), lines of detail (`evidence`) and suggestions
+for the user (`todo`).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from kubedrill.system import connection_errors
 def stopped_is_not_found() -> Iterator[None]:
     """Re-raise an error about a stopped or restarting container as NotFound.
 
-    Use this context around `translated()`, whose errors it inspects.
+    Use this context around `translating_errors()`, whose errors it inspects.
     """
     try:
         yield
@@ -36,7 +36,7 @@ def stopped_is_not_found() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def translated() -> Iterator[None]:
+def translating_errors() -> Iterator[None]:
     """Re-raise exceptions of the Docker SDK as NotFound, DaemonUnavailable or KubedrillError."""
     try:
         yield
@@ -47,7 +47,7 @@ def translated() -> Iterator[None]:
             "Docker refused the request", evidence=[_explanation(error)]
         ) from error
     except (requests.exceptions.RequestException, docker.errors.DockerException) as error:
-        raise unavailable(error) from error
+        raise build_unavailable_error(error) from error
 
 
 def _explanation(error: Any) -> str:
@@ -58,9 +58,9 @@ def _explanation(error: Any) -> str:
     return text.strip()
 
 
-def unavailable(error: Exception) -> DaemonUnavailable:
+def build_unavailable_error(error: Exception) -> DaemonUnavailable:
     """Return the error for a failed connection to Docker, with advice."""
-    reason = connection_errors.plain(error)
+    reason = connection_errors.describe_cause(error)
     if "Permission denied" in str(error) or "PermissionError" in str(error):
         return DaemonUnavailable(
             "Docker belongs to another user",
@@ -70,10 +70,17 @@ def unavailable(error: Exception) -> DaemonUnavailable:
             ],
         )
     # A remote daemon is reached through a local relay. If the relay failed, its error says more.
-    evidence = list(docker_socket.failure() or [reason])
+    evidence = list(docker_socket.last_connection_failure() or [reason])
     docker_host = os.environ.get("DOCKER_HOST")
     if docker_host:
         evidence.append(f"DOCKER_HOST={docker_host}")
     return DaemonUnavailable(
-        "Docker does not respond", evidence=evidence, todo=docker_check.remedies()
+        "Docker does not respond",
+        evidence=evidence,
+        todo=docker_check.suggest_how_to_start_docker(),
     )
+
+
+# Aliases for code that was written against earlier releases.
+translated = translating_errors
+unavailable = build_unavailable_error

@@ -1,11 +1,12 @@
 """Wrap the Docker SDK's calls that build, pull, push, import and remove images.
 
 `ImageCalls` is a base class of kubedrill's Docker client, `Docker` in `docker_client.py`.
-`self._api` is the SDK's low-level client, and `with translated()` converts the SDK's exceptions
-into kubedrill's errors. A parameter named `tag` is a full image reference, such as
+`self._api` is the SDK's low-level client, and `with translating_errors()` converts the SDK's
+exceptions into kubedrill's errors. A parameter named `tag` is a full image reference, such as
 'kubedrill/node:abc'.
 
-If the user's registry login could not be read, `login.added_to(error)` adds the reason to an error.
+If the user's registry login could not be read, `login.add_problem_to(error)` adds the reason to an
+error.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ import docker.utils
 from kubedrill.errors import BuildFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.providers.docker.sdk import logins
 from kubedrill.providers.docker.sdk.connection import Connection
-from kubedrill.providers.docker.sdk.docker_errors import translated
+from kubedrill.providers.docker.sdk.docker_errors import translating_errors
 
 # Registry errors that mean "no such image". They include "denied", because registries do not
 # distinguish a missing repository from a forbidden one.
@@ -43,14 +44,14 @@ class ImageCalls(Connection):
 
     def has_image(self, tag: str) -> bool:
         """Return whether Docker has an image with this name."""
-        with contextlib.suppress(NotFound), translated():
+        with contextlib.suppress(NotFound), translating_errors():
             self._api.inspect_image(tag)
             return True
         return False
 
     def image_names(self, tag: str) -> Sequence[str]:
         """Return all names of an image, as `docker images` shows them. `tag` may be an ID."""
-        with translated():
+        with translating_errors():
             return list(self._api.inspect_image(tag).get("RepoTags") or ())
 
     def image_digests(self, tag: str) -> Sequence[str]:
@@ -58,7 +59,7 @@ class ImageCalls(Connection):
 
         `tag` may be an ID.
         """
-        with translated():
+        with translating_errors():
             return list(self._api.inspect_image(tag).get("RepoDigests") or ())
 
     def pull(self, tag: str) -> None:
@@ -73,7 +74,7 @@ class ImageCalls(Connection):
         except KubedrillError as error:
             login = logins.find(tag)
             if not login.credentials:
-                raise login.added_to(error) from error
+                raise login.add_problem_to(error) from error
             self._transfer("pull", tag, login)
 
     def push(self, tag: str) -> str:
@@ -85,13 +86,13 @@ class ImageCalls(Connection):
         try:
             return self._transfer("push", tag, login)
         except KubedrillError as error:
-            raise login.added_to(error) from error
+            raise login.add_problem_to(error) from error
 
     def digest_in_registry(self, tag: str) -> str:
         """Return the digest that an image's name has in its registry. Nothing is pulled."""
         login = logins.find(tag)
         try:
-            with translated():
+            with translating_errors():
                 distribution = self._api.inspect_distribution(tag, dict(login.credentials))
                 return str(distribution["Descriptor"]["digest"])
         except DaemonUnavailable:
@@ -99,11 +100,11 @@ class ImageCalls(Connection):
         except KubedrillError as error:
             evidence = list(error.evidence) or [error.what]
             if isinstance(error, NotFound) or ABSENT.search(" ".join(evidence)):
-                todo = ["check the name", *logins.advice(tag)]
+                todo = ["check the name", *logins.suggest_login(tag)]
                 absent = NotFound(
                     f"the registry has no {tag} that you can read", evidence=evidence, todo=todo
                 )
-                raise login.added_to(absent) from error
+                raise login.add_problem_to(absent) from error
             todo = ["check the address, and Docker's proxy and insecure registries: docker info"]
             raise KubedrillError(
                 f"Docker cannot reach the registry of {tag}", evidence=evidence, todo=todo
@@ -120,7 +121,7 @@ class ImageCalls(Connection):
             yield
         finally:
             # Without force: another process may be reading the image.
-            with contextlib.suppress(KubedrillError), translated():
+            with contextlib.suppress(KubedrillError), translating_errors():
                 self._api.remove_image(tag)
 
     def copy_from_image(
@@ -133,7 +134,7 @@ class ImageCalls(Connection):
         Raises:
             NotFound: the image lacks the path.
         """
-        with translated():
+        with translating_errors():
             container = self._api.create_container(
                 tag, entrypoint=["/none"], labels=dict(labels), use_config_proxy=False
             )
@@ -147,7 +148,7 @@ class ImageCalls(Connection):
     def import_configured(self, tar: Path, tag: str, changes: Sequence[str]) -> None:
         """Create an image from a tar of files, and lines of a Dockerfile such as 'LABEL a=b'."""
         repository, _, version = tag.rpartition(":")
-        with translated():
+        with translating_errors():
             messages = self._api.import_image(
                 src=str(tar), repository=repository, tag=version, changes=list(changes)
             )
@@ -160,7 +161,7 @@ class ImageCalls(Connection):
 
     def load_image(self, archive: Iterator[bytes]) -> None:
         """Create the images of an archive under their names, as `docker load` does."""
-        with translated():
+        with translating_errors():
             for message in self._api.load_image(archive):
                 error = _error_in(message)
                 if error:
@@ -176,7 +177,7 @@ class ImageCalls(Connection):
         """
         repository, version = docker.utils.parse_repository_tag(tag)
         digest = ""
-        with translated():
+        with translating_errors():
             call = getattr(self._api, action)
             messages = call(
                 repository,
@@ -199,7 +200,7 @@ class ImageCalls(Connection):
 
     def import_image(self, tar: Path, tag: str) -> None:
         """Create an image from a tar of files."""
-        with translated():
+        with translating_errors():
             self._api.import_image(src=str(tar), repository=tag)
 
     def build_image(
@@ -207,7 +208,7 @@ class ImageCalls(Connection):
     ) -> None:
         """Build an image from a tar with a Dockerfile, given as bytes or as an open file."""
         lines: list[str] = []
-        with translated():
+        with translating_errors():
             stream = self._api.build(
                 fileobj=io.BytesIO(context) if isinstance(context, bytes) else context,
                 custom_context=True,
@@ -237,7 +238,7 @@ class ImageCalls(Connection):
         if not step_images:
             return
         last_image = step_images[-1]
-        with contextlib.suppress(KubedrillError), translated():
+        with contextlib.suppress(KubedrillError), translating_errors():
             if not self.image_names(last_image):
                 # Without force: another build may be using the image.
                 self._api.remove_image(last_image)
@@ -245,34 +246,34 @@ class ImageCalls(Connection):
     def tag_image(self, tag: str, another: str) -> None:
         """Give an image an additional name."""
         repository, _, version = another.rpartition(":")
-        with translated():
+        with translating_errors():
             self._api.tag(tag, repository, version)
 
     def remove_image(self, tag: str) -> None:
         """Remove an image, or one of its names. A missing image is no error."""
-        with translated(), contextlib.suppress(docker.errors.NotFound):
+        with translating_errors(), contextlib.suppress(docker.errors.NotFound):
             self._api.remove_image(tag, force=True)
 
     def images(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the images with a label ('key' or 'key=value'), or all images if it is ''."""
-        with translated():
+        with translating_errors():
             return list(self._api.images(filters={"label": label} if label else None))
 
     def commit(self, name: str, tag: str, labels: Mapping[str, str]) -> None:
         """Create an image from a container, with its changed files but without its volumes."""
         repository, _, version = tag.rpartition(":")
         changes = [f"LABEL {key}={json.dumps(value)}" for key, value in labels.items()]
-        with translated():
+        with translating_errors():
             self._api.commit(name, repository=repository, tag=version, changes=changes)
 
     def export_image(self, tag: str) -> Iterator[bytes]:
         """Yield the image in pieces, as an archive that containerd can import."""
-        with translated():
+        with translating_errors():
             yield from self._client.images.get(tag).save(named=True)
 
     def image_labels(self, tag: str) -> Mapping[str, str]:
         """Return the labels of an image."""
-        with translated():
+        with translating_errors():
             return dict(self._api.inspect_image(tag)["Config"].get("Labels") or {})
 
 

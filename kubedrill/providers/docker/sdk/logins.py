@@ -31,7 +31,7 @@ class RegistryLogin:
     # Why the login could not be read; '' if reading it did not fail.
     problem: str = ""
 
-    def added_to(self, error: KubedrillError) -> KubedrillError:
+    def add_problem_to(self, error: KubedrillError) -> KubedrillError:
         """Return a copy of a pull's or push's error, with `problem` added to its evidence."""
         evidence = list(error.evidence)
         if self.problem:
@@ -55,7 +55,7 @@ def find(image: str) -> RegistryLogin:
         return RegistryLogin(problem=f"no login was used: {reason}")
 
 
-def advice(image: str) -> list[str]:
+def suggest_login(image: str) -> list[str]:
     """Return hints on logging in to an image's registry, with and without the `docker` command."""
     registry, _ = docker.auth.split_repo_name(image)
     file = f"{os.environ.get('DOCKER_CONFIG') or '~/.docker'}/config.json"
@@ -75,7 +75,7 @@ def disable_library_logins(api: Any) -> None:
     api._auth_configs = docker.auth.AuthConfig({"auths": {"registry.invalid": {}}})
 
 
-def unreadable(error: Exception) -> KubedrillError:
+def build_malformed_login_error(error: Exception) -> KubedrillError:
     """Return the error for a config.json with a login that the Docker SDK cannot parse."""
     return KubedrillError(
         f"a login in {_config_file()} is malformed",

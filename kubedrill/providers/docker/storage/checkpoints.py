@@ -29,7 +29,7 @@ from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.docker import daemon_host, guests
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
-from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, disk, network
+from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPER_OF, disk, network
 from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.record import RESTORING
@@ -154,7 +154,9 @@ class DockerCheckpoints:
         """Check everything that could make the restore fail, before any node is removed."""
         self._require_complete(cluster, checkpoint, recipes)
         self._require_mounted_volumes(cluster, checkpoint, recipes)
-        mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
+        mounted = {
+            name: mounts.read_user_mounts(recipe["host"]) for name, recipe in recipes.items()
+        }
         mounts.require_usable(self._docker, mounted, "nothing was restored")
         self._require_unused_disks(cluster)
 
@@ -228,7 +230,7 @@ class DockerCheckpoints:
 
         Docker refuses to remove a volume while such a container mounts it.
         """
-        for container in self._docker.containers(f"{HELPS}={cluster}"):
+        for container in self._docker.containers(f"{HELPER_OF}={cluster}"):
             self._docker.remove_container(container["Id"])
 
     def _remove_unused_images(self, cluster: str) -> None:
@@ -240,7 +242,7 @@ class DockerCheckpoints:
         containers = self._docker.containers(f"{CLUSTER}={cluster}")
         used_images = {container["ImageID"] for container in containers}
         checkpoints = {checkpoint.name for checkpoint in self.saved(cluster)}
-        for image in images_of(self._docker, cluster):
+        for image in list_checkpoint_images(self._docker, cluster):
             has_name = any("<none>" not in tag for tag in image["RepoTags"] or [])
             is_in_checkpoint = has_name and image["Labels"].get(CHECKPOINT) in checkpoints
             if image["Id"] not in used_images and not is_in_checkpoint:
@@ -274,7 +276,7 @@ class DockerCheckpoints:
         """
         volume_by_guest = {}
         for volume in docker_labels.disks(self._docker, cluster):
-            for name in guests.users_of(self._docker, cluster, volume):
+            for name in guests.find_volume_users(self._docker, cluster, volume):
                 volume_by_guest[name] = volume
         if volume_by_guest:
             raise KubedrillError(
@@ -312,7 +314,7 @@ class DockerCheckpoints:
             **daemon_host.node_privileges(self._docker, self._missing_capabilities),
             "binds": binds,
         }
-        labels = {BUILDER: "checkpoint", HELPS: cluster}
+        labels = {BUILDER: "checkpoint", HELPER_OF: cluster}
         result, _ = self._docker.run_once(
             image, ["sh", "-c", _COPY_SCRIPT], host=host, labels=labels
         )
@@ -371,7 +373,7 @@ class DockerCheckpoints:
             )
 
 
-def images_of(docker: Docker, cluster: str) -> list[Mapping[str, Any]]:
+def list_checkpoint_images(docker: Docker, cluster: str) -> list[Mapping[str, Any]]:
     """Return the images of a cluster's checkpoints.
 
     An image that the user has committed from a node inherits the cluster's label. Such an image is

@@ -14,7 +14,7 @@ from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
-from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
+from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, LOST, disk
 from kubedrill.providers.metadata import JOINED
 
 # Marker file of a node that has joined the Kubernetes cluster, relative to the node's /var volume.
@@ -85,7 +85,7 @@ class DockerDisks:
             image,
             ["test", "-e", f"/disk/{_JOINED_MARKER}"],
             host={"binds": [f"{volume}:/disk:ro"]},
-            labels={BUILDER: "look", HELPS: cluster},
+            labels={BUILDER: "look", HELPER_OF: cluster},
         )
         return result.status == 0
 

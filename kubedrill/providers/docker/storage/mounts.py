@@ -24,10 +24,10 @@ from kubedrill.providers.docker.docker_client import Docker
 Mount = tuple[str, str, bool]
 # Directories of the host that every node gets, if the host has them. The kubelet looks up the
 # device that holds its files by a name in /dev/mapper, which is missing in a container's own /dev.
-OF_EVERY_NODE = ("/lib/modules", "/dev/mapper")
+STANDARD_HOST_PATHS = ("/lib/modules", "/dev/mapper")
 
 
-def for_docker(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
+def to_docker_format(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
     """Convert mounts to the "Mounts" list of Docker's HostConfig.
 
     Unlike "Binds", this form never creates a missing host path, and allows colons in paths.
@@ -38,7 +38,7 @@ def for_docker(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
     ]
 
 
-def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
+def read_user_mounts(host_config: Mapping[str, Any]) -> list[Mount]:
     """Return the user's mounts in the HostConfig of a node.
 
     Nodes of earlier releases have them under "Binds", newer nodes under "Mounts".
@@ -48,7 +48,7 @@ def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
         if not bind.startswith("/"):  # a named volume, not a host path
             continue
         host_path, node_path, *mode = bind.split(":")
-        if host_path not in OF_EVERY_NODE:
+        if host_path not in STANDARD_HOST_PATHS:
             mounts.append((host_path, node_path, mode == ["ro"]))
     for mount in host_config.get("Mounts") or ():
         mounts.append((mount["Source"], mount["Target"], bool(mount.get("ReadOnly"))))
@@ -101,7 +101,7 @@ def _build_mount_error(
     return InvalidSpec(f"a mount cannot be used; {outcome}", evidence=evidence, todo=todo)
 
 
-def nearest(path: Path) -> Path | None:
+def find_similar_path(path: Path) -> Path | None:
     """Return an existing path that is spelled almost like `path`, for a "did you mean" hint.
 
     Each missing component of the path is replaced by the most similar name in its directory.
@@ -131,13 +131,13 @@ def _describe_missing_path(docker: Docker, path: str) -> str:
     """Return a sentence if Docker's host lacks a path; otherwise ''."""
     exists_here = _read_path_kind(path) != "missing"
     is_remote = daemon_host.is_remote(docker)
-    similar_path = None if exists_here else nearest(Path(path))
+    similar_path = None if exists_here else find_similar_path(Path(path))
     hint = f"; did you mean {similar_path}?" if similar_path else ""
     if not is_remote:
         return "" if exists_here else f"{path} does not exist{hint}"
     # Docker is remote, so find out by letting it try the mount in a test container.
     read_only = True
-    refusal = trial.mount_refusal(docker, for_docker([(path, "/mount", read_only)]))
+    refusal = trial.why_mounts_refused(docker, to_docker_format([(path, "/mount", read_only)]))
     if not refusal:
         return ""
     only_here = ", only on this machine" if exists_here else ""

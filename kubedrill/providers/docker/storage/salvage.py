@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
-from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
+from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, LOST, disk
 
 # Script that copies each directory in its arguments from /old to /new, and prints the copied paths.
 # It copies under a temporary name, so that the kubelet never sees half a directory. It then renames
@@ -30,7 +30,7 @@ for path; do
 done"""
 
 
-def kept_disks(docker: Docker, cluster: str) -> dict[str, str]:
+def find_set_aside_disks(docker: Docker, cluster: str) -> dict[str, str]:
     """Return the volume that was last set aside for each lost node of a cluster, by host name."""
     volumes = docker.volumes(f"{CLUSTER}={cluster}")
     set_aside = [volume for volume in volumes if LOST in (volume["Labels"] or {})]
@@ -55,7 +55,7 @@ def copy_back(
         docker.inspect_container(node)["Image"],
         ["sh", "-c", _COPY_SCRIPT, "sh", *paths],
         host={"binds": [f"{kept}:/old", f"{disk(node)}:/new"]},
-        labels={BUILDER: "salvage", HELPS: cluster},
+        labels={BUILDER: "salvage", HELPER_OF: cluster},
     )
     if result.status != 0:
         raise KubedrillError(
