@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 Role = Literal["control-plane", "worker", "etcd", "load-balancer"]
 # Roles of the nodes that run a kubelet and have a Node object in Kubernetes.
-KUBERNETES: tuple[Role, ...] = ("control-plane", "worker")
+KUBERNETES_ROLES: tuple[Role, ...] = ("control-plane", "worker")
 # Order in which nodes are listed. The first node of a cluster serves its API endpoint.
 ROLES: tuple[Role, ...] = ("load-balancer", "control-plane", "etcd", "worker")
 State = Literal["running", "paused", "stopped"]
@@ -457,6 +457,7 @@ class ClusterNodes(Protocol):
 # Aliases for code that was written against earlier releases.
 Changeable = Resizable
 Computers = ClusterNodes
+KUBERNETES = KUBERNETES_ROLES
 Keeper = CheckpointStore
 Particular = ProviderHooks
 Saved = Checkpoint

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers.base import ClusterNodes, Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system.shell import Result
 
 
@@ -24,7 +24,7 @@ def running_control_planes(cluster: ClusterNodes) -> list[Node]:
     Raises:
         NoControlPlane: no control plane is running.
     """
-    running = [node for node in of_role(cluster.nodes, "control-plane") if is_running(node)]
+    running = [node for node in filter_by_role(cluster.nodes, "control-plane") if is_running(node)]
     if not running:
         raise NoControlPlane("no control plane is running")
     return running

@@ -18,10 +18,10 @@ from kubedrill.providers.record import WAS_READY as WAS_READY
 from kubedrill.providers.record import require_finished, resume_command
 
 # This file exists in nodes that have joined the cluster.
-JOINED = "/var/lib/kubedrill/joined"
+JOINED_MARKER_FILE = "/var/lib/kubedrill/joined"
 # This file exists on the control plane nodes of a cluster that has been ready at least once. Such a
 # cluster may hold the user's data.
-READY = "/var/lib/kubedrill/ready"
+READY_MARKER_FILE = "/var/lib/kubedrill/ready"
 
 
 def has_file(node: Node, path: str) -> bool:
@@ -57,6 +57,8 @@ def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
 
 
 # Aliases for code that was written against earlier releases.
+JOINED = JOINED_MARKER_FILE
+READY = READY_MARKER_FILE
 half_restored = describe_unfinished_restore
 need_restored = require_no_unfinished_restore
 

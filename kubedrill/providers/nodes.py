@@ -11,18 +11,18 @@ from kubedrill.system.wait import until
 _API_PORT = 6443
 
 
-def of_role(nodes: Iterable[Node], *roles: Role) -> list[Node]:
+def filter_by_role(nodes: Iterable[Node], *roles: Role) -> list[Node]:
     """Return the nodes that have one of these roles."""
     return [node for node in nodes if node.role in roles]
 
 
-def in_order(nodes: Iterable[Node]) -> list[Node]:
+def sort_by_role_and_number(nodes: Iterable[Node]) -> list[Node]:
     """Return nodes in the order of their roles and numbers."""
     # Comparing the length of names first puts worker-2 before worker-10.
     return sorted(nodes, key=lambda node: (ROLES.index(node.role), len(node.name), node.name))
 
 
-def until_api_serves(node: Node, within: float) -> None:
+def await_api_server(node: Node, within: float) -> None:
     """Wait up to `within` seconds until the API server on a control plane node is ready.
 
     The check runs curl inside the node, so it depends on neither a kubeconfig nor the load
@@ -58,3 +58,9 @@ def as_written(component: str, manifest: str) -> str:
         # Compare the two sorted lists.
         '[ "$wanted" = "$flags" ] || { echo its flags differ from its manifest; exit 1; }'
     )
+
+
+# Aliases for code that was written against earlier releases.
+in_order = sort_by_role_and_number
+of_role = filter_by_role
+until_api_serves = await_api_server

@@ -48,7 +48,7 @@ class Result:
         return self.stdout + self.stderr
 
 
-def pasteable(
+def format_command_line(
     argv: Sequence[str], env: Mapping[str, str] | None = None, cwd: Path | None = None
 ) -> str:
     """Return the line that a person would type to run the same command."""
@@ -84,7 +84,7 @@ def run(
         MissingPrerequisite: the program is missing.
         FileNotFoundError: `cwd` or the directory of `log` is missing.
     """
-    command_line = pasteable(argv, env, cwd)
+    command_line = format_command_line(argv, env, cwd)
     inherited = os.environ if keep_locale else locales.with_c_locale(os.environ)
     full_env = {**inherited, **(env or {})}
     try:
@@ -181,7 +181,7 @@ def pipe(
             )
         except subprocess.TimeoutExpired as error:
             raise CommandFailed(
-                pasteable(argv), None, _decode(error.stderr), "this machine"
+                format_command_line(argv), None, _decode(error.stderr), "this machine"
             ) from error
     return Result(process.returncode, "", process.stderr.decode(errors="replace"))
 
@@ -470,3 +470,4 @@ def _decode(stream: str | bytes | None) -> str:
 # Aliases for code that was written against earlier releases.
 Ending = TerminalExit
 attended = run_on_terminal
+pasteable = format_command_line

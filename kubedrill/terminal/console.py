@@ -4,8 +4,8 @@ Commands print through a `Console`, which prefixes each progress line with the e
 hides registered secrets. Apart from this module, only `live_line` prints. The "live line" is a
 status line with a spinner at the bottom of a terminal; it must be erased around all other output.
 
-Text passes through `hinted`, which adapts suggested commands: it replaces `invoke` with the program
-that the user called, and adds the cluster's --name if necessary.
+Suggested commands pass through `adapt_hints`, which replaces `invoke` with the program that the
+user called, and adds the cluster's --name if necessary.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
 from kubedrill.system import dry_run, endings, live_line, redaction, wait_words
-from kubedrill.system.shell import pasteable
+from kubedrill.system.shell import format_command_line
 from kubedrill.terminal import terminal_text
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from rich.console import Console as RichConsole
@@ -227,7 +227,7 @@ class Console:
                 return
             self._printed_at = now
             prefix = f"{now - self._started:7.1f} s  "
-            _print(_OUT, self._terminal, hinted(self.redacted(text)), prefix)
+            _print(_OUT, self._terminal, adapt_hints(self.redacted(text)), prefix)
 
     @contextlib.contextmanager
     def keeping_log(self, file: Path) -> Iterator[None]:
@@ -251,7 +251,7 @@ class Console:
             contextlib.suppress(OSError),
             file.open("a", encoding="utf-8", errors="replace") as log,
         ):
-            log.write(f"{hinted(self.redacted(text))}\n")
+            log.write(f"{adapt_hints(self.redacted(text))}\n")
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
         """Print a command that runs in a node, unless it repeats the node's previous command."""
@@ -335,18 +335,18 @@ class Console:
     def line(self, text: str = "") -> None:
         """Print a line without a time."""
         self._printed_at = time.monotonic()
-        _print(_OUT, self._terminal, hinted(text))
+        _print(_OUT, self._terminal, adapt_hints(text))
 
     def next_commands(self, *rows: tuple[str, str]) -> None:
         """Print commands that the user may type next, each with a comment."""
-        width = max(len(hinted(command)) for command, _ in rows)
+        width = max(len(adapt_hints(command)) for command, _ in rows)
         self.line("Next:")
         for command, comment in rows:
-            self.line(f"  {hinted(command):{width}}  # {comment}")
+            self.line(f"  {adapt_hints(command):{width}}  # {comment}")
 
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """Print a table. Cells wrap only if it is wider than the terminal."""
-        cells = [list(map(hinted, row)) for row in rows]
+        cells = [list(map(adapt_hints, row)) for row in rows]
         lines = [list(columns), *cells] if any(columns) else cells
         widths = _measure_columns(lines)
         if self._terminal is None and _fits_without_wrapping(lines, widths):
@@ -435,7 +435,7 @@ def raw(text: str) -> None:
 
 def note(text: str, style: str | None = None) -> None:
     """Print a line for a person on standard error, while a program reads the output."""
-    _print(_ERR, _terminal(_ERR), f"kubedrill: {hinted(text)}", style=style or "")
+    _print(_ERR, _terminal(_ERR), f"kubedrill: {adapt_hints(text)}", style=style or "")
 
 
 def fail(error: KubedrillError) -> None:
@@ -446,7 +446,7 @@ def fail(error: KubedrillError) -> None:
 def _format_command(argv: Sequence[str], stdin: str | None) -> str:
     """Return a command as a person would type it, with its input as a here document."""
     is_script = len(argv) == 3 and list(argv[:2]) == ["sh", "-c"]
-    line = argv[2] if is_script else pasteable(argv)
+    line = argv[2] if is_script else format_command_line(argv)
     if not stdin:
         return line
     return f"{line} <<'EOF'\n{_without_secrets(stdin).rstrip()}\nEOF"

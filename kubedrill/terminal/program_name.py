@@ -1,7 +1,7 @@
 """Adapt the commands that kubedrill suggests ("hints"), so that the user can paste them.
 
 Messages in the code always say `invoke TASK`, and often omit the cluster. Everything that shows a
-message (console, pytest, pages, reports) passes it through `hinted`, which makes two changes:
+message (console, pytest, pages, reports) passes it through `adapt_hints`, which makes two changes:
 
 - `invoke` becomes `kubedrill` if the user runs the installed program, not a checkout.
 - `--name CLUSTER` is added for a cluster other than the default, and removed for the default.
@@ -108,7 +108,7 @@ def set_hinted_cluster(cluster: str) -> None:
     _cluster = cluster if is_valid_name and not is_default else ""
 
 
-def hinted(text: str, *, keep_names: bool = False) -> str:
+def adapt_hints(text: str, *, keep_names: bool = False) -> str:
     """Return the text with its commands as the user must type them.
 
     A command names its cluster unless that is the default, and says `kubedrill` if the user calls
@@ -135,5 +135,6 @@ def _without_default_name(text: str) -> str:
     return re.sub(command, r"\1", text)
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
 called = record_program_call
+hinted = adapt_hints

@@ -21,7 +21,7 @@ from kubedrill.host.docker import docker_check, docker_host
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import files, speed
 from kubedrill.providers.docker import bridges, isolation
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 
 # kubedrill's own images that contain a shell, smallest first. Any of them can run the script below.
 _IMAGE_PREFIXES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
@@ -118,9 +118,9 @@ def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
     binds = [] if is_desktop else ["/dev:/host/dev:ro"]
     host_config = {"network_mode": "host", "pid_mode": "host", "binds": binds}
     argv = ["bash", "-c", _COPY_HOST_FILES]
-    # The BUILDER label marks a temporary container for cleanup; its value names the purpose.
+    # TEMPORARY_LABEL marks a temporary container for cleanup; its value names the purpose.
     run_script = functools.partial(
-        docker.run_once, image, argv, labels={BUILDER: "look"}, fetch=_COPIES
+        docker.run_once, image, argv, labels={TEMPORARY_LABEL: "look"}, fetch=_COPIES
     )
     try:
         result, archive = run_script(host={**host_config, "mounts": [_MODULES_MOUNT]})

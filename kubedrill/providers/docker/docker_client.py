@@ -34,7 +34,7 @@ from kubedrill.system import background, dry_run
 from kubedrill.system.shell import Result
 
 # Label of temporary containers, which build, copy or inspect something and are then removed.
-BUILDER = "kubedrill.builder"
+TEMPORARY_LABEL = "kubedrill.builder"
 
 
 class Docker(ImageCalls):
@@ -271,7 +271,7 @@ class Docker(ImageCalls):
         Args:
             volume: if given, remove only the containers that mount this volume.
         """
-        for container in self.containers(BUILDER):
+        for container in self.containers(TEMPORARY_LABEL):
             if not volume or _has_volume_mounted(container, volume):
                 self.remove_container(container["Id"])
 
@@ -369,5 +369,6 @@ def _has_volume_mounted(container: Mapping[str, Any], volume: str) -> bool:
     return any(mount.get("Name") == volume for mount in container["Mounts"])
 
 
-# Alias for code that was written against earlier releases.
+# Aliases for code that was written against earlier releases.
+BUILDER = TEMPORARY_LABEL
 Engine = Docker

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPER_OF
 
 
@@ -71,7 +71,7 @@ def _is_part_of(cluster: str, container: Mapping[str, Any]) -> bool:
     labels = container.get("Labels") or {}
     is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
     is_proxy_or_helper = cluster in (labels.get(ENTRANCE), labels.get(HELPER_OF))
-    return is_node or is_proxy_or_helper or BUILDER in labels
+    return is_node or is_proxy_or_helper or TEMPORARY_LABEL in labels
 
 
 def _networks(container: Mapping[str, Any]) -> Mapping[str, Mapping[str, Any]]:

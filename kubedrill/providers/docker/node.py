@@ -27,13 +27,13 @@ from kubedrill.providers.docker import refusals
 from kubedrill.providers.docker.commands import attached
 from kubedrill.providers.docker.commands.shells import Shells
 from kubedrill.providers.docker.commands.stream import KILLED
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER
 from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.files import tar_of, tar_stream
 from kubedrill.providers.time_limit import has_timed_out, with_timeout
 from kubedrill.system import dry_run
-from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.shell import Result, format_command_line
 
 # Seconds that a node gets to shut down cleanly before Docker kills it. A busy node needs a while.
 _STOP_SECONDS = 40
@@ -202,7 +202,7 @@ class DockerNode(NamedNode):
         container = self._docker.inspect_container(self._name)
         host = {"binds": [f"{docker_labels.disk(self._name)}:/var:ro"]}
         labels = {
-            BUILDER: "journal",
+            TEMPORARY_LABEL: "journal",
             docker_labels.HELPER_OF: container["Config"]["Labels"][CLUSTER],
         }
         result, _ = self._docker.run_once(container["Image"], command, host=host, labels=labels)
@@ -307,4 +307,4 @@ class DockerNode(NamedNode):
 
     def _pasteable(self, argv: Sequence[str]) -> str:
         """Return a `docker exec` line with which the user can repeat a failed command."""
-        return pasteable(["docker", "exec", self._name, *argv])
+        return format_command_line(["docker", "exec", self._name, *argv])

@@ -30,7 +30,7 @@ from kubedrill.host.docker import ssh_ports
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import speed
 from kubedrill.providers.base import (
-    KUBERNETES,
+    KUBERNETES_ROLES,
     Checkpoint,
     NetworkSpec,
     Node,
@@ -49,7 +49,7 @@ from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints, list_checkpoint_images
 from kubedrill.providers.docker.storage.disks import DockerDisks
 from kubedrill.providers.errors import DisksInUse
-from kubedrill.providers.nodes import in_order
+from kubedrill.providers.nodes import sort_by_role_and_number
 from kubedrill.providers.record import PROXY
 from kubedrill.system.wait import until
 
@@ -227,7 +227,7 @@ class DockerProvider:
         self._docker.create_volume(disk, {CLUSTER: cluster})
 
         host_config = self._host_config(spec, metadata) | limits.host_config()
-        has_kubelet = spec.role in KUBERNETES
+        has_kubelet = spec.role in KUBERNETES_ROLES
         if has_kubelet and spec.stores:
             shared_volume = self._create_loaded_images_volume(cluster)
             host_config["binds"].append(f"{shared_volume}:{node_paths.LOADED_IMAGES}")
@@ -305,7 +305,7 @@ class DockerProvider:
         for name, container in docker_labels.nodes(self._docker, cluster).items():
             labels = container["Labels"]
             nodes.append(self._node(name, cast(Role, labels[ROLE]), labels[ADDRESS]))
-        return in_order(nodes)
+        return sort_by_role_and_number(nodes)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove everything with the cluster's label: containers, volumes, checkpoints and network.

@@ -16,7 +16,7 @@ from typing import Any
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import DaemonUnavailable, KubedrillError
 from kubedrill.providers.docker import daemon_host
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.system import dry_run
 
 _EMPTY_IMAGE = "kubedrill/trial:empty"
@@ -60,7 +60,7 @@ def _try_container(docker: Docker, host_config: Mapping[str, Any]) -> str:
                 return ""  # skip the test: `--dry` must not leave the test image behind
             _import_empty_image(docker)
         docker.run_once(
-            _EMPTY_IMAGE, [_MISSING_ENTRYPOINT], host=host_config, labels={BUILDER: "trial"}
+            _EMPTY_IMAGE, [_MISSING_ENTRYPOINT], host=host_config, labels={TEMPORARY_LABEL: "trial"}
         )
     except DaemonUnavailable:
         raise

@@ -25,7 +25,7 @@ from kubedrill.providers.kubernetes.host_cluster import ClusterLocation
 from kubedrill.providers.kubernetes.objects import SCRIPT
 from kubedrill.providers.time_limit import has_timed_out, with_timeout
 from kubedrill.system import dry_run, shell
-from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.shell import Result, format_command_line
 
 # Exit status of computer.sh if the node's state does not allow the command. The last word on stderr
 # is then the actual state.
@@ -236,7 +236,7 @@ class PodNode(NamedNode):
 
     def _pasteable(self, argv: Sequence[str]) -> str:
         """Return a `kubectl exec` line that names a failed command in an error."""
-        return pasteable(["kubectl", "exec", self._name, "--", *argv])
+        return format_command_line(["kubectl", "exec", self._name, "--", *argv])
 
     def _run_in_pod(
         self,
@@ -256,7 +256,9 @@ class PodNode(NamedNode):
             raise self._build_kubectl_error(result)
         result = Result(result.status, result.stdout, result.stderr.removesuffix(exit_code_line))
         if check and result.status != 0:
-            raise CommandFailed(pasteable(command), result.status, result.output, self._name)
+            raise CommandFailed(
+                format_command_line(command), result.status, result.output, self._name
+            )
         return result
 
     def _pipe(
@@ -266,7 +268,9 @@ class PodNode(NamedNode):
         flags = ["--stdin"] if source else []
         result = shell.pipe(self._exec_argv(flags, command), source=source, sink=sink)
         if result.stderr.endswith(_EXIT_CODE_LINE.format(result.status)):
-            raise CommandFailed(pasteable(command), result.status, result.stderr, self._name)
+            raise CommandFailed(
+                format_command_line(command), result.status, result.stderr, self._name
+            )
         if result.status != 0:
             raise self._build_kubectl_error(result)
 
@@ -287,7 +291,7 @@ class PodNode(NamedNode):
                 todo=["see: invoke status"],
             )
         _kubectl_path, *arguments = self._kubectl_argv("get", "pods")
-        get_pods = pasteable(["kubectl", *arguments])
+        get_pods = format_command_line(["kubectl", *arguments])
         return KubedrillError(
             f"the pod of {self._name} cannot be reached",
             evidence=evidence,

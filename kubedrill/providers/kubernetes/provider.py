@@ -31,7 +31,7 @@ from kubedrill.providers.kubernetes import host_cluster, objects
 from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster
 from kubedrill.providers.kubernetes.node import PodNode
 from kubedrill.providers.kubernetes.objects import Object
-from kubedrill.providers.nodes import in_order
+from kubedrill.providers.nodes import sort_by_role_and_number
 from kubedrill.providers.record import PROXY, VERSION
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
@@ -265,7 +265,7 @@ class KubernetesProvider:
             address = pod["metadata"]["labels"][objects.ADDRESS]
             if not objects.is_lost(pod):
                 nodes.append(PodNode(lab, name, role, address, self._observer))
-        return in_order(nodes)
+        return sort_by_role_and_number(nodes)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove the lab's namespace, with everything in it."""

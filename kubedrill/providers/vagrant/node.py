@@ -31,7 +31,7 @@ from kubedrill.providers.vagrant.spec import BOOT_TIMEOUT, Vm
 from kubedrill.providers.vagrant.ssh import Ssh, Unreachable
 from kubedrill.providers.vagrant.vagrant_cli import Machines
 from kubedrill.system import dry_run, shell
-from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import until
 
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
@@ -255,7 +255,9 @@ class VagrantNode(NamedNode):
 
     def _pasteable(self, argv: Sequence[str]) -> str:
         """Return a `vagrant ssh` line with which the user can repeat a failed command."""
-        return pasteable(["vagrant", "ssh", self.name, "-c", shlex.join(argv)], cwd=self._directory)
+        return format_command_line(
+            ["vagrant", "ssh", self.name, "-c", shlex.join(argv)], cwd=self._directory
+        )
 
     def _environment(self) -> Mapping[str, str]:
         return {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self.role == "control-plane" else {}

@@ -26,7 +26,7 @@ from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
 from kubedrill.providers.metadata import require_no_unfinished_restore
-from kubedrill.providers.nodes import in_order
+from kubedrill.providers.nodes import sort_by_role_and_number
 from kubedrill.providers.record import RESTORING
 from kubedrill.providers.vagrant import checkpoints, state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
@@ -190,7 +190,7 @@ class VagrantProvider:
             return []
         vm_cluster = state.load(directory)
         hypervisor = self._hypervisor(vm_cluster)
-        return in_order(
+        return sort_by_role_and_number(
             VagrantNode(directory, vm, hypervisor, self._observer) for vm in vm_cluster.vms
         )
 

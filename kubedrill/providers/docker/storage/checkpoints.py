@@ -28,7 +28,7 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.docker import daemon_host, guests
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPER_OF, disk, network
 from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
@@ -314,7 +314,7 @@ class DockerCheckpoints:
             **daemon_host.node_privileges(self._docker, self._missing_capabilities),
             "binds": binds,
         }
-        labels = {BUILDER: "checkpoint", HELPER_OF: cluster}
+        labels = {TEMPORARY_LABEL: "checkpoint", HELPER_OF: cluster}
         result, _ = self._docker.run_once(
             image, ["sh", "-c", _COPY_SCRIPT], host=host, labels=labels
         )

@@ -13,12 +13,12 @@ from collections.abc import Callable, Mapping
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, LOST, disk
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 
 # Marker file of a node that has joined the Kubernetes cluster, relative to the node's /var volume.
-_JOINED_MARKER = JOINED.removeprefix("/var/")
+_JOINED_MARKER = JOINED_MARKER_FILE.removeprefix("/var/")
 
 # Copies volumes. Takes the cluster, an image for the helper container, and {from: to}; returns MiB.
 Copy = Callable[[str, str, Mapping[str, str]], int]
@@ -85,7 +85,7 @@ class DockerDisks:
             image,
             ["test", "-e", f"/disk/{_JOINED_MARKER}"],
             host={"binds": [f"{volume}:/disk:ro"]},
-            labels={BUILDER: "look", HELPER_OF: cluster},
+            labels={TEMPORARY_LABEL: "look", HELPER_OF: cluster},
         )
         return result.status == 0
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.errors import KubedrillError
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, LOST, disk
 
 # Script that copies each directory in its arguments from /old to /new, and prints the copied paths.
@@ -55,7 +55,7 @@ def copy_back(
         docker.inspect_container(node)["Image"],
         ["sh", "-c", _COPY_SCRIPT, "sh", *paths],
         host={"binds": [f"{kept}:/old", f"{disk(node)}:/new"]},
-        labels={BUILDER: "salvage", HELPER_OF: cluster},
+        labels={TEMPORARY_LABEL: "salvage", HELPER_OF: cluster},
     )
     if result.status != 0:
         raise KubedrillError(
