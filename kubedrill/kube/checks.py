@@ -31,7 +31,7 @@ _TEMPORARY_TAINTS = (
 # Matches the message of a kubelet whose only problem is a missing network plugin. With several
 # problems, the message is a list in brackets. The second alternative tolerates an uninitialized
 # CSINode in that list, because a new kubelet keeps reporting it for 10 s.
-_NO_PLUGIN = re.compile(
+_NO_PLUGIN_MESSAGE = re.compile(
     r"container runtime network not ready|\[container runtime network not ready.*, "
     r"CSINode is not yet initialized\]$"
 )
@@ -72,7 +72,7 @@ def nodes_routed(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> Chec
 
 def without_plugin(nodes: Collection[NodeSnapshot], wanted: Collection[str]) -> bool:
     """Return whether all wanted nodes are registered and lack only a network plugin to be Ready."""
-    waiting = {node.name for node in nodes if not node.ready and _NO_PLUGIN.match(node.why)}
+    waiting = {node.name for node in nodes if not node.ready and _NO_PLUGIN_MESSAGE.match(node.why)}
     return waiting >= set(wanted)
 
 
@@ -80,7 +80,8 @@ def _is_still_tainted(node: NodeSnapshot) -> bool:
     for taint in node.taints:
         if taint == _NOT_READY_TAINT and _CONTROL_PLANE_TAINT in node.taints:
             continue
-        key = taint.partition(":")[0].partition("=")[0]  # of KEY=VALUE:EFFECT
+        key_and_value, _, _effect = taint.partition(":")
+        key, _, _value = key_and_value.partition("=")
         if key in _TEMPORARY_TAINTS:
             return True
     return False
@@ -172,7 +173,7 @@ def cluster_ready(
 
 def combine(verdicts: Sequence[CheckResult]) -> CheckResult:
     """Merge check results into one, which passes if all pass. A failure lists only the failures."""
-    failures = [why for ok, why in verdicts if not ok]
+    failures = [why for has_passed, why in verdicts if not has_passed]
     if failures:
         return False, "; ".join(failures)
     return True, "; ".join(why for _, why in verdicts)
@@ -186,9 +187,14 @@ def pods_running(pods: Sequence[PodSnapshot], count: int) -> CheckResult:
     unready = []
     for pod in pods:
         if pod not in ready:
-            state = "ending" if pod.deleting else pod.why or pod.phase
-            unready.append(f"{pod.name} {state}")
+            unready.append(f"{pod.name} {_describe_state(pod)}")
     return False, f"{len(ready)} of {count} pods ready ({', '.join(unready) or 'no other'})"
+
+
+def _describe_state(pod: PodSnapshot) -> str:
+    if pod.deleting:
+        return "ending"
+    return pod.why or pod.phase
 
 
 def heard_since(

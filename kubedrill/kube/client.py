@@ -28,13 +28,13 @@ from kubedrill.system import connection_errors
 # Names of two checks of /readyz, for `Kube.readyz`. They pass once the API server has created its
 # built-in RBAC roles and PriorityClasses. The hooks begin a second after the server starts
 # (pkg/registry/rbac and scheduling); the roles take another half a second.
-ROLES = "poststarthook/rbac/bootstrap-roles"
-PRIORITIES = "poststarthook/scheduling/bootstrap-system-priority-classes"
+ROLES_CHECK = "poststarthook/rbac/bootstrap-roles"
+PRIORITY_CLASSES_CHECK = "poststarthook/scheduling/bootstrap-system-priority-classes"
 # The label of hollow nodes: simulated nodes without a machine, for tests of scale.
 HOLLOW = "kubedrill.io/hollow"
 # Messages of kubectl and the API server that mean "no answer": the connection failed or broke, or
 # etcd has no leader or is too busy.
-_NO_RESPONSE = (
+_NO_RESPONSE_MESSAGES = (
     "Unable to connect to the server",
     "connection refused",
     "connection reset",
@@ -52,7 +52,7 @@ _NO_RESPONSE = (
 )
 _DAEMON_SETS = "/apis/apps/v1/daemonsets"
 _DEPLOYMENTS = "/apis/apps/v1/deployments"
-_LEASES = "/apis/coordination.k8s.io/v1/namespaces"
+_LEASE_NAMESPACES = "/apis/coordination.k8s.io/v1/namespaces"
 _WRITE_HEADERS = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
 _COMPONENTS_WITH_LEADER = ("kube-controller-manager", "kube-scheduler")
 
@@ -117,8 +117,8 @@ class Kube:
         """Return the answer of a ready API server: 'ok'.
 
         Args:
-            without: names of checks to skip. A client in system:masters can skip ROLES, and a
-                client that creates no pods can skip PRIORITIES.
+            without: names of checks to skip. A client in system:masters can skip ROLES_CHECK, and a
+                client that creates no pods can skip PRIORITY_CLASSES_CHECK.
 
         Raises:
             ApiUnavailable: the API server does not answer, or is not ready.
@@ -174,7 +174,8 @@ class Kube:
         Raises:
             ApiUnavailable: the API does not answer, or refuses the object.
         """
-        path = f"/apis/{made['apiVersion']}/{made['kind'].lower()}es"
+        resource = f"{made['kind'].lower()}es"  # priorityclasses or storageclasses
+        path = f"/apis/{made['apiVersion']}/{resource}"
         response = self._request("POST", path, body=json.dumps(made), headers=_WRITE_HEADERS)
         if response.status not in (201, 409):  # created, or exists already
             raise _refusal_error(path, response)
@@ -197,11 +198,12 @@ class Kube:
 
     def heartbeats(self) -> Mapping[str, float]:
         """Return when the kubelet of each node last renewed its lease, in seconds since 1970."""
-        leases = self.items(f"{_LEASES}/kube-node-lease/leases")
+        leases = self.items(f"{_LEASE_NAMESPACES}/kube-node-lease/leases")
         heartbeats = {}
         for lease in leases:
-            if renew_time := lease["spec"].get("renewTime"):
-                heartbeats[lease["metadata"]["name"]] = objects.moment(renew_time)
+            renew_time = lease["spec"].get("renewTime")
+            if renew_time:
+                heartbeats[lease["metadata"]["name"]] = objects.parse_time(renew_time)
         return heartbeats
 
     def leaders(self) -> Mapping[str, float]:
@@ -210,7 +212,7 @@ class Kube:
         Times are seconds since 1970, and 0 if nobody leads. A component that elects no leader is
         left out.
         """
-        leases = self.items(f"{_LEASES}/kube-system/leases")
+        leases = self.items(f"{_LEASE_NAMESPACES}/kube-system/leases")
         specs = {lease["metadata"]["name"]: lease["spec"] for lease in leases}
         renewals = {}
         for component in _COMPONENTS_WITH_LEADER:
@@ -219,12 +221,12 @@ class Kube:
             spec = specs[component]
             # A leader that shuts down cleanly renews its Lease once more, with an empty holder.
             has_holder = bool(spec.get("holderIdentity"))
-            renewals[component] = objects.moment(spec.get("renewTime")) if has_holder else 0.0
+            renewals[component] = objects.parse_time(spec.get("renewTime")) if has_holder else 0.0
         return renewals
 
     def find_leader(self, component: str) -> str:
         """Return the node whose controller manager or scheduler holds the Lease; '' for none."""
-        leases = self._list_named(f"{_LEASES}/kube-system/leases", component)
+        leases = self._list_named(f"{_LEASE_NAMESPACES}/kube-system/leases", component)
         identity: str = leases[0]["spec"].get("holderIdentity", "") if leases else ""
         return identity.rpartition("_")[0]  # client-go writes NODE_UUID
 
@@ -308,10 +310,16 @@ class Kube:
             version = listing["metadata"]["resourceVersion"]
         query |= {"watch": "true", "allowWatchBookmarks": "true"}
         query |= {"resourceVersion": version, "timeoutSeconds": str(seconds)}
+        yield from self._stream_events(path, query, seconds)
+
+    def _stream_events(
+        self, path: str, query: Mapping[str, str], seconds: int
+    ) -> Iterator[dict[str, Any]]:
+        """Send a watch request, and yield each line of the response as a parsed event."""
         response = self._request(
             "GET", path, patience=1 + seconds, fields=query, preload_content=False
         )
-        with translated(), contextlib.closing(response):
+        with translate_connection_errors(), contextlib.closing(response):
             if response.status != 200:
                 raise _refusal_error(path, response)
             unfinished_line = b""
@@ -346,7 +354,7 @@ class Kube:
         of reading JSON. A starting cluster has no core to spare.
         """
         login_headers = self._login.headers()
-        with translated():
+        with translate_connection_errors():
             response = self._pools.request(
                 method,
                 f"{self._login.server}{path}",
@@ -366,12 +374,11 @@ def _refusal_error(path: str, response: Any) -> ApiUnavailable:
     # /readyz prints a line for each of its checks, and marks the failed ones.
     failed_checks = "; ".join(line for line in body.splitlines() if line.startswith("[-]"))
     error_class = ApiForbidden if response.status == 403 else ApiUnavailable
-    return error_class(
-        f"{path} returned {response.status}", evidence=[failed_checks[:300] or body[-300:]]
-    )
+    excerpt = failed_checks[:300] if failed_checks else body[-300:]
+    return error_class(f"{path} returned {response.status}", evidence=[excerpt])
 
 
-def unready(servers: Mapping[str, Kube]) -> list[str]:
+def list_unready_servers(servers: Mapping[str, Kube]) -> list[str]:
     """Return 'NAME: reason' for each API server that is not ready, given clients by name."""
     reasons = []
     for name, api in servers.items():
@@ -382,12 +389,12 @@ def unready(servers: Mapping[str, Kube]) -> list[str]:
     return reasons
 
 
-def unanswered(said: str) -> bool:
+def is_connection_failure(said: str) -> bool:
     """Return whether kubectl's output says that the API did not respond, rather than refused."""
-    return any(message in said for message in _NO_RESPONSE)
+    return any(message in said for message in _NO_RESPONSE_MESSAGES)
 
 
-def connection(kubeconfig: str) -> Any:
+def create_library_client(kubeconfig: str) -> Any:
     """Return an `ApiClient` of the kubernetes library.
 
     The client never retries a request, because kubedrill's callers poll in their own loops.
@@ -399,7 +406,7 @@ def connection(kubeconfig: str) -> Any:
 
 
 @contextlib.contextmanager
-def translated() -> Iterator[None]:
+def translate_connection_errors() -> Iterator[None]:
     """Turn urllib3 and socket errors inside the `with` block into ApiUnavailable."""
     import urllib3.exceptions
 
@@ -415,3 +422,12 @@ def translated() -> Iterator[None]:
 _MOVED = {"preload": "kubedrill.kube.access.credentials"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)
+
+
+# Aliases under the names that earlier releases used.
+PRIORITIES = PRIORITY_CLASSES_CHECK
+ROLES = ROLES_CHECK
+connection = create_library_client
+translated = translate_connection_errors
+unanswered = is_connection_failure
+unready = list_unready_servers

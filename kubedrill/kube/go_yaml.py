@@ -8,5 +8,8 @@ from __future__ import annotations
 
 import re
 
-# Examples: n, 1e-3, .5e3, 0o17. See resolve() in sigs.k8s.io/yaml/goyaml.v2
-NEEDS_QUOTES = re.compile(r"[yYnN]|[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)[eE][-+]?[0-9]+|[-+]?0o[0-7]+")
+_BOOLEAN = r"[yYnN]"
+_FLOAT_WITH_EXPONENT = r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)[eE][-+]?[0-9]+"  # 1e-3, .5e3
+_OCTAL = r"[-+]?0o[0-7]+"  # 0o17
+# See resolve() in sigs.k8s.io/yaml/goyaml.v2
+NEEDS_QUOTES = re.compile(f"{_BOOLEAN}|{_FLOAT_WITH_EXPONENT}|{_OCTAL}")

@@ -1,9 +1,9 @@
 """Take an inventory of a cluster's objects, to tell which changes an etcd restore has undone.
 
 A drill (a failure test) may restore etcd from a snapshot, which also undoes whatever the user
-changed in the meantime. `take` makes an inventory, and `list_lost` compares inventories to report
-those changes. Changes that Kubernetes made itself are not reported; `metadata.managedFields` tells
-who wrote an object.
+changed in the meantime. `take_inventory` makes an inventory, and `list_lost_changes` compares
+inventories to report those changes. Changes that Kubernetes made itself are not reported;
+`metadata.managedFields` tells who wrote an object.
 
 An inventory holds only digests of the objects, so no Secret's content can reach a report.
 """
@@ -21,7 +21,7 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.objects import Object
 from kubedrill.kube.volumes import Volume
 
-CLAIM = "PersistentVolumeClaim"
+CLAIM_KIND = "PersistentVolumeClaim"
 Change = Literal["created", "changed", "deleted"]
 
 _IGNORED_KINDS = ("Event", "Lease")
@@ -40,7 +40,7 @@ _CLUSTERS_MANAGERS = (
     "local-path-provisioner",
 )
 # Factor for the request timeout, because listing all objects of a kind can take long.
-_PATIENCE = 10
+_TIMEOUT_FACTOR = 10
 
 
 class Identity(NamedTuple):
@@ -61,16 +61,16 @@ class Fingerprint(NamedTuple):
 
     Args:
         content: a digest of the object without its status.
-        by_users: a digest of the managedFields of users: which fields they wrote, and when.
-        by_cluster: a digest of the managedFields of Kubernetes and its add-ons.
-        is_users: whether a user has written the object.
+        user_writes: a digest of the managedFields of users: which fields they wrote, and when.
+        cluster_writes: a digest of the managedFields of Kubernetes and its add-ons.
+        is_written_by_user: whether a user has written the object.
     """
 
     uid: str
     content: str
-    by_users: str
-    by_cluster: str
-    is_users: bool
+    user_writes: str
+    cluster_writes: str
+    is_written_by_user: bool
 
 
 @dataclass(frozen=True)
@@ -87,7 +87,7 @@ class ClusterObjects:
     unread: frozenset[str] = frozenset()
 
 
-def take(api: Kube) -> ClusterObjects:
+def take_inventory(api: Kube) -> ClusterObjects:
     """Return the current inventory, without the namespaces that kubedrill uses for drills.
 
     Raises:
@@ -100,7 +100,7 @@ def take(api: Kube) -> ClusterObjects:
         if kind in _IGNORED_KINDS:
             continue
         try:
-            items = api.items(path, patience=_PATIENCE)
+            items = api.items(path, patience=_TIMEOUT_FACTOR)
         except ApiUnavailable:
             # This raises if the whole API is down. Otherwise only this kind is broken, for example
             # by its conversion webhook.
@@ -125,30 +125,39 @@ def _is_in_kubedrill_namespace(identity: Identity) -> bool:
 
 def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
     metadata = item["metadata"]
-    by_users: list[Object] = []
-    by_cluster: list[Object] = []
-    for entry in metadata.get("managedFields") or ():
-        if entry.get("subresource") != "status":
-            if entry.get("manager", "").startswith(_CLUSTERS_MANAGERS):
-                by_cluster.append(entry)
-            else:
-                by_users.append(entry)
+    user_writes, cluster_writes = _split_managed_fields(metadata)
     content = {key: value for key, value in item.items() if key not in ("metadata", "status")}
     content["metadata"] = [metadata.get("labels"), metadata.get("annotations")]
     # An empty object has no managedFields at all. Attribute it to the user, unless it is a
     # ServiceAccount that Kubernetes creates automatically.
-    is_users = bool(by_users) or not (by_cluster or _is_automatic_service_account(identity))
+    is_written_by_user = bool(user_writes) or not (
+        cluster_writes or _is_automatic_service_account(identity)
+    )
     if identity.kind == "Node":  # ignore the spec: drills cordon and taint nodes themselves
         content = {"labels": metadata.get("labels")}
-    if identity.kind == CLAIM:  # even a claim that a StatefulSet created holds the user's data
-        is_users = True
+    if identity.kind == CLAIM_KIND:  # even a claim that a StatefulSet created holds the user's data
+        is_written_by_user = True
     return Fingerprint(
         uid=metadata["uid"],
         content=_digest(content),
-        by_users=_digest(by_users),
-        by_cluster=_digest(by_cluster),
-        is_users=is_users,
+        user_writes=_digest(user_writes),
+        cluster_writes=_digest(cluster_writes),
+        is_written_by_user=is_written_by_user,
     )
+
+
+def _split_managed_fields(metadata: Object) -> tuple[list[Object], list[Object]]:
+    """Return the managedFields of users, and those of Kubernetes, without writes of the status."""
+    user_writes = []
+    cluster_writes = []
+    for entry in metadata.get("managedFields") or ():
+        if entry.get("subresource") == "status":
+            continue
+        if entry.get("manager", "").startswith(_CLUSTERS_MANAGERS):
+            cluster_writes.append(entry)
+        else:
+            user_writes.append(entry)
+    return user_writes, cluster_writes
 
 
 def _is_automatic_service_account(identity: Identity) -> bool:
@@ -171,7 +180,7 @@ def _without_nulls(value: object) -> object:
     return list(map(_without_nulls, value)) if isinstance(value, list) else value
 
 
-def list_lost(
+def list_lost_changes(
     saved: ClusterObjects, last: ClusterObjects, now: ClusterObjects | None
 ) -> dict[Identity, Change]:
     """Return the objects whose change by the user an etcd restore has undone.
@@ -189,24 +198,29 @@ def list_lost(
         change = _compare(saved.objects.get(identity), before_restore)
         if change is None or identity.kind in unread:
             continue
-        if (
-            not now
-            or identity.kind in now.unread
-            or _differ(now.objects.get(identity), before_restore)
-        ):
+        if not _has_survived(identity, before_restore, now):
             lost[identity] = change
     return lost
+
+
+def _has_survived(
+    identity: Identity, before_restore: Fingerprint | None, now: ClusterObjects | None
+) -> bool:
+    """Return whether an object is known to be the same now as just before the restore."""
+    if now is None or identity.kind in now.unread:
+        return False
+    return not _differ(now.objects.get(identity), before_restore)
 
 
 def _compare(old: Fingerprint | None, new: Fingerprint | None) -> Change | None:
     """Return how the user changed an object; None if it is unchanged or Kubernetes changed it."""
     if old is None:
-        return "created" if new and new.is_users else None
+        return "created" if new and new.is_written_by_user else None
     if new is None:
-        return "deleted" if old.is_users else None
+        return "deleted" if old.is_written_by_user else None
     if old.uid != new.uid:  # deleted and created again
-        return "changed" if old.is_users or new.is_users else None
-    is_by_cluster = old.by_users == new.by_users and old.by_cluster != new.by_cluster
+        return "changed" if old.is_written_by_user or new.is_written_by_user else None
+    is_by_cluster = old.user_writes == new.user_writes and old.cluster_writes != new.cluster_writes
     return None if old.content == new.content or is_by_cluster else "changed"
 
 

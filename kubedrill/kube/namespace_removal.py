@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.kube import objects
-from kubedrill.kube.namespaces import OWNER
+from kubedrill.kube.namespaces import OWNER_LABELS
 from kubedrill.kube.objects import Object
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -50,13 +50,18 @@ class _Contents:
     dead_apis: Sequence[str]
     is_listed: bool
 
-    def list_dead_stores(self) -> list[str]:
+    def list_dead_apis_with_storage(self) -> list[str]:
         """Return the dead APIServices (named VERSION.GROUP) that may store objects."""
-        return [name for name in self.dead_apis if name.partition(".")[2] not in _METRICS_GROUPS]
+        names = []
+        for name in self.dead_apis:
+            _version, _, group = name.partition(".")
+            if group not in _METRICS_GROUPS:
+                names.append(name)
+        return names
 
     def is_surely_empty(self) -> bool:
         """Return whether no object could reappear in a new namespace of the same name."""
-        return self.is_listed and not self.items and not self.list_dead_stores()
+        return self.is_listed and not self.items and not self.list_dead_apis_with_storage()
 
 
 class NamespaceRemover:
@@ -105,8 +110,9 @@ class NamespaceRemover:
         errors: list[NamespaceStuck] = []
 
         def are_gone() -> bool:
+            nonlocal errors
             terminating = filter(is_terminating, self._read(names))
-            errors[:] = [self._finalize_or_explain(namespace) for namespace in terminating]
+            errors = [self._finalize_or_explain(namespace) for namespace in terminating]
             return not errors
 
         within = _LONGEST_SECONDS * self._patience
@@ -128,16 +134,16 @@ class NamespaceRemover:
         # List the objects rather than trust the namespace's conditions, which may be out of date.
         contents = self._list_contents(namespace)
         labels = namespace["metadata"].get("labels") or {}
-        is_ours = OWNER.items() <= labels.items()  # it has kubedrill's managed-by label
+        is_ours = OWNER_LABELS.items() <= labels.items()  # it has kubedrill's managed-by label
         # With dead APIs, one condition is the discovery failure. Any other means a second cause.
         is_held_only_by_apis = contents.dead_apis and len(_read_conditions(namespace)) == 1
         if is_ours and is_held_only_by_apis and contents.is_surely_empty():
             self._finalize(namespace, contents)
-        error = _explain(namespace, contents)
+        error = _explain_stuck_deletion(namespace, contents)
         # Give up early on anything that has been terminating for too long. That includes the
         # namespace itself if a dead API blocks it and we may not finalize it.
         blockers = list(contents.items)
-        if contents.list_dead_stores() or (contents.dead_apis and not is_ours):
+        if contents.list_dead_apis_with_storage() or (contents.dead_apis and not is_ours):
             blockers.append(namespace)
         if any(map(self._is_overdue, blockers)):
             raise error
@@ -146,7 +152,7 @@ class NamespaceRemover:
     def _is_overdue(self, item: Object) -> bool:
         if not is_terminating(item):
             return False
-        age = time.time() - objects.moment(item["metadata"]["deletionTimestamp"])
+        age = time.time() - objects.parse_time(item["metadata"]["deletionTimestamp"])
         return age > _LONGEST_SECONDS * self._patience
 
     def _list_contents(self, namespace: Object) -> _Contents:
@@ -161,7 +167,7 @@ class NamespaceRemover:
             return _Contents((), dead_apis, is_listed=False)
         # check=False, because the exception would quote the output, which may contain Secrets.
         listing = self._kubectl("get", kinds, f"--namespace={name}", "--output=json", check=False)
-        return _Contents(_parse_items(listing.stdout), dead_apis, is_listed=not listing.status)
+        return _Contents(_parse_items(listing.stdout), dead_apis, is_listed=listing.status == 0)
 
     def _finalize(self, namespace: Object, contents: _Contents) -> None:
         """Remove the controller's finalizer. The API refuses if the namespace has changed."""
@@ -173,7 +179,7 @@ class NamespaceRemover:
         body = json.dumps({**namespace, "spec": {"finalizers": finalizers}})
         path = f"--raw=/api/v1/namespaces/{name}/finalize"
         result = self._kubectl("replace", path, "-f", "-", stdin=body, check=False)
-        if not result.status:
+        if result.status == 0:
             reason = _describe_dead_api(contents.dead_apis[0])
             self._say(f"finalized the empty namespace {name}, since {reason}")
 
@@ -204,12 +210,13 @@ def _describe_dead_api(name: str) -> str:
 
 def _describe_object(item: Object) -> str:
     name = f"{item['kind']} {item['metadata']['name']}"
-    if finalizers := item["metadata"].get("finalizers"):
+    finalizers = item["metadata"].get("finalizers")
+    if finalizers:
         return f"{name} has the finalizer {', '.join(finalizers)}"
     return f"{name} still exists"
 
 
-def _explain(namespace: Object, contents: _Contents) -> NamespaceStuck:
+def _explain_stuck_deletion(namespace: Object, contents: _Contents) -> NamespaceStuck:
     """Return an error that lists what blocks a namespace's deletion.
 
     The advice never suggests removing a finalizer, since that would skip its clean-up.
@@ -224,7 +231,7 @@ def _explain(namespace: Object, contents: _Contents) -> NamespaceStuck:
     todo = []
     if any(item["metadata"].get("finalizers") for item in items):
         todo.append("start or fix the controller that handles the finalizer")
-    for api in contents.list_dead_stores() or contents.dead_apis:
+    for api in contents.list_dead_apis_with_storage() or contents.dead_apis:
         causes.append(_describe_dead_api(api))
         todo.append(f"fix the server of that API; to find it: kubectl describe apiservice {api}")
     causes += [f"{kind}: {message}" for kind, message in _read_conditions(namespace).items()]

@@ -18,17 +18,21 @@ DRILLS = "drill"
 # For the pods that inject node faults in clusters that kubedrill did not create.
 NODE_AGENTS = "kubedrill-nodes"
 # The label of the namespaces that kubedrill creates, and of all its objects in other clusters.
-OWNER = {"app.kubernetes.io/managed-by": "kubedrill"}
+OWNER_LABELS = {"app.kubernetes.io/managed-by": "kubedrill"}
 # The value of the label `app` on probe pods.
-PROBE_LABEL = "kubedrill-probe"
+PROBE_APP_NAME = "kubedrill-probe"
 
 # Kubernetes, and the add-ons that `up` installs.
-OF_THE_CLUSTER = (SYSTEM, FLANNEL, STORAGE, METALLB)
+CLUSTER_NAMESPACES = (SYSTEM, FLANNEL, STORAGE, METALLB)
 # A check-up skips these namespaces unless the user names one. DRILLS is not among them: a check-up
 # runs in any cluster, where the user may have a namespace called `drill`.
-NOT_EXAMINED = (*OF_THE_CLUSTER, PROBES, NODE_AGENTS)
+SKIPPED_BY_CHECKUP = (*CLUSTER_NAMESPACES, PROBES, NODE_AGENTS)
 # A drill may evict pods in these namespaces without asking, since none of them is the user's.
-EXPENDABLE_IN_DRILLS = (*OF_THE_CLUSTER, PROBES, DRILLS)
+EXPENDABLE_IN_DRILLS = (*CLUSTER_NAMESPACES, PROBES, DRILLS)
 # A lab starts only if all pods are in these namespaces. DRILLS is not among them, because pods
 # there mean that a drill is using the cluster.
-EXPECTED_IN_LABS = (*OF_THE_CLUSTER, PROBES)
+EXPECTED_IN_LABS = (*CLUSTER_NAMESPACES, PROBES)
+
+
+# Alias under the name that earlier releases used.
+OWNER = OWNER_LABELS

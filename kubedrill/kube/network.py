@@ -18,7 +18,7 @@ import yaml
 
 from kubedrill._renamed import moved_names
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.access.rbac import identity, rule
+from kubedrill.kube.access.rbac import rule, service_account_with_role
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 from kubedrill.kube.subnets import POOL as POOL
 
@@ -33,6 +33,9 @@ FLANNEL_NAMESPACE = "kube-flannel"
 PRIVILEGED = {"pod-security.kubernetes.io/enforce": "privileged"}
 # The port of each node at which flanneld reports its health, as in the flannel project's manifest.
 FLANNEL_HEALTH = 8081
+_FLANNEL_LABELS = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
+# The last octet of a node's address is its role's offset plus its number: .101 for worker-1.
+_ADDRESS_OFFSETS = {"control-plane": 10, "etcd": 20, "worker": 100}
 
 
 def etcd_client(address: str) -> str:
@@ -75,15 +78,14 @@ class Addresses:
     def node(self, key: str) -> str:
         """Return the address of control-plane-N, etcd-N or worker-N."""
         role, _, number = key.rpartition("-")
-        offset = {"control-plane": 10, "etcd": 20, "worker": 100}[role]
-        return str(self.subnet[offset + int(number)])
+        return str(self.subnet[_ADDRESS_OFFSETS[role] + int(number)])
 
     def endpoint(self, spec: ClusterSpec) -> str:
         """Return the API endpoint's address: the load balancer, or the only control plane."""
         return self.balancer if spec.control_planes > 1 else self.node("control-plane-1")
 
 
-def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
+def _flannel_container(image: str, endpoint: str) -> dict[str, Any]:
     env = [
         {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
         {"name": "POD_NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
@@ -92,7 +94,7 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
         {"name": "KUBERNETES_SERVICE_PORT", "value": str(API_PORT)},
         {"name": "EVENT_QUEUE_DEPTH", "value": "5000"},
     ]
-    container = {
+    return {
         "name": "kube-flannel",
         "image": image,
         "imagePullPolicy": "IfNotPresent",
@@ -128,13 +130,16 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
             {"name": "xtables-lock", "mountPath": "/run/xtables.lock"},
         ],
     }
+
+
+def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
     return {
         "hostNetwork": True,
         "priorityClassName": "system-node-critical",
         "tolerations": [{"operator": "Exists"}],
         "serviceAccountName": "flannel",
         "nodeSelector": {"kubernetes.io/os": "linux"},
-        "containers": [container],
+        "containers": [_flannel_container(image, endpoint)],
         "volumes": [
             {"name": "run", "hostPath": {"path": "/run/flannel", "type": "DirectoryOrCreate"}},
             {"name": "flannel-cfg", "configMap": {"name": "kube-flannel-cfg"}},
@@ -167,46 +172,46 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     install CNI files: the script kubedrill-cni writes those on each node. KUBERNETES_SERVICE_HOST
     points directly at the API endpoint, so that flannel need not wait for kube-proxy.
     """
-    labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
-    net_conf = _flannel_net_conf(spec)
-    pod = _flannel_pod(image, endpoint)
+    namespace = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": FLANNEL_NAMESPACE, "labels": PRIVILEGED},
+    }
     rules = [
         rule("", "pods", "get"),
         rule("", "nodes", "get list watch"),
         rule("", "nodes/status", "patch"),
     ]
-    documents: list[object] = [
-        {
-            "apiVersion": "v1",
-            "kind": "Namespace",
-            "metadata": {"name": FLANNEL_NAMESPACE, "labels": PRIVILEGED},
+    rbac_objects = service_account_with_role("flannel", FLANNEL_NAMESPACE, rules)
+    config_map = _flannel_config_map(spec)
+    daemon_set = _flannel_daemon_set(image, endpoint)
+    return to_yaml([namespace, *rbac_objects, config_map, daemon_set])
+
+
+def _flannel_metadata(name: str) -> dict[str, Any]:
+    return {"name": name, "namespace": FLANNEL_NAMESPACE, "labels": _FLANNEL_LABELS}
+
+
+def _flannel_config_map(spec: ClusterSpec) -> dict[str, Any]:
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": _flannel_metadata("kube-flannel-cfg"),
+        "data": {"net-conf.json": json.dumps(_flannel_net_conf(spec), indent=2) + "\n"},
+    }
+
+
+def _flannel_daemon_set(image: str, endpoint: str) -> dict[str, Any]:
+    template = {"metadata": {"labels": _FLANNEL_LABELS}, "spec": _flannel_pod(image, endpoint)}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": _flannel_metadata("kube-flannel-ds"),
+        "spec": {
+            "selector": {"matchLabels": {"app": "flannel", "k8s-app": "flannel"}},
+            "template": template,
         },
-        *identity("flannel", FLANNEL_NAMESPACE, rules),
-        {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {
-                "name": "kube-flannel-cfg",
-                "namespace": FLANNEL_NAMESPACE,
-                "labels": labels,
-            },
-            "data": {"net-conf.json": json.dumps(net_conf, indent=2) + "\n"},
-        },
-        {
-            "apiVersion": "apps/v1",
-            "kind": "DaemonSet",
-            "metadata": {
-                "name": "kube-flannel-ds",
-                "namespace": FLANNEL_NAMESPACE,
-                "labels": labels,
-            },
-            "spec": {
-                "selector": {"matchLabels": {"app": "flannel", "k8s-app": "flannel"}},
-                "template": {"metadata": {"labels": labels}, "spec": pod},
-            },
-        },
-    ]
-    return to_yaml(documents)
+    }
 
 
 def to_yaml(documents: Iterable[object]) -> str:

@@ -13,10 +13,11 @@ from datetime import datetime
 from typing import Any, Literal
 
 Object = Mapping[str, Any]
+# What a Pod needs before it can start; '' for nothing.
 Lack = Literal["node", "image", "configuration", ""]
 
 # Status reasons that do not go away by waiting, each with what the pod is missing.
-_LACKS: Mapping[str, Lack] = {
+_LACK_BY_REASON: Mapping[str, Lack] = {
     "Unschedulable": "node",
     "ErrImagePull": "image",
     "ErrImageNeverPull": "image",
@@ -44,15 +45,15 @@ class Obstacle:
 
         Callers allow some seconds first: a volume, a Secret or a node may be about to appear.
         """
-        return _LACKS.get(self.reason, "")
+        return _LACK_BY_REASON.get(self.reason, "")
 
 
-def moment(written: str | None) -> float:
+def parse_time(written: str | None) -> float:
     """Convert a time of the API (RFC 3339) to seconds since 1970; 0 if the time is missing."""
     return datetime.fromisoformat(written).timestamp() if written else 0.0
 
 
-def ready(item: Object) -> Object:
+def find_ready_condition(item: Object) -> Object:
     """Return the Ready condition of a Node or Pod; empty if nobody has reported it yet."""
     conditions: list[Object] = item.get("status", {}).get("conditions") or []
     return next((condition for condition in conditions if condition["type"] == "Ready"), {})
@@ -60,7 +61,7 @@ def ready(item: Object) -> Object:
 
 def is_ready(item: Object) -> bool:
     """Return whether a Node or Pod is Ready."""
-    return ready(item).get("status") == "True"
+    return find_ready_condition(item).get("status") == "True"
 
 
 def is_routed(node: Object) -> bool:
@@ -77,13 +78,13 @@ def is_routed(node: Object) -> bool:
 
 def why_unready(node: Object) -> str:
     """Return the kubelet's message about the readiness of a Node."""
-    condition = ready(node)
+    condition = find_ready_condition(node)
     if not condition:
         return "the kubelet has not reported yet"
     return condition.get("message") or condition.get("reason") or ""
 
 
-def taints(node: Object) -> tuple[str, ...]:
+def list_taints(node: Object) -> tuple[str, ...]:
     """Return the taints of a Node in kubectl's form: KEY=VALUE:EFFECT, or KEY:EFFECT."""
     return tuple(_format_taint(taint) for taint in node.get("spec", {}).get("taints") or [])
 
@@ -99,13 +100,13 @@ def kubelet_version(node: Object) -> str:
     return str(node.get("status", {}).get("nodeInfo", {}).get("kubeletVersion", ""))
 
 
-def machine(node: Object) -> str:
+def read_platform(node: Object) -> str:
     """Return a Node's platform, such as 'linux/amd64'; '' before its kubelet has reported."""
     info = node.get("status", {}).get("nodeInfo", {})
     return f"{info['operatingSystem']}/{info['architecture']}" if info.get("architecture") else ""
 
 
-def containers(pod: Object) -> list[Object]:
+def list_container_statuses(pod: Object) -> list[Object]:
     """Return the states of a Pod's containers, as far as the kubelet has reported them."""
     return pod.get("status", {}).get("containerStatuses") or []
 
@@ -127,7 +128,7 @@ def find_obstacle(pod: Object, *, init_containers: bool = True) -> Obstacle:
         if condition["type"] == "PodScheduled" and condition.get("status") == "False":
             reason = condition.get("reason") or ""
             return Obstacle(reason, condition.get("message") or reason)
-    states = containers(pod)
+    states = list_container_statuses(pod)
     if init_containers:
         states = (status.get("initContainerStatuses") or []) + states
     for container in states:
@@ -151,9 +152,9 @@ def _find_container_obstacle(container: Object) -> Obstacle:
     return Obstacle()
 
 
-def restarts(pod: Object) -> int:
+def count_restarts(pod: Object) -> int:
     """Return how often the containers of a Pod were restarted."""
-    return sum(int(container.get("restartCount", 0)) for container in containers(pod))
+    return sum(int(container.get("restartCount", 0)) for container in list_container_statuses(pod))
 
 
 def last_seen(event: Object) -> float:
@@ -162,10 +163,19 @@ def last_seen(event: Object) -> float:
     Different components fill in different time fields, so take the first that is set.
     """
     series = event.get("series") or {}
-    return moment(
+    return parse_time(
         series.get("lastObservedTime")
         or event.get("lastTimestamp")
         or event.get("eventTime")
         or event.get("firstTimestamp")
         or event["metadata"].get("creationTimestamp")
     )
+
+
+# Aliases under the names that earlier releases used.
+containers = list_container_statuses
+machine = read_platform
+moment = parse_time
+ready = find_ready_condition
+restarts = count_restarts
+taints = list_taints

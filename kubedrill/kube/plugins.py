@@ -17,7 +17,7 @@ from kubedrill.kube.objects import Object
 CILIUM = "Cilium"
 CALICO = "Calico"
 # {prefix of a DaemonSet's name: plugin}. If several prefixes match, the earliest entry wins.
-_NAMES = {
+_PLUGINS_BY_PREFIX = {
     "cilium": CILIUM,
     "canal": "Canal",
     "calico-node": CALICO,
@@ -30,7 +30,7 @@ _NAMES = {
     "flannel": "flannel",
 }
 # {name of an operator's Deployment: plugin}, for plugins whose agents the operator creates later.
-_OPERATORS = {"tigera-operator": CALICO}
+_PLUGINS_BY_OPERATOR = {"tigera-operator": CALICO}
 _CNI_DIRECTORY = "/etc/cni"
 _HELM_RELEASE_ANNOTATION = "meta.helm.sh/release-name"
 
@@ -71,9 +71,9 @@ class Plugin:
         return sorted({workload.namespace for workload in self.workloads})
 
 
-def name_known(daemon_sets: Sequence[str]) -> str:
+def identify_plugin(daemon_sets: Sequence[str]) -> str:
     """Return the plugin to which one of these DaemonSets belongs; '' if none is known."""
-    for prefix, plugin in _NAMES.items():
+    for prefix, plugin in _PLUGINS_BY_PREFIX.items():
         if any(name.startswith(prefix) for name in daemon_sets):
             return plugin
     return ""
@@ -90,32 +90,41 @@ def is_sign_of_plugin(item: Object) -> bool:
     """Return whether an object of any kind is an agent, or an operator that creates agents."""
     if item["kind"] == "DaemonSet":
         return is_agent(item)
-    return item["kind"] == "Deployment" and _name(item) in _OPERATORS
+    return item["kind"] == "Deployment" and _name(item) in _PLUGINS_BY_OPERATOR
 
 
 def find(daemon_sets: Sequence[Object], deployments: Sequence[Object]) -> Plugin | None:
     """Return the plugin among all workloads of a cluster; None if there is none."""
     agents = list(filter(is_agent, daemon_sets))
-    operators = [item for item in deployments if _name(item) in _OPERATORS]
+    operators = [item for item in deployments if _name(item) in _PLUGINS_BY_OPERATOR]
     if not agents and not operators:
         return None
 
+    workloads = _list_workloads(daemon_sets, deployments, agents)
+    if not agents:  # only the operator exists so far
+        return Plugin(_PLUGINS_BY_OPERATOR[_name(operators[0])], "", tuple(workloads))
+
+    # Multus and service meshes mount /etc/cni, too. So prefer the agent of a known plugin, and fall
+    # back to the first agent.
+    known_name = identify_plugin([_name(agent) for agent in agents])
+    main_agent = next(agent for agent in agents if identify_plugin([_name(agent)]) == known_name)
+    return Plugin(known_name or _name(main_agent), _read_version(main_agent), tuple(workloads))
+
+
+def _list_workloads(
+    daemon_sets: Sequence[Object], deployments: Sequence[Object], agents: Sequence[Object]
+) -> list[PluginWorkload]:
+    """Return the operators, and all workloads that belong to the same plugin as an agent."""
     workloads = []
     for item in daemon_sets:
         if any(_belong_together(item, agent) for agent in agents):
             workloads.append(_read_daemon_set(item))
     node_count = max((workload.desired for workload in workloads), default=0)
     for item in deployments:
-        if item in operators or any(_belong_together(item, agent) for agent in agents):
+        is_operator = _name(item) in _PLUGINS_BY_OPERATOR
+        if is_operator or any(_belong_together(item, agent) for agent in agents):
             workloads.append(_read_deployment(item, node_count))
-    if not agents:  # only the operator exists so far
-        return Plugin(_OPERATORS[_name(operators[0])], "", tuple(workloads))
-
-    # Multus and service meshes mount /etc/cni, too. So prefer the agent of a known plugin, and fall
-    # back to the first agent.
-    known_name = name_known([_name(agent) for agent in agents])
-    main_agent = next(agent for agent in agents if name_known([_name(agent)]) == known_name)
-    return Plugin(known_name or _name(main_agent), _read_version(main_agent), tuple(workloads))
+    return workloads
 
 
 def _name(item: Object) -> str:
@@ -169,6 +178,8 @@ def _read_deployment(item: Object, node_count: int) -> PluginWorkload:
 
 def _read_version(agent: Object) -> str:
     image = agent["spec"]["template"]["spec"]["containers"][0]["image"]
-    # The image is REGISTRY/NAME:TAG@DIGEST. Take the tag.
-    last_part = image.partition("@")[0].rpartition("/")[2]
-    return str(last_part.partition(":")[2].removeprefix("v"))
+    # The image is REGISTRY/NAME:TAG@DIGEST.
+    without_digest, _, _ = image.partition("@")
+    _, _, name_and_tag = without_digest.rpartition("/")
+    _, _, tag = name_and_tag.partition(":")
+    return str(tag.removeprefix("v"))

@@ -14,9 +14,9 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
 # Seconds for all attempts of a call.
-_WITHIN = 60.0
+_TOTAL_SECONDS = 60.0
 # Seconds between two attempts.
-_EVERY = 1.0
+_PAUSE_SECONDS = 1.0
 
 
 def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -> Result:
@@ -35,7 +35,7 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
         try:
             return give()
         except CommandFailed as error:
-            if client.unanswered(str(error)):
+            if client.is_connection_failure(str(error)):
                 # Convert to the one exception that `until` below treats as "try again".
                 raise client.ApiUnavailable(str(error)) from error
             raise
@@ -43,8 +43,8 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
     return until(
         attempt,
         lambda _: (True, "taken"),  # any result ends the polling
-        within=_WITHIN * patience,
-        every=_EVERY * patience,
+        within=_TOTAL_SECONDS * patience,
+        every=_PAUSE_SECONDS * patience,
         what="an API that accepts requests",
         transient=(client.ApiUnavailable,),
     )

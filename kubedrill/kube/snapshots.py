@@ -121,11 +121,11 @@ def node(item: Object) -> NodeSnapshot:
         why=objects.why_unready(item),
         control_plane=CONTROL_PLANE in item["metadata"].get("labels", {}),
         unschedulable=spec.get("unschedulable", False),
-        taints=objects.taints(item),
+        taints=objects.list_taints(item),
         address=internal_ips[0] if internal_ips else "",
         version=objects.kubelet_version(item),
         routed=objects.is_routed(item),
-        machine=objects.machine(item),
+        machine=objects.read_platform(item),
         labels=item["metadata"].get("labels", {}),
     )
 
@@ -143,7 +143,7 @@ def pod(item: Object) -> PodSnapshot:
         ip=status.get("podIP", ""),
         phase=status.get("phase", ""),
         ready=objects.is_ready(item),
-        restarts=objects.restarts(item),
+        restarts=objects.count_restarts(item),
         deleting="deletionTimestamp" in metadata,
         labels=metadata.get("labels", {}),
         uid=metadata.get("uid", ""),
@@ -158,10 +158,10 @@ def pod(item: Object) -> PodSnapshot:
 def _first_start(item: Object) -> float:
     """Return when the first of a Pod's running containers started; 0 if none is running."""
     start_times = []
-    for container in objects.containers(item):
+    for container in objects.list_container_statuses(item):
         running = (container.get("state") or {}).get("running") or {}
         if running.get("startedAt"):
-            start_times.append(objects.moment(running["startedAt"]))
+            start_times.append(objects.parse_time(running["startedAt"]))
     return min(start_times, default=0.0)
 
 

@@ -1,8 +1,9 @@
 """Choose subnets for a new cluster's nodes, pods and Services that do not clash with the host's.
 
 `invoke up` does this before it creates anything. If a cluster's subnet overlapped a route or a DNS
-server of the host, the cluster's pods could not reach those addresses. `changes` finds such clashes
-for pods and Services, and `settled` applies the replacements. `free_subnet` picks the nodes' /24.
+server of the host, the cluster's pods could not reach those addresses. `find_clashes` finds such
+clashes for pods and Services, and `apply_replacements` applies the replacements. `free_subnet`
+picks the nodes' /24.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 POOL = IPv4Network("172.28.0.0/14")
 # Fallback ranges, in order of preference, if the host uses a default subnet: the private ranges,
 # and the range for benchmarks (RFC 2544).
-_RESERVES = (
+_FALLBACK_RANGES = (
     IPv4Network("10.0.0.0/8"),
     IPv4Network("198.18.0.0/15"),
     IPv4Network("192.168.0.0/16"),
@@ -29,7 +30,9 @@ _RESERVES = (
 # Routes wider than /8 are ignored. They come from VPNs that capture all traffic (0.0.0.0/1), and do
 # not mean that the addresses are in use.
 _SHORTEST_PREFIX = 8
-_KINDS = {"podSubnet": "pods", "serviceSubnet": "Services"}
+_NODE_PREFIX = 24
+# What gets its addresses from each subnet, for messages.
+_SUBNET_USERS = {"podSubnet": "pods", "serviceSubnet": "Services"}
 
 
 @dataclass(frozen=True)
@@ -52,13 +55,13 @@ class SubnetClash:
     def __str__(self) -> str:
         if self.instead:
             return (
-                f"{_KINDS[self.key]} get {self.instead}, "
+                f"{_SUBNET_USERS[self.key]} get {self.instead}, "
                 f"since {self.subnet} is in use here: {self.why}"
             )
         return f"pods cannot reach all hosts in {self.subnet} ({self.key}): {self.why}"
 
 
-def changes(
+def find_clashes(
     spec: ClusterSpec, routes: Sequence[IPv4Network], servers: Iterable[str]
 ) -> list[SubnetClash]:
     """Return the subnets of pods and Services that overlap routes or name servers of this host.
@@ -86,19 +89,21 @@ def changes(
             continue
 
         replacement = None
-        if key in spec.open_subnets():  # the user did not choose this subnet, so it may be replaced
+        if (
+            key in spec.replaceable_subnets()
+        ):  # the user did not choose this subnet, so it may be replaced
             taken = [*local_routes, POOL]
             taken += [IPv4Network(server) for server in name_servers]
             taken += [other for other_key, other in subnets.items() if other_key != key]
-            replacement = _last_free(subnet.prefixlen, taken)
+            replacement = _find_last_free(subnet.prefixlen, taken)
         subnets[key] = replacement or subnet
         why = ", ".join(reasons[:3])
         clashes.append(SubnetClash(key, subnet, why, replacement, server=bool(hidden_servers)))
     return clashes
 
 
-def settled(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
-    """Return the spec with the replacement subnets of the clashes that `changes` found.
+def apply_replacements(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
+    """Return the spec with the replacement subnets of the clashes that `find_clashes` found.
 
     Raises:
         InvalidSpec: the user chose a subnet that has a name server of this host.
@@ -141,22 +146,30 @@ def free_subnet(
     taken = list(taken)
     local_routes = _without_wide_routes(routes)
     if not pools and any(POOL.subnet_of(route) for route in local_routes):
-        if subnet := _last_free(24, [*taken, *local_routes]):
+        subnet = _find_last_free(_NODE_PREFIX, [*taken, *local_routes])
+        if subnet:
             return subnet
         # The fallback ranges are full, too. Use POOL despite the covering route: the nodes' subnet
         # wins over it, because it is more specific and directly connected.
         local_routes = [route for route in local_routes if not POOL.subnet_of(route)]
     occupied = [*taken, *local_routes]
     for pool in pools or [POOL]:
-        if pool.prefixlen > 24:
+        if pool.prefixlen > _NODE_PREFIX:
             continue
-        if subnet := _first_free(pool.subnets(new_prefix=24), occupied):
+        subnet = _find_first_free(pool.subnets(new_prefix=_NODE_PREFIX), occupied)
+        if subnet:
             return subnet
+    raise _no_free_subnet_error(pools, occupied)
+
+
+def _no_free_subnet_error(
+    pools: Sequence[IPv4Network], occupied: Sequence[IPv4Network]
+) -> KubedrillError:
     pool_names = ", ".join(map(str, pools or [POOL]))
     todo = ["remove clusters (invoke down --all) or unused networks (docker network prune)"]
     if pools:
         todo.append("or give Docker more addresses: default-address-pools in daemon.json")
-    raise KubedrillError(
+    return KubedrillError(
         f"no /24 is free in {pool_names} for the nodes",
         evidence=[f"taken: {', '.join(map(str, occupied))}"],
         todo=todo,
@@ -172,20 +185,20 @@ def free_subnet_within(
     """
     occupied = [*taken, *_without_wide_routes(routes)]
     usable_pools = []
-    for private_range in (POOL, *_RESERVES):
+    for private_range in (POOL, *_FALLBACK_RANGES):
         for allowed_range in allowed:
             # If two subnets overlap, the narrower one lies inside the other.
             if private_range.overlaps(allowed_range):
                 narrower = max(private_range, allowed_range, key=lambda subnet: subnet.prefixlen)
                 usable_pools.append(narrower)
-    return _last_free(24, occupied, usable_pools)
+    return _find_last_free(_NODE_PREFIX, occupied, usable_pools)
 
 
 def _without_wide_routes(routes: Iterable[IPv4Network]) -> list[IPv4Network]:
     return [route for route in routes if route.prefixlen >= _SHORTEST_PREFIX]
 
 
-def _first_free(
+def _find_first_free(
     candidates: Iterable[IPv4Network], taken: Sequence[IPv4Network]
 ) -> IPv4Network | None:
     for candidate in candidates:
@@ -194,8 +207,8 @@ def _first_free(
     return None
 
 
-def _last_free(
-    prefix: int, taken: Sequence[IPv4Network], pools: Sequence[IPv4Network] = _RESERVES
+def _find_last_free(
+    prefix: int, taken: Sequence[IPv4Network], pools: Sequence[IPv4Network] = _FALLBACK_RANGES
 ) -> IPv4Network | None:
     """Return the highest free subnet of size /`prefix` in the first pool that has one.
 
@@ -208,11 +221,14 @@ def _last_free(
             last_start = int(pool.network_address) + (subnet_count - 1) * subnet_size
             starts = (last_start - number * subnet_size for number in range(subnet_count))
             candidates = (IPv4Network((start, prefix)) for start in starts)
-            if subnet := _first_free(candidates, taken):
+            subnet = _find_first_free(candidates, taken)
+            if subnet:
                 return subnet
     return None
 
 
 # Aliases under the names that earlier releases used.
 Change = SubnetClash
+changes = find_clashes
 engine_pools = docker_pools
+settled = apply_replacements

@@ -15,16 +15,16 @@ from typing import Any
 from kubedrill.config.quantities import parse_duration
 from kubedrill.kube.client import ApiUnavailable, Kube
 
-MANAGER = "kube-controller-manager"
+CONTROLLER_MANAGER = "kube-controller-manager"
 SCHEDULER = "kube-scheduler"
 # {key in `extraArgs` of kubedrill's cluster configuration: name of the component}.
 _COMPONENTS = {
     "apiserver": "kube-apiserver",
-    "controllerManager": MANAGER,
+    "controllerManager": CONTROLLER_MANAGER,
     "scheduler": SCHEDULER,
     "etcd": "etcd",
 }
-_LEASES = "/apis/coordination.k8s.io/v1/namespaces/{}/leases"
+_LEASES_PATH = "/apis/coordination.k8s.io/v1/namespaces/{}/leases"
 
 
 @dataclass(frozen=True)
@@ -80,8 +80,8 @@ class Timers:
         return max(self.manager.takeover, self.scheduler.takeover)
 
     def election_of(self, component: str) -> Election:
-        """Return the election of MANAGER or SCHEDULER."""
-        return self.manager if component == MANAGER else self.scheduler
+        """Return the election of CONTROLLER_MANAGER or SCHEDULER."""
+        return self.manager if component == CONTROLLER_MANAGER else self.scheduler
 
 
 def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
@@ -94,20 +94,20 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
     flags = _read_flags(api, extra_args)
     # Read the Leases too: they show the real duration even if a configuration file sets it, not a
     # flag.
-    system_leases = _list_if_allowed(api, _LEASES.format("kube-system"))
+    system_leases = _list_if_allowed(api, _LEASES_PATH.format("kube-system"))
     leases = {lease["metadata"]["name"]: lease for lease in system_leases}
-    node_leases = _list_if_allowed(api, _LEASES.format("kube-node-lease"), limit="1")
+    node_leases = _list_if_allowed(api, _LEASES_PATH.format("kube-node-lease"), limit="1")
     node_lease = node_leases[0] if node_leases else None
 
     defaults = Timers()
     etcd_timeout = flags["etcd"].get("election-timeout")
-    node_grace = flags[MANAGER].get("node-monitor-grace-period")
-    node_monitor = flags[MANAGER].get("node-monitor-period")
+    node_grace = flags[CONTROLLER_MANAGER].get("node-monitor-grace-period")
+    node_monitor = flags[CONTROLLER_MANAGER].get("node-monitor-period")
     toleration = flags["kube-apiserver"].get(
         "default-unreachable-toleration-seconds", defaults.toleration
     )
     return Timers(
-        manager=_read_election(flags[MANAGER], leases.get(MANAGER)),
+        manager=_read_election(flags[CONTROLLER_MANAGER], leases.get(CONTROLLER_MANAGER)),
         scheduler=_read_election(flags[SCHEDULER], leases.get(SCHEDULER)),
         etcd_timeout=_parse_seconds(etcd_timeout, "ms") or defaults.etcd_timeout,
         # A kubelet renews its Lease after a quarter of the Lease's duration.
@@ -126,11 +126,13 @@ def _read_flags(
     path = "/api/v1/namespaces/kube-system/pods"
     for pod in _list_if_allowed(api, path, labelSelector="tier=control-plane"):
         for container in pod["spec"]["containers"]:
-            program, *words = (container.get("command") or [""]) + (container.get("args") or [])
+            command = container.get("command") or [""]
+            arguments = container.get("args") or []
+            program, *words = command + arguments
             component = program.rpartition("/")[2]
             if component not in flags:
                 continue
-            for word in words:
+            for word in words:  # each is --NAME=VALUE
                 name, _, value = word.lstrip("-").partition("=")
                 flags[component][name] = value
     return flags

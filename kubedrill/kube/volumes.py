@@ -18,11 +18,11 @@ Item = Mapping[str, Any]
 
 # Annotation that kubedrill sets on a PersistentVolume whose data was lost with a node's disk. The
 # value is the node's name.
-LOST = "kubedrill.io/data-lost-with"
+DATA_LOST_ANNOTATION = "kubedrill.io/data-lost-with"
 # Annotation for a PersistentVolume whose data survived the loss of a node's disk, because it is in
 # a directory of the host. The value is that directory.
-KEPT = "kubedrill.io/data-kept-in"
-HOSTNAME = "kubernetes.io/hostname"
+DATA_KEPT_ANNOTATION = "kubedrill.io/data-kept-in"
+HOSTNAME_LABEL = "kubernetes.io/hostname"
 
 
 @dataclass(frozen=True)
@@ -65,10 +65,10 @@ class Volume:
     def path(self) -> str:
         """The directory on a node; '' if the type is neither `local` nor hostPath."""
         source = self.item["spec"].get("local") or self.item["spec"].get("hostPath")
-        return normal(source["path"]) if source else ""
+        return normalize_path(source["path"]) if source else ""
 
     @property
-    def terms(self) -> Sequence[Item]:
+    def affinity_terms(self) -> Sequence[Item]:
         """The terms of the node affinity. Without terms, every node can use the volume."""
         affinity = self.item["spec"].get("nodeAffinity", {})
         return list(affinity.get("required", {}).get("nodeSelectorTerms", []))
@@ -82,7 +82,7 @@ class Volume:
 
         `known` has the labels of all nodes, by name.
         """
-        terms = self.terms
+        terms = self.affinity_terms
         return [
             name
             for name, labels in known.items()
@@ -99,20 +99,20 @@ class Volume:
         )
 
 
-def labels_of(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
+def map_node_labels(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
     """Return {node name: labels}, as `Volume.nodes` needs it.
 
     Args:
         nodes: the Node objects from the API.
         names: nodes to include even without a Node object. They get only the hostname label.
     """
-    labels: dict[str, Labels] = {name: {HOSTNAME: name} for name in names}
+    labels: dict[str, Labels] = {name: {HOSTNAME_LABEL: name} for name in names}
     for node in nodes:
         labels[node["metadata"]["name"]] = node["metadata"].get("labels") or {}
     return labels
 
 
-def normal(path: str) -> str:
+def normalize_path(path: str) -> str:
     """Return an absolute path without repeated or trailing slashes."""
     return posixpath.normpath(f"/{path.lstrip('/')}")
 

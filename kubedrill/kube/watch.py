@@ -22,7 +22,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
 from kubedrill.kube import client
-from kubedrill.kube.client import ApiUnavailable, translated
+from kubedrill.kube.client import ApiUnavailable, translate_connection_errors
 from kubedrill.kube.objects import Object
 
 KINDS = {
@@ -38,7 +38,7 @@ _SILENCE_SECONDS = 60
 _CONNECT_SECONDS = 2
 _LIST_SECONDS = 10
 # Seconds between the end of a stream and the next request.
-_PAUSE = 0.5
+_PAUSE_SECONDS = 0.5
 
 
 class Sink(Protocol):
@@ -69,7 +69,7 @@ class Watches:
     """
 
     def __init__(self, kubeconfig: str, sink: Sink) -> None:
-        self._connection = client.connection(kubeconfig)
+        self._connection = client.create_library_client(kubeconfig)
         self._stop = threading.Event()
         self._watches = [
             _Watch(kind, path, self._connection, sink, self._stop) for kind, path in KINDS.items()
@@ -131,7 +131,8 @@ class _Watch:
                     # API reached that version again.
                     version = ""
                     interruptions_seen = self._interruptions
-                version = version or self._list()
+                if not version:
+                    version = self._list()
                 version = self._follow(version, interruptions_seen)
             except Gone:
                 version = ""
@@ -139,7 +140,7 @@ class _Watch:
                 if not self._stop.is_set():
                     self._sink.lost(self.kind, "; ".join([error.what, *error.evidence])[:300])
             # Sleep on the event, so that `stop` can cut the pause short.
-            self._stop.wait(_PAUSE)
+            self._stop.wait(_PAUSE_SECONDS)
 
     def interrupt(self) -> None:
         """Break the current stream, if there is one."""
@@ -152,7 +153,7 @@ class _Watch:
 
     def _list(self) -> str:
         """Report all objects, and return the version from which to watch."""
-        with translated():
+        with translate_connection_errors():
             response = self._get()
             _require_ok(response)
             content = json.loads(response.data)
@@ -164,17 +165,7 @@ class _Watch:
 
         Return the version to continue from.
         """
-        with translated():
-            response = self._get(
-                watch="true",
-                resourceVersion=version,
-                allowWatchBookmarks="true",
-                timeoutSeconds=str(_STREAM_SECONDS),
-            )
-            _require_ok(response)
-            # Raise the socket's timeout: the headers arrive quickly, but the next change may take
-            # long.
-            response.connection.sock.settimeout(_SILENCE_SECONDS)
+        response = self._open_stream(version)
         with self._lock:
             # `interrupt` or `stop` may have been called while the stream was being opened.
             if self._interruptions != interruptions_seen or self._stop.is_set():
@@ -185,11 +176,7 @@ class _Watch:
             for change in self._read_changes(response):
                 item = change["object"]
                 if change["type"] == "ERROR":
-                    if item.get("code") == 410:
-                        raise Gone
-                    raise ApiUnavailable(
-                        f"the watch ended: {item.get('message', 'no reason given')}"
-                    )
+                    raise _convert_error_event(item)
                 version = str(item["metadata"]["resourceVersion"])
                 if change["type"] != "BOOKMARK":
                     self._sink.changed(self.kind, change["type"], item)
@@ -198,6 +185,21 @@ class _Watch:
                 self._response = None
             response.close()
         return version
+
+    def _open_stream(self, version: str) -> Any:
+        """Start a watch from a resourceVersion, and return the open response."""
+        with translate_connection_errors():
+            response = self._get(
+                watch="true",
+                resourceVersion=version,
+                allowWatchBookmarks="true",
+                timeoutSeconds=str(_STREAM_SECONDS),
+            )
+            _require_ok(response)
+            # Raise the socket's timeout: the headers arrive quickly, but the next change may take
+            # long.
+            response.connection.sock.settimeout(_SILENCE_SECONDS)
+        return response
 
     def _get(self, **query: str) -> Any:
         """Send a GET, and return the answer before its body has arrived."""
@@ -224,6 +226,13 @@ class _Watch:
             # Whatever broke the stream, even within a line: the watch resumes from the last
             # version. If the API is gone, the next request fails.
             return
+
+
+def _convert_error_event(status: Object) -> Exception:
+    """Return the exception for the Status object of a watch event of the type ERROR."""
+    if status.get("code") == 410:
+        return Gone()
+    return ApiUnavailable(f"the watch ended: {status.get('message', 'no reason given')}")
 
 
 def _require_ok(response: Any) -> None:

@@ -12,15 +12,21 @@ import re
 import sys
 from collections.abc import Iterator
 from difflib import SequenceMatcher
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
-# (start index, end index, replacement). Equal indexes insert, and an empty replacement deletes.
-_Edit = tuple[int, int, str]
 # Patterns for the text that may precede a mapping's key, or a list's item, on its line.
 _BEFORE_KEY = " *"
 _BEFORE_ITEM = " *- +"
+
+
+class _TextEdit(NamedTuple):
+    """A replacement of text[start:end]. Equal indexes insert, and an empty replacement deletes."""
+
+    start: int
+    end: int
+    replacement: str
 
 
 class _NotInPlace(Exception):
@@ -45,7 +51,7 @@ def edit(text: str, wanted: Any) -> str | None:
         return None
 
 
-def _edit_value(text: str, node: yaml.Node, old: Any, new: Any) -> Iterator[_Edit]:
+def _edit_value(text: str, node: yaml.Node, old: Any, new: Any) -> Iterator[_TextEdit]:
     """Yield the edits within one value, in the order of the text."""
     if old == new:
         return
@@ -65,30 +71,30 @@ def _edit_value(text: str, node: yaml.Node, old: Any, new: Any) -> Iterator[_Edi
         raise _NotInPlace
     # Write the value as JSON, which is valid whether the file is YAML or JSON.
     line_break = "\n" if text[end - 1] == "\n" else ""
-    yield start, end, json.dumps(new, default=str) + line_break
+    yield _TextEdit(start, end, json.dumps(new, default=str) + line_break)
 
 
-def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iterator[_Edit]:
+def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iterator[_TextEdit]:
     for key, value in node.value:
         if key.value not in old:  # a merge key, or a key that is no string
             raise _NotInPlace
         if key.value in new:
             yield from _edit_value(text, value, old[key.value], new[key.value])
         else:
-            yield _line_start(text, key, _BEFORE_KEY), _line_end(text, value), ""
+            yield _TextEdit(_line_start(text, key, _BEFORE_KEY), _line_end(text, value), "")
     # Append the new keys at the end of the mapping.
     first_key, _ = node.value[0]
     indent = " " * first_key.start_mark.column
     end = _line_end(text, node)
     for name in new:
         if name not in old:
-            yield end, end, f"{indent}{_one_line(name)}: {_one_line(new[name])}\n"
+            yield _TextEdit(end, end, f"{indent}{_one_line(name)}: {_one_line(new[name])}\n")
 
 
-def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterator[_Edit]:
+def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterator[_TextEdit]:
     items = node.value
     first_line = _line_start(text, items[0], _BEFORE_ITEM)
-    dash = text[first_line : items[0].start_mark.index]  # indentation and "- ", for new items
+    item_prefix = text[first_line : items[0].start_mark.index]  # indentation and "- "
     # SequenceMatcher needs hashable items.
     old_texts = [repr(item) for item in old]
     new_texts = [repr(item) for item in new]
@@ -104,10 +110,11 @@ def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterat
                 yield from _edit_value(text, item, before, after)
             continue
         # Otherwise insert a line for each new item, and delete the lines of the old items.
-        place = _line_end(text, items[start - 1]) if start else first_line
-        yield place, place, "".join(f"{dash}{_one_line(item)}\n" for item in added)
+        insert_at = _line_end(text, items[start - 1]) if start else first_line
+        new_lines = "".join(f"{item_prefix}{_one_line(item)}\n" for item in added)
+        yield _TextEdit(insert_at, insert_at, new_lines)
         for item in items[start:end]:
-            yield _line_start(text, item, _BEFORE_ITEM), _line_end(text, item), ""
+            yield _TextEdit(_line_start(text, item, _BEFORE_ITEM), _line_end(text, item), "")
 
 
 def _line_start(text: str, node: yaml.Node, before: str) -> int:

@@ -35,8 +35,8 @@ _RENEW_AFTER_SHARE = 0.8
 _TOKEN_FILE_SECONDS = 60.0
 # Minimum seconds between two logins. Otherwise, if an API refuses every login, each request would
 # start a plugin.
-_PAUSE = 10.0
-_TRY_KUBECTL = ["see whether kubectl can use it: kubectl auth whoami"]
+_SECONDS_BETWEEN_LOGINS = 10.0
+_KUBECTL_HINTS = ["see whether kubectl can use it: kubectl auth whoami"]
 
 
 class LoginEnded(KubedrillError):
@@ -63,7 +63,7 @@ class Credentials:
     def headers(self) -> Mapping[str, str]:
         """Return a request's headers. If the login expires soon, renew it in the background."""
         if time.time() >= self._renew_at and self._renewal_lock.acquire(blocking=False):
-            threading.Thread(target=self._renew_ahead, name="login", daemon=True).start()
+            threading.Thread(target=self._renew_in_background, name="login", daemon=True).start()
         return self._headers
 
     def renew(self, refused: Mapping[str, str]) -> bool:
@@ -86,7 +86,10 @@ class Credentials:
                 raise LoginEnded(
                     "the token in the kubeconfig has ended", todo=["log in again, as for kubectl"]
                 )
-            if not self._lifetime.renewable or time.time() < self._loaded_at + _PAUSE:
+            if (
+                not self._lifetime.renewable
+                or time.time() < self._loaded_at + _SECONDS_BETWEEN_LOGINS
+            ):
                 return False
             self._load()
             return True
@@ -144,43 +147,48 @@ class Credentials:
             return None
         try:
             tls = host_tls.client(self._settings.ssl_ca_cert, verify=self._settings.verify_ssl)
-            self._present_certificate(tls)
+            self._load_client_certificate(tls)
         except (OSError, ValueError) as error:  # ssl.SSLError is an OSError
             raise BrokenKubeconfig(
                 "a certificate or key in the kubeconfig cannot be used",
                 evidence=[type(error).__name__],
-                todo=_TRY_KUBECTL,
+                todo=_KUBECTL_HINTS,
             ) from None
         return tls
 
-    def _present_certificate(self, tls: ssl.SSLContext) -> None:
+    def _load_client_certificate(self, tls: ssl.SSLContext) -> None:
         if self._settings.cert_file:
             tls.load_cert_chain(self._settings.cert_file, self._settings.key_file)
 
-    def _renew_ahead(self) -> None:
+    def _renew_in_background(self) -> None:
         """Renew the login in a background thread, then release the lock that `headers` took.
 
         A failure is ignored here, because the API's next 401 reveals it.
         """
         try:
             with contextlib.suppress(KubedrillError):
-                self._renew_at = time.time() + _PAUSE
+                self._renew_at = time.time() + _SECONDS_BETWEEN_LOGINS
                 self._load()
         finally:
             self._renewal_lock.release()
 
     def _load(self) -> None:
-        """Log in, and store the new headers and lifetime. Raises the same errors as the class."""
+        """Log in, and store the new headers and lifetime.
+
+        Raises:
+            BrokenKubeconfig: an entry of the kubeconfig is missing or unusable.
+            KubedrillError: the login plugin failed.
+        """
         from kubernetes.config import ConfigException
 
         try:
             config = yaml.safe_load(self._kubeconfig)
             impersonation = _impersonation_headers(_current_entry(config, "user"))
             self._lifetime = _log_in(config)
-            self._settings = _settings(config)
+            self._settings = _create_library_settings(config)
         except ConfigException as error:  # names a missing key or file
             raise BrokenKubeconfig(
-                "the kubeconfig cannot be used", evidence=[str(error)], todo=_TRY_KUBECTL
+                "the kubeconfig cannot be used", evidence=[str(error)], todo=_KUBECTL_HINTS
             ) from None
         except (yaml.YAMLError, OSError, KeyError, TypeError, ValueError, StopIteration) as error:
             raise BrokenKubeconfig(
@@ -189,18 +197,21 @@ class Credentials:
                     "its server, CA, client certificate or token cannot be read "
                     f"({type(error).__name__})"
                 ],
-                todo=_TRY_KUBECTL,
+                todo=_KUBECTL_HINTS,
             ) from None
         self._loaded_at = time.time()
         self._renew_at = self._lifetime.renew_at
         # If the cached property `tls` was already built, load the new client certificate into it.
         is_tls_cached = "tls" in self.__dict__
         if is_tls_cached and self.tls is not None:
-            self._present_certificate(self.tls)
+            self._load_client_certificate(self.tls)
+        self._headers = self._read_authorization_header() | impersonation
+
+    def _read_authorization_header(self) -> dict[str, str]:
+        """Return the header with the user's token or password; empty if the user has neither."""
         auth_settings = self._settings.auth_settings().values()
         token = next((setting["value"] for setting in auth_settings), "")
-        authorization = {"Authorization": token} if token else {}
-        self._headers = authorization | impersonation
+        return {"Authorization": token} if token else {}
 
 
 class _Lifetime(NamedTuple):
@@ -238,7 +249,7 @@ def _impersonation_headers(user: dict[str, Any]) -> dict[str, str]:
     return headers
 
 
-def _settings(config: dict[str, Any]) -> Any:
+def _create_library_settings(config: dict[str, Any]) -> Any:
     """Return the library's `Configuration` for a kubeconfig that `_log_in` has prepared."""
     from kubernetes import client
     from kubernetes import config as library
@@ -302,7 +313,8 @@ def _log_in_with_plugin(
 
     now = time.time()
     expires_at = datetime.fromisoformat(credential["expirationTimestamp"]).timestamp()
-    renew_at = max(expires_at - _RENEW_AHEAD_SECONDS, now + _RENEW_AFTER_SHARE * (expires_at - now))
+    earliest_renewal = now + _RENEW_AFTER_SHARE * (expires_at - now)
+    renew_at = max(expires_at - _RENEW_AHEAD_SECONDS, earliest_renewal)
     return _Lifetime(renewable=True, renew_at=renew_at, expires_at=expires_at)
 
 
@@ -326,7 +338,8 @@ def _run_plugin(plugin: dict[str, Any], cluster: dict[str, Any]) -> Any:
         # AttributeError, because it captured no text.
         message = "see its message above" if isinstance(error, AttributeError) else str(error)[:500]
         todo = ["see whether kubectl can log in: kubectl auth whoami"]
-        if install_hint := plugin.get("installHint"):
+        install_hint = plugin.get("installHint")
+        if install_hint:
             todo.insert(0, install_hint.strip())
         raise KubedrillError(
             f"the login plugin '{plugin.get('command')}' of the kubeconfig failed",
@@ -338,7 +351,7 @@ def _run_plugin(plugin: dict[str, Any], cluster: dict[str, Any]) -> Any:
 def _read_expiry(token: str) -> float:
     """Return when a JWT expires, in seconds since 1970. Infinite for any other token."""
     try:
-        payload = token.split(".")[1]
+        payload = token.split(".")[1]  # a JWT is HEADER.PAYLOAD.SIGNATURE
         padding = "=" * (-len(payload) % 4)
         claims = json.loads(base64.urlsafe_b64decode(payload + padding))
         return float(claims["exp"])

@@ -31,7 +31,7 @@ _EXTENSION = "kubedrill"
 
 def path() -> Path:
     """Return the file that kubectl would write a new entry into."""
-    return kubeconfig_files.default()
+    return kubeconfig_files.find_default_path()
 
 
 def merge(
@@ -44,8 +44,8 @@ def merge(
 ) -> str:
     """Add the cluster, user and context `kubedrill-CLUSTER`, and make that context current.
 
-    Return the new text of the kubeconfig. The context stores its history, which `without` uses. If
-    the context exists already, it keeps the namespace that the user may have set.
+    Return the new text of the kubeconfig. The context stores its history, which `remove_entries`
+    uses. If the context exists already, it keeps the namespace that the user may have set.
 
     Args:
         existing: the text of the user's kubeconfig; '' to start a new one.
@@ -63,9 +63,9 @@ def merge(
     """
     root = kubeconfig_yaml.parse(existing)
     name = PREFIX + cluster
-    current_before = _read_current(root) if current is None else current
+    current_before = _read_current_context(root) if current is None else current
     history = _extend_history(root, name, current_before)
-    namespace = _read_text(entry(root, "contexts", name), "namespace") or ""
+    namespace = _read_text(find_entry(root, "contexts", name), "namespace") or ""
     new_entries = _create_entries(admin, cluster, server, proxy, history, namespace)
     for key, new_entry in new_entries.items():
         _replace_entry(root, key, name, new_entry)
@@ -74,7 +74,7 @@ def merge(
     return kubeconfig_yaml.write(root)
 
 
-def without(existing: str, cluster: str, current: str | None = None) -> str:
+def remove_entries(existing: str, cluster: str, current: str | None = None) -> str:
     """Return the text of a kubeconfig without the entries that `merge` added for a cluster.
 
     If there are no such entries, the text stays exactly the same.
@@ -92,9 +92,9 @@ def without(existing: str, cluster: str, current: str | None = None) -> str:
     root = kubeconfig_yaml.parse(existing)
     name = PREFIX + cluster
     has_changed = False
-    if _read_current(root) == name:
+    if _read_current_context(root) == name:
         has_changed = True
-        next_context = _context_before([root], name) if current is None else current
+        next_context = _find_previous_context([root], name) if current is None else current
         _set_text(root, "current-context", next_context)
     # Visit the lists `clusters`, `contexts` and `users`.
     for key in kubeconfig_yaml.LISTS:
@@ -107,12 +107,12 @@ def without(existing: str, cluster: str, current: str | None = None) -> str:
 
 
 @functools.lru_cache(maxsize=16)  # every new client of the API calls this function
-def standalone(cluster: str, admin: str, server: str, proxy: str = "") -> str:
+def create_standalone(cluster: str, admin: str, server: str, proxy: str = "") -> str:
     """Return a kubeconfig with this cluster alone. Arguments and errors are those of `merge`."""
     return merge("", cluster, admin, server, proxy=proxy)
 
 
-def authority(cluster: str, text: str) -> str:
+def read_ca_certificate(cluster: str, text: str) -> str:
     """Return the CA certificate (PEM) of the only cluster in a kubeconfig."""
     try:
         clusters = kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")
@@ -120,16 +120,16 @@ def authority(cluster: str, text: str) -> str:
         data = _read_text(content, "certificate-authority-data")
         certificate = base64.b64decode(data or "", validate=True).decode()
     except (BrokenKubeconfig, ValueError) as error:
-        raise _bad_admin(cluster, str(error)) from None
+        raise _bad_admin_conf_error(cluster, str(error)) from None
     if not certificate:
-        raise _bad_admin(cluster, "it contains no CA")
+        raise _bad_admin_conf_error(cluster, "it contains no CA")
     return certificate
 
 
 def merge_into(
     path: Path, cluster: str, admin: str, server: str, current: str | None = None, proxy: str = ""
 ) -> None:
-    """Apply `merge` to a file. The file is created if it is missing, and its mode becomes 0600.
+    """Add a cluster to a kubeconfig file. A missing file is created. The mode becomes 0600.
 
     Raises:
         BrokenKubeconfig: the file is no kubeconfig; it was left as it is.
@@ -140,7 +140,7 @@ def merge_into(
 
 
 def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
-    """Apply `without` to a file. Return whether the file had anything of the cluster.
+    """Remove a cluster from a kubeconfig file. Return whether the file had any of its entries.
 
     Raises:
         BrokenKubeconfig: the file is no kubeconfig; it was left as it is.
@@ -148,9 +148,9 @@ def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
         KubedrillError: the file cannot be written.
     """
     root = kubeconfig_files.load(path)
-    if cluster not in _list_our_clusters(root) and _read_current(root) != PREFIX + cluster:
+    if cluster not in _list_our_clusters(root) and _read_current_context(root) != PREFIX + cluster:
         return False  # a file that need not change may be read-only or locked
-    kubeconfig_files.rewrite(path, lambda text: without(text, cluster, current))
+    kubeconfig_files.rewrite(path, lambda text: remove_entries(text, cluster, current))
     return True
 
 
@@ -163,7 +163,7 @@ def require_writable(path: Path) -> None:
     kubeconfig_files.rewrite(path, check)
 
 
-def use(path: Path, cluster: str) -> None:
+def set_current_context(path: Path, cluster: str) -> None:
     """Set a file's `current-context` to a cluster's context, which another file may define.
 
     The errors are those of `merge_into`.
@@ -177,7 +177,7 @@ def use(path: Path, cluster: str) -> None:
     kubeconfig_files.rewrite(path, change)
 
 
-def entries(path: Path) -> list[str]:
+def list_clusters(path: Path) -> list[str]:
     """Return the names, without the prefix, of kubedrill's clusters that have an entry in a file.
 
     Raises:
@@ -186,14 +186,14 @@ def entries(path: Path) -> list[str]:
     return _list_our_clusters(kubeconfig_files.load(path))
 
 
-def server(path: Path, cluster: str) -> str:
+def read_server_url(path: Path, cluster: str) -> str:
     """Return the URL of the API in a file's entry `kubedrill-CLUSTER`; '' if the file has none.
 
     Raises:
         BrokenKubeconfig: the file is no kubeconfig.
     """
     root = kubeconfig_files.load(path)
-    return _read_text(entry(root, "clusters", PREFIX + cluster), "server") or ""
+    return _read_text(find_entry(root, "clusters", PREFIX + cluster), "server") or ""
 
 
 def current_context(paths: Sequence[Path]) -> str:
@@ -203,21 +203,22 @@ def current_context(paths: Sequence[Path]) -> str:
         BrokenKubeconfig: a file is no kubeconfig.
     """
     for path in paths:
-        if context := _read_current(kubeconfig_files.load(path)):
+        context = _read_current_context(kubeconfig_files.load(path))
+        if context:
             return context
     return ""
 
 
-def context_before(paths: Sequence[Path], cluster: str) -> str:
+def find_previous_context(paths: Sequence[Path], cluster: str) -> str:
     """Return the context that was current before a cluster's context; '' if it no longer exists.
 
     Raises:
         BrokenKubeconfig: a file is no kubeconfig.
     """
-    return _context_before([kubeconfig_files.load(path) for path in paths], PREFIX + cluster)
+    return _find_previous_context([kubeconfig_files.load(path) for path in paths], PREFIX + cluster)
 
 
-def entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
+def find_entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
     """Return the content of an entry, such as a cluster's server and CA; None if it is missing.
 
     Args:
@@ -260,11 +261,11 @@ def _list_names(root: MappingNode, key: str) -> list[str]:
     return [kubeconfig_yaml.name_of(item) or "" for item in kubeconfig_yaml.items(root, key)]
 
 
-def _read_current(root: MappingNode) -> str:
+def _read_current_context(root: MappingNode) -> str:
     return _read_text(root, "current-context") or ""
 
 
-def _context_before(roots: Sequence[MappingNode], name: str) -> str:
+def _find_previous_context(roots: Sequence[MappingNode], name: str) -> str:
     """Return the newest context in a context's history that still exists; '' if none does."""
     existing_contexts: set[str] = set()
     for root in roots:
@@ -294,7 +295,7 @@ def _extend_history(root: MappingNode, name: str, current: str) -> list[str]:
 
 def _read_history(root: MappingNode, name: str) -> list[str]:
     """Return the contexts that were current before a context, the newest first."""
-    for item in kubeconfig_yaml.items(entry(root, "contexts", name), "extensions"):
+    for item in kubeconfig_yaml.items(find_entry(root, "contexts", name), "extensions"):
         if kubeconfig_yaml.name_of(item) == _EXTENSION:
             extension = kubeconfig_yaml.get(item, "extension")
             previous = kubeconfig_yaml.items(extension, "previous")
@@ -327,14 +328,14 @@ def _read_cluster_and_user(admin: str, cluster_name: str) -> tuple[MappingNode, 
     try:
         root = kubeconfig_yaml.parse(admin)
     except BrokenKubeconfig as error:
-        raise _bad_admin(cluster_name, error.evidence[0]) from None
+        raise _bad_admin_conf_error(cluster_name, error.evidence[0]) from None
     current = _read_text(root, "current-context")
-    context = entry(root, "contexts", current)
-    cluster = entry(root, "clusters", _read_text(context, "cluster"))
-    user = entry(root, "users", _read_text(context, "user"))
+    context = find_entry(root, "contexts", current)
+    cluster = find_entry(root, "clusters", _read_text(context, "cluster"))
+    user = find_entry(root, "users", _read_text(context, "user"))
     if cluster is None or user is None:
         why = f"the cluster or the user of its current context '{current}' is missing"
-        raise _bad_admin(cluster_name, why)
+        raise _bad_admin_conf_error(cluster_name, why)
     return cluster, user
 
 
@@ -354,7 +355,7 @@ def _create_context(name: str, history: Sequence[str], namespace: str) -> Mappin
     return context
 
 
-def _bad_admin(name: str, why: str) -> KubedrillError:
+def _bad_admin_conf_error(name: str, why: str) -> KubedrillError:
     return KubedrillError(
         f"the admin.conf for {name} cannot be used",
         evidence=[why],
@@ -365,7 +366,7 @@ def _bad_admin(name: str, why: str) -> KubedrillError:
     )
 
 
-def script(user: str, *, group: str = "", kubectl: str = "kubectl") -> str:
+def build_new_user_command(user: str, *, group: str = "", kubectl: str = "kubectl") -> str:
     """Return a shell command that prints a new kubeconfig for `user`, signed by the cluster's CA.
 
     Run the command on a control plane node. It passes the cluster's configuration to kubeadm, so
@@ -389,3 +390,15 @@ def pem_of(kubeconfig: str) -> str:
         base64.b64decode(user[key]).decode()
         for key in ("client-certificate-data", "client-key-data")
     )
+
+
+# Aliases under the names that earlier releases used.
+authority = read_ca_certificate
+context_before = find_previous_context
+entries = list_clusters
+entry = find_entry
+script = build_new_user_command
+server = read_server_url
+standalone = create_standalone
+use = set_current_context
+without = remove_entries

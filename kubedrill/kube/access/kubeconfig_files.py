@@ -23,16 +23,16 @@ from yaml.nodes import MappingNode
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_yaml
-from kubedrill.kube.access.kubeconfig_lock import held, temporary_prefix
+from kubedrill.kube.access.kubeconfig_lock import hold_lock, temporary_prefix
 from kubedrill.system import dry_run, paths, writable
 
 # A temporary file older than this many seconds was left by a killed process: writing one takes
 # milliseconds.
 _LEFTOVER_SECONDS = 60.0
-_CHOOSE_ANOTHER = "choose another file: export KUBECONFIG=/path/of/a/file"
+_OTHER_FILE_HINT = "choose another file: export KUBECONFIG=/path/of/a/file"
 
 
-def listed() -> list[Path]:
+def list_paths() -> list[Path]:
     """Return the files that $KUBECONFIG lists, or ~/.kube/config.
 
     The order matters: if two files define the same name, kubectl uses the first.
@@ -50,24 +50,24 @@ def listed() -> list[Path]:
     return files or [paths.home() / ".kube" / "config"]
 
 
-def default() -> Path:
+def find_default_path() -> Path:
     """Return the file into which kubectl writes new entries and the current context.
 
     This is the first listed file that exists, or the last one if none exists (client-go,
     tools/clientcmd/config.go, PathOptions.GetDefaultFilename).
     """
-    files = listed()
+    files = list_paths()
     return next((file for file in files if _exists(file)), files[-1])
 
 
-def export() -> str:
+def build_export_command() -> str:
     """Return a shell command that sets $KUBECONFIG with each `~` expanded.
 
     The user needs this command because kubectl does not expand `~`. The result is '' if there is
     nothing to expand.
     """
     variable = os.environ.get("KUBECONFIG", "")
-    files = [str(file) for file in listed()]
+    files = [str(file) for file in list_paths()]
     if "~" not in variable or set(files) <= set(variable.split(os.pathsep)):
         return ""
     return f"export KUBECONFIG={shlex.quote(os.pathsep.join(files))}"
@@ -112,7 +112,7 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
             dry_run.require_real_run(f"the creation of {path}")  # always raises in a dry run
         for directory in (path.parent, real_path.parent):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with held(path):  # takes kubectl's lock file
+        with hold_lock(path):  # takes kubectl's lock file
             with _naming_file_in_errors(path):
                 new_text = change(_read(path))
             if new_text is not None:
@@ -121,7 +121,7 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
                 _remove_leftovers(file)
     except OSError as error:
         raise KubedrillError(
-            f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_CHOOSE_ANOTHER]
+            f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_OTHER_FILE_HINT]
         ) from error
 
 
@@ -141,18 +141,19 @@ def _require_changeable(path: Path) -> None:
     if not stat.S_ISREG(status.st_mode):
         raise KubedrillError(
             f"the kubeconfig {path} is not a regular file; it was not changed",
-            todo=[_CHOOSE_ANOTHER],
+            todo=[_OTHER_FILE_HINT],
         )
     if not os.access(path, os.W_OK):
         raise KubedrillError(
             f"the kubeconfig {path} is read-only; it was not changed",
-            todo=[_CHOOSE_ANOTHER, *_suggest_permissions(path)],
+            todo=[_OTHER_FILE_HINT, *_suggest_permissions(path)],
         )
     # Only root can give a new file to the owner of the old one.
-    if os.geteuid() not in (0, status.st_uid):
+    is_root = os.geteuid() == 0
+    if not is_root and os.geteuid() != status.st_uid:
         raise KubedrillError(
             f"the kubeconfig {path} belongs to another user; it was not changed",
-            todo=[_CHOOSE_ANOTHER, *_suggest_permissions(path)],
+            todo=[_OTHER_FILE_HINT, *_suggest_permissions(path)],
         )
 
 
@@ -259,14 +260,14 @@ def _read(path: Path) -> str:
         raise BrokenKubeconfig(
             "the kubeconfig is not a text file; it was not changed",
             evidence=[str(error)],
-            todo=[_CHOOSE_ANOTHER],
+            todo=[_OTHER_FILE_HINT],
         ) from error
     except OSError as error:
         hints = _suggest_permissions(path) if isinstance(error, PermissionError) else []
         raise BrokenKubeconfig(
             "the kubeconfig cannot be read; it was not changed",
             evidence=[str(error)],
-            todo=[_CHOOSE_ANOTHER, *hints],
+            todo=[_OTHER_FILE_HINT, *hints],
         ) from error
 
 
@@ -279,3 +280,9 @@ def _naming_file_in_errors(path: Path) -> Iterator[None]:
         raise BrokenKubeconfig(
             f"{path}: {error.what}", evidence=error.evidence, todo=error.todo
         ) from error
+
+
+# Aliases under the names that earlier releases used.
+default = find_default_path
+export = build_export_command
+listed = list_paths

@@ -39,7 +39,7 @@ def lock_of(path: Path) -> Path:
 
 
 @contextlib.contextmanager
-def held(path: Path) -> Iterator[None]:
+def hold_lock(path: Path) -> Iterator[None]:
     """Hold the lock of a kubeconfig, so that no other program writes the file.
 
     The file's directory must exist.
@@ -123,3 +123,7 @@ def _busy_error(path: Path, lock: filelock.SoftFileLock) -> Busy:
         evidence=[f"{lock.lock_file} exists, {age}", owner],
         todo=[f"if no process (kubectl, kubedrill) uses that file now, remove the lock: {remove}"],
     )
+
+
+# Alias under the name that earlier releases used.
+held = hold_lock

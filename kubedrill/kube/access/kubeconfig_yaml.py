@@ -23,15 +23,20 @@ from kubedrill.kube.go_yaml import NEEDS_QUOTES
 # The top-level lists of a kubeconfig, each with the key under which an entry has its content:
 # `clusters: [{name: ..., cluster: {...}}]`. See clientcmd/api/v1/types.go in client-go.
 LISTS = {"clusters": "cluster", "contexts": "context", "users": "user"}
-_EMPTY = (
+_EMPTY_KUBECONFIG = (
     "apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\ncurrent-context: ''\nusers: []\n"
 )
-_NULL = "tag:yaml.org,2002:null"
+_NULL_TAG = "tag:yaml.org,2002:null"
 # A width at which no line is folded, so that the base64 text of a key stays on one line.
-_WIDTH = 2**31
-# Matches tabs where YAML allows them but PyYAML does not: after a key, before a comment, and at the
-# end of a line. Group 1 matches quoted text instead, which must stay as it is.
-_TABS = re.compile(r"""("(?:\\.|[^"\\\n])*"|'[^'\n]*')|(?<=[-:,{\[])[ \t]+|[ \t]+(?=[#\r\n]|\Z)""")
+_UNLIMITED_WIDTH = 2**31
+_DOUBLE_QUOTED = r'"(?:\\.|[^"\\\n])*"'
+_SINGLE_QUOTED = r"'[^'\n]*'"
+_QUOTED_TEXT = f"{_DOUBLE_QUOTED}|{_SINGLE_QUOTED}"
+_BLANKS_AFTER_SEPARATOR = r"(?<=[-:,{\[])[ \t]+"
+_BLANKS_BEFORE_COMMENT_OR_END = r"[ \t]+(?=[#\r\n]|\Z)"
+# Matches tabs where YAML allows them but PyYAML does not. Group 1 matches quoted text instead,
+# which must stay as it is.
+_TABS = re.compile(f"({_QUOTED_TEXT})|{_BLANKS_AFTER_SEPARATOR}|{_BLANKS_BEFORE_COMMENT_OR_END}")
 
 
 def parse(text: str) -> MappingNode:
@@ -42,18 +47,18 @@ def parse(text: str) -> MappingNode:
             in place of a list.
     """
     root = _compose_or_raise(text)
-    if root is None or root.tag == _NULL or (isinstance(root, MappingNode) and not root.value):
-        root = yaml.compose(_EMPTY, Loader=yaml.SafeLoader)
+    if root is None or root.tag == _NULL_TAG or (isinstance(root, MappingNode) and not root.value):
+        root = yaml.compose(_EMPTY_KUBECONFIG, Loader=yaml.SafeLoader)
     if not isinstance(root, MappingNode):
-        raise _broken_error(f"it is a YAML {_kind(root)}, not a mapping")
+        raise _broken_error(f"it is a YAML {_describe_type(root)}, not a mapping")
     keys = [scalar(key) for key, _ in root.value]
     for key in (*LISTS, "current-context"):
         if keys.count(key) > 1:
             raise _broken_error(f"it contains '{key}' {keys.count(key)} times")
     for key in LISTS:
         value = get(root, key)
-        if value is not None and value.tag != _NULL and not isinstance(value, SequenceNode):
-            raise _broken_error(f"'{key}' is a YAML {_kind(value)}, not a list")
+        if value is not None and value.tag != _NULL_TAG and not isinstance(value, SequenceNode):
+            raise _broken_error(f"'{key}' is a YAML {_describe_type(value)}, not a list")
     return root
 
 
@@ -92,7 +97,9 @@ def _compose(text: str) -> Node | None:
 
 def write(root: MappingNode) -> str:
     """Return the YAML text of a kubeconfig."""
-    return str(yaml.serialize(root, Dumper=yaml.SafeDumper, width=_WIDTH, allow_unicode=True))
+    return str(
+        yaml.serialize(root, Dumper=yaml.SafeDumper, width=_UNLIMITED_WIDTH, allow_unicode=True)
+    )
 
 
 def get(node: Node | None, key: str) -> Node | None:
@@ -106,7 +113,8 @@ def get(node: Node | None, key: str) -> Node | None:
         if scalar(name) == "<<":  # YAML's merge key names one mapping, or a list of them
             merged_mappings += value.value if isinstance(value, SequenceNode) else [value]
     for merged_mapping in merged_mappings:
-        if inherited_value := get(merged_mapping, key):
+        inherited_value = get(merged_mapping, key)
+        if inherited_value:
             return inherited_value
     return None
 
@@ -156,7 +164,7 @@ def sequence(entries: list[Node]) -> SequenceNode:
     return SequenceNode("tag:yaml.org,2002:seq", entries)
 
 
-def _kind(node: Node | None) -> str:
+def _describe_type(node: Node | None) -> str:
     if isinstance(node, SequenceNode):
         return "list"
     if isinstance(node, MappingNode):

@@ -16,14 +16,16 @@ def rule(group: str, resources: str, verbs: str) -> dict[str, Any]:
     return {"apiGroups": [group], "resources": resources.split(), "verbs": verbs.split()}
 
 
-def identity(name: str, namespace: str, rules: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+def service_account_with_role(
+    name: str, namespace: str, rules: Sequence[dict[str, Any]]
+) -> list[dict[str, Any]]:
     """Return a ServiceAccount, a ClusterRole with `rules`, and their binding, all called `name`."""
     account = {"name": name, "namespace": namespace}
-    role_and_binding = grant(name, rules, {"kind": "ServiceAccount", **account})
+    role_and_binding = role_with_binding(name, rules, {"kind": "ServiceAccount", **account})
     return [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}, *role_and_binding]
 
 
-def grant(
+def role_with_binding(
     name: str, rules: Sequence[dict[str, Any]], subject: dict[str, str], *, namespace: str = ""
 ) -> list[dict[str, Any]]:
     """Return a cluster role, or a role in a namespace, and its binding to a subject."""
@@ -39,3 +41,7 @@ def grant(
             "subjects": [subject],
         },
     ]
+
+
+# Alias under the name that earlier releases used.
+identity = service_account_with_role

@@ -65,7 +65,8 @@ FOLLOW = (
     f"{_STOP_FOLLOWING}; "
     f"systemd-run --quiet --collect --unit={_FOLLOW_UNIT} sh -c '{_ESCAPED_SCRIPT}'",
 )
-_FORCE_FLAG = "--force-new-cluster"
+_FORCE_FLAG_NAME = "force-new-cluster"
+_FORCE_FLAG = f"--{_FORCE_FLAG_NAME}"
 # Succeeds if a member serves and was not started to form a new cluster.
 _CHECK_SERVING = (
     f"if pgrep -ax etcd | grep -q -- {_FORCE_FLAG}; "
@@ -135,7 +136,11 @@ def votes(log: str) -> bool:
 def started(members: str, name: str) -> bool:
     """Return whether `members`, the output of LIST, shows the member `name` as started."""
     # Each line of LIST begins with: ID, STATUS, NAME
-    return any(line.split(", ")[1:3] == ["started", name] for line in members.splitlines())
+    for line in members.splitlines():
+        status_and_name = line.split(", ")[1:3]
+        if status_and_name == ["started", name]:
+            return True
+    return False
 
 
 def etcd_nodes(nodes: Sequence[Node]) -> list[Node]:
@@ -182,7 +187,7 @@ def wait_until_serving(node: Node, within: float) -> None:
 
     def check_serving() -> CheckResult:
         manifest = static_manifest.find(node, "etcd")
-        if manifest and manifest.flag(_FORCE_FLAG.lstrip("-"), "false") != "false":
+        if manifest and manifest.flag(_FORCE_FLAG_NAME, "false") != "false":
             return False, f"started with {_FORCE_FLAG}"
         result = node.run(["sh", "-c", _CHECK_SERVING], check=False, show=False, timeout=60)
         return result.status == 0, result.output.strip()[-300:]
@@ -208,15 +213,17 @@ def form_new_cluster(node: Node, patience: float = 1.0) -> None:
     """
     limit = round(_RESTART_SECONDS * patience)
     manifest = static_manifest.read(node, "etcd")
-    normal = manifest.with_flags([], without=[_FORCE_FLAG.lstrip("-")])
+    normal_manifest = manifest.with_flags([], without=[_FORCE_FLAG_NAME])
     # Prefix of two staged manifests. In the script, `change forced` and `change normal` each move
     # one of them into place and restart etcd, unless the manifest is the same already.
-    copies = "/etc/kubernetes/kubedrill-etcd"
-    text_files.write(node, f"{copies}.normal", normal.text)
-    text_files.write(node, f"{copies}.forced", normal.with_flags([_FORCE_FLAG]).text)
+    staged_prefix = "/etc/kubernetes/kubedrill-etcd"
+    text_files.write(node, f"{staged_prefix}.normal", normal_manifest.text)
+    text_files.write(
+        node, f"{staged_prefix}.forced", normal_manifest.with_flags([_FORCE_FLAG]).text
+    )
     script = f"""change() {{
-    cmp -s {copies}.$1 {normal.path} && rm {copies}.$1 && return
-    mv {copies}.$1 {normal.path} || exit 1
+    cmp -s {staged_prefix}.$1 {normal_manifest.path} && rm {staged_prefix}.$1 && return
+    mv {staged_prefix}.$1 {normal_manifest.path} || exit 1
     for i in $(crictl ps --quiet --name '^etcd$'); do crictl stop --timeout 2 $i; done
 }}
 change forced

@@ -14,16 +14,16 @@ from kubedrill.kube.components import static_manifest
 from kubedrill.providers.base import Node
 
 # Name of the histogram of sync durations.
-SYNCS = "etcd_disk_wal_fsync_duration_seconds"
+SYNC_HISTOGRAM = "etcd_disk_wal_fsync_duration_seconds"
 _CLOCK_DRIFT_SECONDS = 2
-# The metrics to read, in the order of the fields of EtcdMetrics.
-_NAMES = (
-    f"{SYNCS}_count",
-    f"{SYNCS}_sum",
-    "process_start_time_seconds",
-    "etcd_server_leader_changes_seen_total",
-    "etcd_server_is_leader",
-)
+# {field of EtcdMetrics: name of its metric}
+_METRIC_NAMES = {
+    "syncs": f"{SYNC_HISTOGRAM}_count",
+    "sync_seconds": f"{SYNC_HISTOGRAM}_sum",
+    "started": "process_start_time_seconds",
+    "leader_changes": "etcd_server_leader_changes_seen_total",
+    "leads": "etcd_server_is_leader",
+}
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,8 @@ def find_url(node: Node) -> str:
     Raises:
         SettingsClash: the manifest is missing, or has no --listen-metrics-urls.
     """
-    return static_manifest.read(node, "etcd").health_url.removesuffix("readyz") + "metrics"
+    health_url = static_manifest.read(node, "etcd").health_url
+    return health_url.removesuffix("readyz") + "metrics"
 
 
 def read(node: Node, url: str, seconds: float) -> EtcdMetrics:
@@ -76,7 +77,8 @@ def read(node: Node, url: str, seconds: float) -> EtcdMetrics:
 
 def parse(text: str) -> EtcdMetrics:
     """Read Prometheus' text format, or raise NotFound if a metric is missing."""
-    values = dict(re.findall(r"(?m)^(\w+) (\S+)$", text))
-    if missing := [name for name in _NAMES if name not in values]:
-        raise NotFound(f"etcd does not report {missing[0]}")
-    return EtcdMetrics(*(float(values[name]) for name in _NAMES))
+    values = dict(re.findall(r"(?m)^(\w+) (\S+)$", text))  # lines of the form NAME VALUE
+    for name in _METRIC_NAMES.values():
+        if name not in values:
+            raise NotFound(f"etcd does not report {name}")
+    return EtcdMetrics(**{field: float(values[name]) for field, name in _METRIC_NAMES.items()})

@@ -197,6 +197,7 @@ def all_ready(count: int) -> str:
     https://docs.haproxy.org/2.6/management.html#9.1 (the fields pxname, svname and status)
     """
     # An awk filter for the CSV of `show stat`: the main server entries whose status is UP.
+    # $1 is the backend's name, $2 the server's name, and $18 its status.
     ready = f'$1 == "control-planes" && $2 !~ /{ANYWAY}|BACKEND/ && $18 ~ /^UP/'
     return (
         f"echo 'show stat' | socat -t 5 - {SOCKET} | awk -F , '{ready}' | grep -c . "

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from kubedrill.config.ipv6 import address as address6
+from kubedrill.config.ipv6 import address as to_ipv6
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import to_yaml
 
@@ -26,7 +26,7 @@ _WEBHOOK_OBJECTS = (
 )
 # Arguments by container name, which replace those of the upstream manifest. --port=0 turns off the
 # metrics, which would need certificates.
-_ARGUMENTS = {
+_ARGUMENTS_BY_CONTAINER = {
     # With webhooks, MetalLB refuses IPAddressPools for half a minute after it starts.
     "controller": ["--port=0", "--webhook-mode=disabled"],
     # kubeadm excludes control planes from load balancers. In a cluster without workers, no node
@@ -111,7 +111,7 @@ def pool_manifest(subnet: ipaddress.IPv4Network, *, ipv6: bool = False) -> str:
     last = str(subnet[250])
     ranges = [f"{first}-{last}"]
     if ipv6:
-        ranges.append(f"{address6(first)}-{address6(last)}")
+        ranges.append(f"{to_ipv6(first)}-{to_ipv6(last)}")
     metadata = {"name": "nodes-network", "namespace": NAMESPACE}
     pool = {
         "apiVersion": "metallb.io/v1beta1",
@@ -138,7 +138,7 @@ def _adjust_pod_template(template: dict[str, Any], image: str) -> None:
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "command": [f"/{name}"],
-        "args": _ARGUMENTS[name],
+        "args": _ARGUMENTS_BY_CONTAINER[name],
     }
     container.pop("ports")
     # Probe sooner and more often. With upstream's timing, the pods take 16 s to become Ready.

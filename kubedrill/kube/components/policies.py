@@ -7,7 +7,9 @@ images/components/network-policies.
 
 from __future__ import annotations
 
-from kubedrill.kube.access.rbac import identity, rule
+from typing import Any
+
+from kubedrill.kube.access.rbac import rule, service_account_with_role
 from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kube-system"
@@ -19,7 +21,26 @@ HEALTH_PORT = 10266
 
 def policies_manifest(image: str, pod_subnet: str) -> str:
     """Return the YAML of the DaemonSet and its RBAC objects. `pod_subnet` is the pod CIDR."""
-    container = {
+    pod = _pod_spec(_container(image, pod_subnet))
+    rules = [
+        rule("", "pods namespaces", "list watch"),
+        rule("networking.k8s.io", "networkpolicies", "list watch"),
+    ]
+    labels = {"k8s-app": NAME}
+    daemon_set = {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": {"name": NAME, "namespace": NAMESPACE, "labels": labels},
+        "spec": {
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": pod},
+        },
+    }
+    return to_yaml([*service_account_with_role(NAME, NAMESPACE, rules), daemon_set])
+
+
+def _container(image: str, pod_subnet: str) -> dict[str, Any]:
+    return {
         "name": NAME,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
@@ -43,7 +64,10 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
             {"name": "xtables-lock", "mountPath": "/run/xtables.lock"},
         ],
     }
-    pod = {
+
+
+def _pod_spec(container: dict[str, Any]) -> dict[str, Any]:
+    return {
         "hostNetwork": True,
         "priorityClassName": "system-node-critical",
         "tolerations": [{"operator": "Exists"}],
@@ -60,18 +84,3 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
             },
         ],
     }
-    rules = [
-        rule("", "pods namespaces", "list watch"),
-        rule("networking.k8s.io", "networkpolicies", "list watch"),
-    ]
-    labels = {"k8s-app": NAME}
-    daemon_set = {
-        "apiVersion": "apps/v1",
-        "kind": "DaemonSet",
-        "metadata": {"name": NAME, "namespace": NAMESPACE, "labels": labels},
-        "spec": {
-            "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels}, "spec": pod},
-        },
-    }
-    return to_yaml([*identity(NAME, NAMESPACE, rules), daemon_set])

@@ -31,12 +31,12 @@ MANIFESTS = "/etc/kubernetes/manifests"
 # The default advice of a SettingsClash.
 FRESH = "run the drill on a new cluster: use --fresh instead of --name"
 # For each component: its default port, and the URL path of its health check.
-_HEALTH = {
+_HEALTH_CHECKS = {
     "kube-apiserver": ("6443", "readyz"),
     "kube-controller-manager": ("10257", "healthz"),
     "kube-scheduler": ("10259", "healthz"),
 }
-_EVERY_ADDRESS = ("0.0.0.0", "::")
+_WILDCARD_ADDRESSES = ("0.0.0.0", "::")
 _COMMAND_SECONDS = 120
 
 
@@ -139,12 +139,13 @@ class Manifest:
             if not urls:
                 raise SettingsClash(f"{self} has no --listen-metrics-urls to tell its health")
             return f"{urls.partition(',')[0]}/readyz"
-        port, path = _HEALTH[self.component]
-        address = self.flag("bind-address", _EVERY_ADDRESS[0])
-        if address in _EVERY_ADDRESS:
+        default_port, path = _HEALTH_CHECKS[self.component]
+        address = self.flag("bind-address", "0.0.0.0")
+        if address in _WILDCARD_ADDRESSES:
             address = "127.0.0.1"
         host = f"[{address}]" if ":" in address else address
-        return f"https://{host}:{self.flag('secure-port', port)}/{path}"
+        port = self.flag("secure-port", default_port)
+        return f"https://{host}:{port}/{path}"
 
     def with_flags(self, flags: Sequence[str], *, without: Collection[str] = ()) -> Manifest:
         """Return the manifest with further flags, such as '--v=2', and without the named ones."""
@@ -156,7 +157,8 @@ class Manifest:
             for name, _, span in reversed(list(parse_flags(words))):
                 if name in without:
                     del words[span]
-        word_lists[0][1:1] = flags  # right after the program's name
+        command_line = word_lists[0]
+        command_line[1:1] = flags  # inserts the flags right after the program's name
         return self._with_data(pod)
 
     def with_directory(self, name: str, path: str) -> Manifest:
@@ -206,7 +208,8 @@ def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
     moved_text = texts.pop(moved_to, None)
     text = texts.pop(path_of(component), moved_text)
     # Make sure that no other file in the directory, such as a backup, defines the same pod.
-    namespace, name = _read_pod_name(text or "") or ("kube-system", component)
+    usual_pod_name = ("kube-system", component)
+    namespace, name = _read_pod_name(text or "") or usual_pod_name
     for path, other_text in texts.items():
         if name in other_text and _read_pod_name(other_text) == (namespace, name):
             raise SettingsClash(
@@ -231,6 +234,7 @@ def runs_as_written(node: Runs, component: str) -> CheckResult:
         wanted = read(node, component).words
     except SettingsClash as error:
         return False, error.what
+    # Print the NUL-separated command line of the oldest process whose program has this name.
     script = f"pid=$(pgrep -o -f '^([^ ]*/)?{component}( |$)') && cat /proc/$pid/cmdline"
     result = node.run(["sh", "-c", script], check=False, show=False, timeout=_COMMAND_SECONDS)
     if result.status != 0:

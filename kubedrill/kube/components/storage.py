@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 
-from kubedrill.kube.access.rbac import grant, identity, rule
+from kubedrill.kube.access.rbac import role_with_binding, rule, service_account_with_role
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 
 # The default StorageClass. It has the same name as in kind and minikube.
@@ -22,8 +22,8 @@ NAMESPACE = "local-path-storage"
 # Where a node keeps the volumes. /var is a Docker volume, so the data outlives the node's
 # container.
 FOLDER = "/var/local-path"
-_NAME = "local-path-provisioner"
-_CONFIG = "local-path-config"
+_PROVISIONER_NAME = "local-path-provisioner"
+_CONFIG_MAP_NAME = "local-path-config"
 # Scripts for the helper pod of upstream's image. Mode 777 lets applications run as any user.
 _SCRIPTS = {
     "setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n',
@@ -51,12 +51,14 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
         rule("", "events", "create patch"),
         rule("storage.k8s.io", "storageclasses", "get list watch"),
     ]
-    account = {"kind": "ServiceAccount", "name": _NAME, "namespace": NAMESPACE}
+    account = {"kind": "ServiceAccount", "name": _PROVISIONER_NAME, "namespace": NAMESPACE}
     return to_yaml(
         [
             namespace,
-            *identity(_NAME, NAMESPACE, rules),
-            *grant(_NAME, [rule("", "pods", "create delete")], account, namespace=NAMESPACE),
+            *service_account_with_role(_PROVISIONER_NAME, NAMESPACE, rules),
+            *role_with_binding(
+                _PROVISIONER_NAME, [rule("", "pods", "create delete")], account, namespace=NAMESPACE
+            ),
             _config_map(image, helper_image),
             _deployment(image, upstream=bool(helper_image)),
             storage_class(STORAGE_CLASS, default=True),
@@ -103,7 +105,7 @@ def _config_map(image: str, helper_image: str) -> dict[str, object]:
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": _CONFIG, "namespace": NAMESPACE},
+        "metadata": {"name": _CONFIG_MAP_NAME, "namespace": NAMESPACE},
         "data": data,
     }
 
@@ -126,28 +128,9 @@ def _helper_pod(image: str) -> dict[str, object]:
 
 
 def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
-    config = "/etc/config"
-    container = {
-        "name": _NAME,
-        "image": image,
-        "imagePullPolicy": "IfNotPresent",
-        **({"command": [_NAME]} if upstream else {}),  # upstream's image has no entrypoint
-        # Pass both files as paths, so that the provisioner can start while the API is down.
-        "args": [
-            "start",
-            f"--config={config}/config.json",
-            f"--helper-pod-file={config}/helperPod.yaml",
-            f"--service-account-name={_NAME}",
-        ],
-        "env": [
-            {"name": "POD_NAMESPACE", "value": NAMESPACE},
-            {"name": "CONFIG_MOUNT_PATH", "value": f"{config}/"},
-        ],
-        "volumeMounts": [{"name": "config", "mountPath": config}],
-    }
-    for_30_seconds = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}
+    tolerate_for_30_seconds = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}
     pod = {
-        "serviceAccountName": _NAME,
+        "serviceAccountName": _PROVISIONER_NAME,
         "priorityClassName": "system-cluster-critical",
         "tolerations": [
             {
@@ -157,20 +140,44 @@ def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
             },
             # Leave a failed node after 30 s instead of 300 s, because no new claim gets a volume
             # until this pod runs again.
-            {"key": "node.kubernetes.io/not-ready", **for_30_seconds},
-            {"key": "node.kubernetes.io/unreachable", **for_30_seconds},
+            {"key": "node.kubernetes.io/not-ready", **tolerate_for_30_seconds},
+            {"key": "node.kubernetes.io/unreachable", **tolerate_for_30_seconds},
         ],
-        "containers": [container],
-        "volumes": [{"name": "config", "configMap": {"name": _CONFIG}}],
+        "containers": [_provisioner_container(image, upstream=upstream)],
+        "volumes": [{"name": "config", "configMap": {"name": _CONFIG_MAP_NAME}}],
     }
-    labels = {"app": _NAME}
+    labels = {"app": _PROVISIONER_NAME}
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": {"name": _NAME, "namespace": NAMESPACE},
+        "metadata": {"name": _PROVISIONER_NAME, "namespace": NAMESPACE},
         "spec": {
             "replicas": 1,
             "selector": {"matchLabels": labels},
             "template": {"metadata": {"labels": labels}, "spec": pod},
         },
+    }
+
+
+def _provisioner_container(image: str, *, upstream: bool) -> dict[str, object]:
+    config_directory = "/etc/config"
+    # Upstream's image has no entrypoint.
+    command = {"command": [_PROVISIONER_NAME]} if upstream else {}
+    return {
+        "name": _PROVISIONER_NAME,
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        **command,
+        # Pass both files as paths, so that the provisioner can start while the API is down.
+        "args": [
+            "start",
+            f"--config={config_directory}/config.json",
+            f"--helper-pod-file={config_directory}/helperPod.yaml",
+            f"--service-account-name={_PROVISIONER_NAME}",
+        ],
+        "env": [
+            {"name": "POD_NAMESPACE", "value": NAMESPACE},
+            {"name": "CONFIG_MOUNT_PATH", "value": f"{config_directory}/"},
+        ],
+        "volumeMounts": [{"name": "config", "mountPath": config_directory}],
     }

@@ -1,8 +1,8 @@
 """Explain why the user's own network plugin, such as Cilium or Calico, does not become ready.
 
-`invoke up` calls `FailingPlugin.why` repeatedly while it waits for the plugin. The explanation is
-an error object that is returned, not raised. If it is of the class `Hopeless`, waiting cannot help,
-and `up` gives up early. Any other error is shown only if the wait times out.
+`invoke up` calls `FailingPlugin.find_reason` repeatedly while it waits for the plugin. The
+explanation is an error object that is returned, not raised. If it is of the class `Hopeless`,
+waiting cannot help, and `up` gives up early. Any other error is shown only if the wait times out.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from kubedrill.terminal.terminal_text import printable
 _CRASH_LOOP_RESTARTS = 4
 # Image pulls that still fail after this many seconds count as hopeless.
 _PULL_SECONDS = 90
-_NEVER_STARTS = ("ErrImageNeverPull", "InvalidImageName")
+_PERMANENT_IMAGE_ERRORS = ("ErrImageNeverPull", "InvalidImageName")
 _QUOTED_LINES = 5
 _LINE_WIDTH = 300
 _LOAD_IMAGE_HINT = (
@@ -34,20 +34,23 @@ _LOAD_IMAGE_HINT = (
 
 @dataclass(frozen=True)
 class FailingPlugin:
-    """Looks for failing pods of the network plugin. `began` is when the wait started."""
+    """Looks for failing pods of the network plugin. `wait_started_at` is a monotonic time."""
 
     api: Kube
-    began: float = field(default_factory=time.monotonic)
+    wait_started_at: float = field(default_factory=time.monotonic)
 
-    def why(self) -> KubedrillError | None:
+    def find_reason(self) -> KubedrillError | None:
         """Return the reason: Hopeless if waiting does not help, None if no pod gives one."""
         reasons: list[KubedrillError] = []
         with contextlib.suppress(ApiUnavailable):  # the caller's wait reports an API outage itself
             for pod in self._pods_of_unready_workloads():
-                if reason := self._examine(pod):
+                reason = self._examine(pod)
+                if reason:
                     reasons.append(reason)
-        # The first hopeless reason wins, or else the first reason.
-        return max(reasons, key=lambda reason: isinstance(reason, Hopeless), default=None)
+        for reason in reasons:
+            if isinstance(reason, Hopeless):
+                return reason
+        return reasons[0] if reasons else None
 
     def _pods_of_unready_workloads(self) -> Iterator[Object]:
         plugin = self.api.plugin()
@@ -67,14 +70,13 @@ class FailingPlugin:
         subject = f"the plugin's pod {pod['metadata']['name']}"
         obstacle = objects.find_obstacle(pod)
         if obstacle.lacks == "image":
-            is_late = time.monotonic() - self.began > _PULL_SECONDS
-            error_class = (
-                Hopeless if is_late or obstacle.reason in _NEVER_STARTS else KubedrillError
-            )
+            is_late = time.monotonic() - self.wait_started_at > _PULL_SECONDS
+            is_hopeless = is_late or obstacle.reason in _PERMANENT_IMAGE_ERRORS
+            error_class = Hopeless if is_hopeless else KubedrillError
             return error_class(f"{subject} does not start: {obstacle.why}", todo=[_LOAD_IMAGE_HINT])
 
         init_containers = pod.get("status", {}).get("initContainerStatuses") or []
-        for container in (*init_containers, *objects.containers(pod)):
+        for container in (*init_containers, *objects.list_container_statuses(pod)):
             if container.get("restartCount") and not container.get("ready"):
                 return self._describe_crash(subject, pod, container)
         return None

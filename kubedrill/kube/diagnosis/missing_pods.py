@@ -26,12 +26,12 @@ from kubedrill.system.wait import until
 # Seconds for one call of `kubectl rollout status`, which itself waits for the rollout's end.
 _ROLLOUT_SECONDS = 5
 # The Event reason with which a controller reports that it could not create a pod.
-_REFUSED = "FailedCreate"
+_REFUSAL_REASON = "FailedCreate"
 # Reasons of Events by which the cluster autoscaler and Karpenter announce a node for a pod.
-_NEW_NODE = ("TriggeredScaleUp", "Nominated")
+_NEW_NODE_REASONS = ("TriggeredScaleUp", "Nominated")
 # Reasons of Events by which a kubelet tells why it creates no container. The pod's status has no
 # reason then.
-_NO_CONTAINER = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
+_NO_CONTAINER_REASONS = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
 # Boilerplate that controllers put before the API server's message. It is stripped.
 _CONTROLLERS_PREFIX = re.compile(
     r"^(\(combined from similar events\): )?(Error creating: |create Pod .*? failed error: )?"
@@ -74,9 +74,11 @@ class MissingPods:
         # The wait itself reports an API that does not respond.
         with contextlib.suppress(ApiUnavailable):
             for namespace in self.namespaces:
-                if refusal := self._find_refusal(namespace, workloads):
+                refusal = self._find_refusal(namespace, workloads)
+                if refusal:
                     return refusal
-                if reason := self._explain_waiting_pods(namespace, workloads):
+                reason = self._explain_waiting_pods(namespace, workloads)
+                if reason:
                     return reason
         return None
 
@@ -110,14 +112,16 @@ class MissingPods:
         """Return the newest refusal to create a pod, unless a later attempt succeeded."""
         newest_events: dict[str, EventSnapshot] = {}
         for event in self._list_events(namespace):
-            if event.reason in (_REFUSED, "SuccessfulCreate") and event.at >= int(self.since):
+            if event.reason in (_REFUSAL_REASON, "SuccessfulCreate") and event.at >= int(
+                self.since
+            ):
                 newest_events[event.subject] = event
         for event in newest_events.values():
             controller_name = event.subject.partition(" ")[2]  # the subject is "KIND NAME"
-            if event.reason == _REFUSED and _belongs_to(controller_name, workloads):
+            if event.reason == _REFUSAL_REASON and _belongs_to(controller_name, workloads):
                 message = _CONTROLLERS_PREFIX.sub("", event.message)
                 # Advice exists only for refusals that last until somebody changes the cluster.
-                todo = refusals.todo(self.api, message, namespace)
+                todo = refusals.suggest_fixes(self.api, message, namespace)
                 error_class = Hopeless if todo else KubedrillError
                 return error_class(f"the API refuses pods of {event.subject}: {message}", todo=todo)
         return None
@@ -135,35 +139,35 @@ class MissingPods:
         if not waiting_pods:
             return None
 
-        is_late = time.time() - self.since >= self.starting
+        is_grace_over = time.time() - self.since >= self.starting
         for pod in waiting_pods:
             if not pod.node:
-                return self._explain_unscheduled(pod, is_late=is_late)
-        return self._explain_not_started(waiting_pods[0], is_late=is_late)
+                return self._explain_unscheduled(pod, is_grace_over=is_grace_over)
+        return self._explain_not_started(waiting_pods[0], is_grace_over=is_grace_over)
 
-    def _explain_not_started(self, pod: PodSnapshot, *, is_late: bool) -> KubedrillError:
+    def _explain_not_started(self, pod: PodSnapshot, *, is_grace_over: bool) -> KubedrillError:
         command = f"kubectl --namespace {pod.namespace} describe pod {pod.name}"
         todo = [refusals.ReadOnlyHint(f"see: {command}")]
-        is_hopeless = self.foreign and is_late and pod.lacks == "image"
+        is_hopeless = self.foreign and is_grace_over and pod.lacks == "image"
         error_class = Hopeless if is_hopeless else KubedrillError
         return error_class(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
 
-    def _explain_unscheduled(self, pod: PodSnapshot, *, is_late: bool) -> KubedrillError:
+    def _explain_unscheduled(self, pod: PodSnapshot, *, is_grace_over: bool) -> KubedrillError:
         message = f"no node takes the pod {pod.name}: {_SCHEDULERS_SUFFIX.sub('', pod.why)}"
-        lacks_room = "Insufficient" in pod.why
+        lacks_resources = "Insufficient" in pod.why
         if self.foreign:
-            gets_new_node = bool(self._find_event(pod, _NEW_NODE))
+            gets_new_node = bool(self._find_event(pod, _NEW_NODE_REASONS))
             # A terminating pod only helps a pod that lacks resources. Without this condition
             # nothing would ever be hopeless, since a large cluster always has one.
-            may_get_node = gets_new_node or (lacks_room and self._is_room_coming())
-            error_class = Hopeless if is_late and not may_get_node else KubedrillError
+            may_get_node = gets_new_node or (lacks_resources and self._is_any_pod_terminating())
+            error_class = Hopeless if is_grace_over and not may_get_node else KubedrillError
             return error_class(message + self._describe_taints(pod))
 
         nodes = self.api.nodes()
         are_nodes_ready, _ = checks.nodes_ready(nodes, self.nodes)
-        is_hopeless = is_late and are_nodes_ready and not self._is_room_coming()
-        todo = list(_suggest_opening_nodes(nodes))
-        if lacks_room:
+        is_hopeless = is_grace_over and are_nodes_ready and not self._is_any_pod_terminating()
+        todo = list(_suggest_uncordon_and_untaint(nodes))
+        if lacks_resources:
             todo.append(
                 "remove pods that request the room, or add a node: "
                 f"invoke add-node --name {self.cluster}"
@@ -172,10 +176,11 @@ class MissingPods:
         return error_class(message, todo=todo)
 
     def _with_reason_from_events(self, pod: PodSnapshot) -> PodSnapshot:
-        """Take the reason from the Events, if a scheduled pod is pending without one."""
-        if pod.why or not pod.node or pod.phase != "Pending" or not self.foreign:
+        """In a foreign cluster, take the Events' reason if a scheduled pod waits without one."""
+        is_pending_on_node = bool(pod.node) and pod.phase == "Pending"
+        if pod.why or not is_pending_on_node or not self.foreign:
             return pod
-        return replace(pod, why=self._find_event(pod, _NO_CONTAINER))
+        return replace(pod, why=self._find_event(pod, _NO_CONTAINER_REASONS))
 
     def _find_event(self, pod: PodSnapshot, reasons: Collection[str]) -> str:
         """Return the newest Event of a pod with one of these reasons; '' if there is none."""
@@ -191,7 +196,7 @@ class MissingPods:
         except ApiUnavailable:
             return []
         # Timestamps are whole seconds. Within one second, treat a refusal as the newest Event.
-        return sorted(events, key=lambda event: (event.at, event.reason == _REFUSED))
+        return sorted(events, key=lambda event: (event.at, event.reason == _REFUSAL_REASON))
 
     def _describe_taints(self, pod: PodSnapshot) -> str:
         """Return ' (taints: ...)' if the scheduler blames taints, which it does not name itself.
@@ -209,7 +214,7 @@ class MissingPods:
             taints.update(taint for taint in node.taints if not taint.startswith(_USUAL_TAINTS))
         return f" (taints: {', '.join(sorted(taints))})" if taints else ""
 
-    def _is_room_coming(self) -> bool:
+    def _is_any_pod_terminating(self) -> bool:
         """Return whether any pod is being deleted, which frees its node's resources."""
         try:
             return any(pod.deleting for pod in self.api.pods())
@@ -225,7 +230,7 @@ def _belongs_to(name: str, workloads: Collection[str]) -> bool:
     return any(name == workload or name.startswith(f"{workload}-") for workload in workloads)
 
 
-def _suggest_opening_nodes(nodes: Sequence[NodeSnapshot]) -> Iterator[str]:
+def _suggest_uncordon_and_untaint(nodes: Sequence[NodeSnapshot]) -> Iterator[str]:
     """Return the commands that let nodes take pods again."""
     for node in nodes:
         if node.unschedulable:

@@ -52,7 +52,7 @@ class ReadOnlyHint(str):
     """A hint whose command changes nothing, so that it is safe to show for a shared cluster."""
 
 
-def todo(api: Kube | None, said: str, namespace: str) -> list[str]:
+def suggest_fixes(api: Kube | None, said: str, namespace: str) -> list[str]:
     """Return hints for a refusal; none if it is not recognized, or may go away by itself.
 
     Args:
@@ -60,20 +60,26 @@ def todo(api: Kube | None, said: str, namespace: str) -> list[str]:
         said: the API server's error message.
         namespace: the namespace of the refused object.
     """
-    if webhook := _WEBHOOK.search(said):
-        if "denied the request" in said:
-            return [f"do what this webhook demands, {_suggest_removal(api, webhook['name'])}"]
-        # The webhook did not respond. If its pods are just starting, waiting is enough.
-        if api and _may_be_starting(api, said):
-            return []
-        return [f"start the server of this webhook, {_suggest_removal(api, webhook['name'])}"]
+    webhook = _WEBHOOK.search(said)
+    if webhook:
+        return _advise_on_webhook(api, said, webhook["name"])
     for pattern, hint in _HINTS_BY_PATTERN:
-        if match := re.search(pattern, said):
+        match = re.search(pattern, said)
+        if match:
             return [hint.format(namespace=namespace, **match.groupdict())]
     if _LIMIT_RANGE.search(said):
         command = f"kubectl --namespace {namespace} describe limitrange"
         return [ReadOnlyHint(f"see the limits of the namespace: {command}")]
     return []
+
+
+def _advise_on_webhook(api: Kube | None, message: str, webhook: str) -> list[str]:
+    if "denied the request" in message:
+        return [f"do what this webhook demands, {_suggest_removal(api, webhook)}"]
+    # The webhook did not respond. If its pods are just starting, waiting is enough.
+    if api and _may_be_starting(api, message):
+        return []
+    return [f"start the server of this webhook, {_suggest_removal(api, webhook)}"]
 
 
 def _may_be_starting(api: Kube, message: str) -> bool:
@@ -86,9 +92,11 @@ def _may_be_starting(api: Kube, message: str) -> bool:
             f"/api/v1/namespaces/{service['namespace']}/services",
             fieldSelector=f"metadata.name={service['name']}",
         )
-        labels = (services[0]["spec"].get("selector") or {}) if services else {}
+        labels = services[0]["spec"].get("selector") if services else None
+        if not labels:
+            return False
         selector = ",".join(f"{key}={value}" for key, value in labels.items())
-        return bool(labels) and bool(api.pods(service["namespace"], selector))
+        return bool(api.pods(service["namespace"], selector))
     except ApiUnavailable:
         return True  # unknown, so do not claim that the refusal is permanent
 
@@ -110,3 +118,7 @@ def _suggest_removal(api: Kube | None, webhook: str) -> str:
                 name = configuration["metadata"]["name"]
                 return f"or remove it: kubectl delete {kind.removesuffix('s')} {name}"
     return f"or find it, and remove it: kubectl get {','.join(_WEBHOOK_CONFIGURATION_KINDS)}"
+
+
+# Alias under the name that earlier releases used.
+todo = suggest_fixes

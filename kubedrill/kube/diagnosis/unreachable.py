@@ -31,7 +31,7 @@ class Client:
     labels: Mapping[str, str]
 
 
-def serving(pods: Sequence[Object]) -> list[Object]:
+def select_serving_pods(pods: Sequence[Object]) -> list[Object]:
     """Return the pods that get new connections."""
     return [
         pod for pod in pods if objects.is_ready(pod) and "deletionTimestamp" not in pod["metadata"]
@@ -47,10 +47,12 @@ def explain_missing_endpoints(service: Object, pods: Sequence[Object]) -> str:
     if not pods:
         selector = ",".join(f"{key}={value}" for key, value in service["spec"]["selector"].items())
         return f"it has no endpoints: its selector {selector} matches no pod"
-    if serving(pods) or service["spec"].get("publishNotReadyAddresses"):
+    if select_serving_pods(pods) or service["spec"].get("publishNotReadyAddresses"):
         return ""
     pod = pods[0]
-    why = objects.why_waiting(pod) or objects.ready(pod).get("message") or "it is not Ready"
+    why = objects.why_waiting(pod)
+    if not why:
+        why = objects.find_ready_condition(pod).get("message") or "it is not Ready"
     return f"it has no ready pod, so no endpoints ({pod['metadata']['name']}: {why})"
 
 
@@ -96,7 +98,7 @@ def explain_wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
     )
 
 
-def denying_ingress(
+def find_denying_policies(
     policies: Sequence[Object], client: Client, pod: Object, port: int
 ) -> list[Object]:
     """Return the NetworkPolicies that block the client from a pod's port; empty if it is allowed.
@@ -108,12 +110,14 @@ def denying_ingress(
     for policy in selecting:
         for rule in policy["spec"].get("ingress") or ():
             peers = rule.get("from")
-            if _has_port(rule, pod, port) and _has_peer(peers, client, metadata["namespace"]):
+            if _rule_covers_port(rule, pod, port) and _peers_include_client(
+                peers, client, metadata["namespace"]
+            ):
                 return []
     return selecting
 
 
-def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
+def find_egress_limits(policies: Sequence[Object], client: Client) -> list[Object]:
     """Return the NetworkPolicies that restrict the client's egress; empty if one allows all.
 
     Args:
@@ -127,7 +131,7 @@ def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
     return selecting
 
 
-def admitting_policy(denying: Object, service: Object, client: Client, port: int) -> Object:
+def build_admitting_policy(denying: Object, service: Object, client: Client, port: int) -> Object:
     """Return a new NetworkPolicy that admits the client to one port of a Service's pods.
 
     It selects only pods that the existing policy `denying` already isolates. Selecting any other
@@ -135,7 +139,7 @@ def admitting_policy(denying: Object, service: Object, client: Client, port: int
     """
     selector = dict(denying["spec"].get("podSelector") or {})
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), **service["spec"]["selector"]}
-    peer = peer_of(client)
+    peer = build_policy_peer(client)
     metadata = service["metadata"]
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -148,7 +152,7 @@ def admitting_policy(denying: Object, service: Object, client: Client, port: int
     }
 
 
-def peer_of(client: Client) -> Object:
+def build_policy_peer(client: Client) -> Object:
     """Return the entry of a policy's `from` that selects a client."""
     return {
         "namespaceSelector": {"matchLabels": {_NAMESPACE_LABEL: client.namespace}},
@@ -156,7 +160,7 @@ def peer_of(client: Client) -> Object:
     }
 
 
-def free_egress_policy(client: Client) -> Object:
+def build_open_egress_policy(client: Client) -> Object:
     """Return a policy that lets the client open any connection."""
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -170,7 +174,7 @@ def free_egress_policy(client: Client) -> Object:
     }
 
 
-def creation_command(made: Object, context: str) -> str:
+def build_create_command(made: Object, context: str) -> str:
     """Return a `kubectl create` command for the object `made`. It never overwrites an object."""
     text = json.dumps(made, separators=(",", ":"))
     return f"echo {shlex.quote(text)} | kubectl --context {shlex.quote(context)} create -f -"
@@ -184,15 +188,17 @@ def _list_ports(pod: Object) -> list[Object]:
 def _policies_selecting(
     policies: Sequence[Object], direction: str, labels: Mapping[str, str]
 ) -> list[Object]:
-    directed = [policy for policy in policies if direction in policy["spec"].get("policyTypes", ())]
-    return [policy for policy in directed if _selects_pods(policy["spec"], labels)]
+    in_direction = [
+        policy for policy in policies if direction in policy["spec"].get("policyTypes", ())
+    ]
+    return [policy for policy in in_direction if _selects_pods(policy["spec"], labels)]
 
 
 def _selects_pods(spec_or_peer: Object, labels: Mapping[str, str]) -> bool:
     return match_selector(spec_or_peer.get("podSelector") or {}, labels)
 
 
-def _has_port(rule: Object, pod: Object, port: int) -> bool:
+def _rule_covers_port(rule: Object, pod: Object, port: int) -> bool:
     """Return whether a rule covers a TCP port of a pod. A rule without ports covers all."""
 
     def covers(entry: Object) -> bool:
@@ -206,7 +212,7 @@ def _has_port(rule: Object, pod: Object, port: int) -> bool:
     return not rule.get("ports") or any(map(covers, rule["ports"]))
 
 
-def _has_peer(peers: Sequence[Object] | None, client: Client, namespace: str) -> bool:
+def _peers_include_client(peers: Sequence[Object] | None, client: Client, namespace: str) -> bool:
     """Return whether the `from` list of a rule includes the client. An empty list includes all.
 
     `namespace` is the policy's. An ipBlock never matches, since it is meant for external clients.

@@ -30,13 +30,13 @@ def read_kubelet(configuration: Mapping[str, Any]) -> Settings:
     return {SettingKey(KUBELET, "field", path): value for path, value in fields.items()}
 
 
-def list_chosen(node: NodeState) -> list[Edit]:
+def list_non_default_settings(node: NodeState) -> list[Edit]:
     """Return all non-default settings of a node, whether from the ConfigMaps or from hand edits."""
     chosen = []
     for component, live in node.items():
         for key in sorted({*live, *_list_kubeadm_defaults(component)}):
-            # OF_NETWORKING (clusterDNS, clusterDomain) is derived by kubeadm, not chosen.
-            if key.name not in node_agents.OF_NETWORKING and not _is_default(key, live):
+            # kubeadm derives clusterDNS and clusterDomain, so the user has not chosen them.
+            if key.name not in node_agents.NETWORKING_FIELDS and not _is_default(key, live):
                 chosen.append(_as_edit(key, live))
     return chosen
 
@@ -49,12 +49,12 @@ def list_edits(component: str, live: Settings, configured: Settings) -> list[Edi
         if key in configured:
             if not _is_as_configured(key, live, configured):
                 edits.append(_as_edit(key, live, is_default=is_default))
-        elif not is_default and key.name not in node_agents.OF_NETWORKING:
+        elif not is_default and key.name not in node_agents.NETWORKING_FIELDS:
             edits.append(_as_edit(key, live))
     return edits
 
 
-def list_missing(edits: Iterable[Edit], node: NodeState) -> list[Edit]:
+def list_missing_edits(edits: Iterable[Edit], node: NodeState) -> list[Edit]:
     """Return those of `edits` that are not in effect on a node."""
     return [edit for edit in edits if not _has_edit(node.get(edit.component), edit)]
 
@@ -70,9 +70,9 @@ def _has_edit(live: Settings | None, edit: Edit) -> bool:
     # A kubeadm patch appends its flag after kubeadm's own, and the last value wins. So compare only
     # the end of the list of values.
     value = live.get(edit.key)
-    texts = value if isinstance(value, list) else [value]
-    wanted = edit.list_texts()
-    return texts[-len(wanted) :] == wanted
+    live_values = value if isinstance(value, list) else [value]
+    wanted_values = edit.list_texts()
+    return live_values[-len(wanted_values) :] == wanted_values
 
 
 def _list_kubeadm_defaults(component: str) -> Settings:
@@ -83,7 +83,7 @@ def _list_kubeadm_defaults(component: str) -> Settings:
 def _is_default(key: SettingKey, live: Settings) -> bool:
     value = live.get(key)
     if key.component == KUBELET:
-        fields = {other.name: item for other, item in live.items()}
+        fields = {live_key.name: live_value for live_key, live_value in live.items()}
         defaults = node_agents.list_kubelet_defaults(fields)
         return value is None or node_agents.is_default(key.name, value, defaults)
     default = static_pods.list_defaults(key.component).get(key)
@@ -111,7 +111,9 @@ def _is_same(key: SettingKey, first: Any, second: Any) -> bool:
         return all(
             (first.get(name) or None) == (second.get(name) or None) for name in _MOUNT_FIELDS
         )
-    return node_agents.is_same(first, second) if key.type == "field" else bool(first == second)
+    if key.type == "field":
+        return node_agents.is_same(first, second)
+    return bool(first == second)
 
 
 def _as_edit(key: SettingKey, live: Settings, *, is_default: bool = False) -> Edit:

@@ -17,7 +17,7 @@ from kubedrill.kube.settings import comparison, static_pods
 from kubedrill.kube.settings.comparison import NodeState
 from kubedrill.kube.settings.static_pods import Settings
 
-SYSTEM_PODS = "/api/v1/namespaces/kube-system/pods"
+SYSTEM_PODS_PATH = "/api/v1/namespaces/kube-system/pods"
 # The mirror pods of a cluster, by node and by component.
 MirrorPods = dict[str, dict[str, Mapping[str, Any]]]
 
@@ -26,7 +26,7 @@ def read_mirror_pods(api: Kube, *, patience: float = 1) -> MirrorPods:
     """Return the mirror pods of the control plane. `patience` multiplies the request timeout."""
     selector = f"component in ({','.join(static_pods.COMPONENTS)})"
     mirror_pods: MirrorPods = {}
-    for pod in api.items(SYSTEM_PODS, patience=patience, labelSelector=selector):
+    for pod in api.items(SYSTEM_PODS_PATH, patience=patience, labelSelector=selector):
         component = pod["metadata"]["labels"]["component"]
         is_mirror = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
         if is_mirror:

@@ -15,7 +15,7 @@ from kubedrill.config.quantities import is_duration, parse_duration
 # Values by the path of their field, such as 'logging.verbosity'.
 Fields = dict[str, Any]
 
-KUBELET: Fields = {
+KUBELET_DEFAULTS: Fields = {
     "address": "0.0.0.0",
     "authentication.webhook.cacheTTL": "2m0s",
     "authentication.webhook.enabled": True,
@@ -98,7 +98,7 @@ KUBELET: Fields = {
     "clientCertificateKeyAlgorithm": "ECDSA-P256",
     "serverCertificateKeyAlgorithm": "ECDSA-P256",
 }
-KUBE_PROXY: Fields = {
+KUBE_PROXY_DEFAULTS: Fields = {
     "bindAddress": "0.0.0.0",
     "clientConnection.kubeconfig": "/var/lib/kube-proxy/kubeconfig.conf",
     "iptables.localhostNodePorts": True,
@@ -106,7 +106,7 @@ KUBE_PROXY: Fields = {
 }
 # Fields that are never reported as customized, because kubeadm, the kubelet or the container
 # runtime compute them for each node or cluster.
-_COMPUTED = {
+_COMPUTED_FIELDS = {
     "apiVersion",
     "kind",
     "authentication.x509.clientCAFile",
@@ -123,7 +123,7 @@ _COMPUTED = {
 }
 # Fields that kubeadm derives from the cluster's networking. They have no fixed default, so they can
 # only be compared with the kubelet's ConfigMap.
-OF_NETWORKING = ("clusterDNS", "clusterDomain")
+NETWORKING_FIELDS = ("clusterDNS", "clusterDomain")
 
 
 def flatten(document: Mapping[str, Any], prefix: str = "") -> Fields:
@@ -134,9 +134,10 @@ def flatten(document: Mapping[str, Any], prefix: str = "") -> Fields:
     fields: Fields = {}
     for name, value in document.items():
         path = f"{prefix}{name}"
-        if isinstance(value, dict) and not any("." in str(key) for key in value):
+        is_section = isinstance(value, dict) and not any("." in str(key) for key in value)
+        if is_section:
             fields |= flatten(value, f"{path}.")
-        elif path not in _COMPUTED and not _is_unset(path, value):
+        elif path not in _COMPUTED_FIELDS and not _is_unset(path, value):
             fields[path] = value
     return fields
 
@@ -174,7 +175,7 @@ def is_same(first: object, second: object) -> bool:
 
 def list_kubelet_defaults(fields: Fields) -> Fields:
     """Return the kubelet's defaults, adjusting the two that depend on its other fields."""
-    defaults = dict(KUBELET)
+    defaults = dict(KUBELET_DEFAULTS)
     # If the update frequency is set, the report frequency defaults to the same value.
     frequency = fields.get("nodeStatusUpdateFrequency")
     if frequency and is_same(fields.get("nodeStatusReportFrequency"), frequency):

@@ -22,7 +22,7 @@ Settings = dict[SettingKey, Any]
 
 _CONTROLLER_FLAGS = {"bind-address": "127.0.0.1", "leader-elect": "true"}
 # Flags that kubeadm always writes with these values, by component.
-_FLAGS = {
+_DEFAULT_FLAGS = {
     "kube-apiserver": {
         "allow-privileged": "true",
         "enable-admission-plugins": "NodeRestriction",
@@ -46,7 +46,7 @@ _FLAGS = {
         "snapshot-count": "10000",
     },
 }
-COMPONENTS = tuple(_FLAGS)
+COMPONENTS = tuple(_DEFAULT_FLAGS)
 # kubeadm writes these flags only in some versions, or with some configurations.
 _OCCASIONAL_FLAGS = {
     "authorization-mode": "Node,RBAC",
@@ -66,19 +66,20 @@ _COMPUTED_FLAGS = re.compile(
     r"|(authentication-|authorization-)?kubeconfig|name|data-dir|listen-(client|peer)-urls"
     r"|initial-(advertise-peer-urls|cluster|cluster-state)|(peer-)?(cert|key|trusted-ca)-file"
 )
+# kubeadm's value of --service-account-issuer, and the names of the volumes that it adds itself.
 _KUBEADMS_ISSUER = re.compile(r"https://kubernetes\.default\.svc\.[\w.-]+")
 _KUBEADMS_VOLUMES = re.compile(
     r"ca-certs|k8s-certs|kubeconfig|flexvolume-dir|etcd-(data|certs(-\d+)?)"
     r"|etc-pki(-ca-trust|-tls-certs)?|(etc|usr-share|usr-local-share)-ca-certificates"
 )
 # kubeadm's resource requests and liveness probe.
-_REQUESTS = {
+_DEFAULT_REQUESTS = {
     "kube-apiserver": {"cpu": "250m"},
     "kube-controller-manager": {"cpu": "200m"},
     "kube-scheduler": {"cpu": "100m"},
     "etcd": {"cpu": "100m", "memory": "100Mi"},
 }
-_LIVENESS = {"failureThreshold": 8, "periodSeconds": 10, "timeoutSeconds": 15}
+_DEFAULT_LIVENESS = {"failureThreshold": 8, "periodSeconds": 10, "timeoutSeconds": 15}
 # Each component's section in a ClusterConfiguration.
 _SECTIONS = {
     "kube-apiserver": "apiServer",
@@ -99,24 +100,40 @@ def find_container(component: str, pod: Mapping[str, Any]) -> dict[str, Any]:
 def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
     """Return the settings of a static pod, except those that kubeadm computes."""
     container = find_container(component, pod)
+    return {
+        **_read_flags(component, container),
+        **_read_volumes(component, container, pod),
+        **_read_resources(component, container),
+    }
+
+
+def _read_flags(component: str, container: Mapping[str, Any]) -> Settings:
     flags: dict[str, list[str]] = {}
     for name, value, _ in parse_flags(list_words(container)):
         flags.setdefault(name, []).append(value)
-    settings = _flags_as_settings(component, flags)
+    return _flags_as_settings(component, flags)
 
+
+def _read_volumes(component: str, container: Mapping[str, Any], pod: Mapping[str, Any]) -> Settings:
     volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
+    settings: Settings = {}
     for mount in container.get("volumeMounts") or ():
         if not _KUBEADMS_VOLUMES.fullmatch(mount["name"]):
             key = SettingKey(component, "volume", mount["mountPath"])
             settings[key] = _describe_mount(mount, volumes.get(mount["name"], {}))
+    return settings
 
+
+def _read_resources(component: str, container: Mapping[str, Any]) -> Settings:
     resources = container.get("resources") or {}
     limits = resources.get("limits") or {}
+    requests = resources.get("requests") or {}
+    settings: Settings = {}
     for name, amount in limits.items():
         settings[SettingKey(component, "resource", f"limits.{name}")] = amount
-    for name, amount in (resources.get("requests") or {}).items():
-        # The API fills in a missing request with the limit.
-        if name in _REQUESTS[component] or amount != limits.get(name):
+    for name, amount in requests.items():
+        # The API fills in a missing request with the limit, so such a request is no setting.
+        if name in _DEFAULT_REQUESTS[component] or amount != limits.get(name):
             settings[SettingKey(component, "resource", f"requests.{name}")] = amount
     return settings
 
@@ -124,13 +141,15 @@ def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
 def has_changed_liveness(component: str, pod: Mapping[str, Any]) -> bool:
     """Return whether the timing of a component's liveness probe differs from kubeadm's."""
     probe = find_container(component, pod).get("livenessProbe")
-    return probe is not None and any(probe.get(name) != value for name, value in _LIVENESS.items())
+    return probe is not None and any(
+        probe.get(name) != value for name, value in _DEFAULT_LIVENESS.items()
+    )
 
 
 def list_defaults(component: str) -> Settings:
     """Return the settings that kubeadm always gives a component."""
-    settings = _flags_as_settings(component, _FLAGS[component])
-    for name, amount in _REQUESTS[component].items():
+    settings = _flags_as_settings(component, _DEFAULT_FLAGS[component])
+    for name, amount in _DEFAULT_REQUESTS[component].items():
         settings[SettingKey(component, "resource", f"requests.{name}")] = amount
     return settings
 
