@@ -23,20 +23,22 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses, flannel_manifest, to_yaml
 from kubedrill.providers.base import File
 
-KUBEADM = "/root/kubeadm.yaml"
-FLANNEL = "/root/kube-flannel.yaml"
+# Files that the learner finds on each control plane.
+KUBEADM_CONFIG_PATH = "/root/kubeadm.yaml"
+FLANNEL_MANIFEST_PATH = "/root/kube-flannel.yaml"
 # Path of the full kubeadm configuration that a normal `up` would have used. kubedrill's other
 # commands read it once the learner's cluster works.
-USUAL = "/var/lib/kubedrill/kubeadm-init.yaml"
+FULL_CONFIG_PATH = "/var/lib/kubedrill/kubeadm-init.yaml"
 # The kubelet's drop-in directory, whose *.conf files override the config.yaml from kubeadm. It is
 # outside /etc/kubernetes, which tutorials delete after `kubeadm reset`.
-_SETTINGS = "/etc/kubedrill/kubelet.conf.d"
-_DROP_IN = "/etc/systemd/system/kubelet.service.d/20-settings.conf"
-_WANTS = "/etc/systemd/system/kubelet.service.d/20-conntrack.conf"
+_KUBELET_SETTINGS_DIRECTORY = "/etc/kubedrill/kubelet.conf.d"
+# Two systemd drop-ins of the kubelet. One adds that directory, one starts the conntrack unit below.
+_SETTINGS_DROP_IN = "/etc/systemd/system/kubelet.service.d/20-settings.conf"
+_CONNTRACK_DROP_IN = "/etc/systemd/system/kubelet.service.d/20-conntrack.conf"
 # If the learner runs kubeadm without a configuration file, kube-proxy tries to set the host's
 # conntrack limit. The kernel refuses that in a container, and kube-proxy exits. This systemd unit
 # starts with the kubelet, waits for kube-proxy's ConfigMap, and turns the setting off.
-_CONNTRACK = "kubedrill-conntrack"
+_CONNTRACK_NAME = "kubedrill-conntrack"
 _CONNTRACK_UNIT = f"""\
 [Unit]
 Description=Keep kube-proxy from setting the host's limit of connections
@@ -45,8 +47,9 @@ ConditionPathExists=/etc/kubernetes/admin.conf
 
 [Service]
 Environment=KUBECONFIG=/etc/kubernetes/admin.conf HOME=/root
-ExecStart=/usr/local/sbin/{_CONNTRACK}
+ExecStart=/usr/local/sbin/{_CONNTRACK_NAME}
 """
+# Polls for up to five minutes. After it has changed the ConfigMap, it restarts kube-proxy's pods.
 _CONNTRACK_SCRIPT = """\
 #!/bin/sh
 k() { kubectl --namespace kube-system --request-timeout 5s "$@"; }
@@ -61,11 +64,27 @@ for _ in $(seq 150); do
 done
 """  # noqa: E501
 
+# Builds and installs an empty .deb for each binary, and pins its version. Expects $kubernetes.
+_PLACEHOLDER_PACKAGES_SCRIPT = r"""
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+runtime=$(containerd --version | sed 's/^[^ ]* [^ ]* v*\([0-9.]*\).*/\1/')
+for one in kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes containerd=$runtime containerd.io=$runtime; do
+    name=${one%=*} version=${one#*=}-0kubedrill
+    mkdir -p -m 755 "$work/$name/DEBIAN"
+    printf '%s\n' "Package: $name" "Version: $version" "Architecture: all" "Maintainer: kubedrill" \
+        "Description: placeholder for the binary that came with this node" >"$work/$name/DEBIAN/control"
+    dpkg-deb -Znone --build "$work/$name" "$work/$name.deb" >/dev/null
+    printf 'Package: %s\nPin: version %s\nPin-Priority: 1001\n\n' "$name" "$version"
+done >/etc/apt/preferences.d/kubedrill
+dpkg --force-unsafe-io --install "$work"/*.deb
+"""  # noqa: E501
+
 # The only cluster settings that bare nodes support.
 _SUPPORTED_KEYS = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "serviceSubnet"}
 
 
-def require_plain(spec: ClusterSpec) -> None:
+def require_supported_settings(spec: ClusterSpec) -> None:
     """Raise InvalidSpec if the cluster's settings include any that bare nodes do not support."""
     if spec.provider != ClusterSpec().provider:
         raise InvalidSpec(
@@ -101,39 +120,44 @@ def list_files(
         keys: the bootstrap token and certificate key.
         key: the node's short name, such as 'control-plane-1'.
     """
-    config = f"--config=/var/lib/kubelet/config.yaml --config-dir={_SETTINGS}"
+    kubelet_flags = (
+        f"--config=/var/lib/kubelet/config.yaml --config-dir={_KUBELET_SETTINGS_DIRECTORY}"
+    )
     node_files = [
-        File(f"{_SETTINGS}/10-container.conf", to_yaml([kubelet_config(spec, machine)])),
-        File(_DROP_IN, f'[Service]\nEnvironment="KUBELET_CONFIG_ARGS={config}"\n'),
-        node_specs.closed_services(spec),
+        File(
+            f"{_KUBELET_SETTINGS_DIRECTORY}/10-container.conf",
+            to_yaml([kubelet_config(spec, machine)]),
+        ),
+        File(_SETTINGS_DROP_IN, f'[Service]\nEnvironment="KUBELET_CONFIG_ARGS={kubelet_flags}"\n'),
+        node_specs.service_reject_drop_in(spec),
     ]
     if key.startswith("control-plane"):
         endpoint = addresses.endpoint(spec)
         node_files += [
-            File(KUBEADM, kubeadm_yaml(spec, endpoint, machine)),
-            File(USUAL, init_config(spec, addresses, machine, keys, key), 0o600),
-            File(FLANNEL, flannel_manifest(spec, flannel_image, endpoint)),
-            File(f"/usr/local/sbin/{_CONNTRACK}", _CONNTRACK_SCRIPT, 0o755),
-            File(f"/etc/systemd/system/{_CONNTRACK}.service", _CONNTRACK_UNIT),
-            File(_WANTS, f"[Unit]\nWants={_CONNTRACK}.service\n"),
+            File(KUBEADM_CONFIG_PATH, kubeadm_yaml(spec, endpoint, machine)),
+            File(FULL_CONFIG_PATH, init_config(spec, addresses, machine, keys, key), 0o600),
+            File(FLANNEL_MANIFEST_PATH, flannel_manifest(spec, flannel_image, endpoint)),
+            File(f"/usr/local/sbin/{_CONNTRACK_NAME}", _CONNTRACK_SCRIPT, 0o755),
+            File(f"/etc/systemd/system/{_CONNTRACK_NAME}.service", _CONNTRACK_UNIT),
+            File(_CONNTRACK_DROP_IN, f"[Unit]\nWants={_CONNTRACK_NAME}.service\n"),
         ]
     return node_files
 
 
 def kubeadm_yaml(spec: ClusterSpec, endpoint: str, machine: NodeFacts) -> str:
     """Return a short configuration for `kubeadm init`, in which a comment explains each setting."""
-    etcd = f"""\
+    etcd_section = f"""\
 etcd:
   local:
     # The nodes have this version of etcd. kubeadm would take another one, and chooses etcd's flags by its version.
     imageTag: {machine.etcd_tag}
 """  # noqa: E501
-    dns = f"""\
+    dns_section = f"""\
 dns:
   # The nodes have this version of CoreDNS.
   imageTag: {machine.dns_tag}
 """
-    taints = """\
+    no_taints = """\
   # kubeadm keeps pods away from control planes. There are no workers here, so pods need this node.
   taints: []
 """
@@ -144,7 +168,7 @@ kind: InitConfiguration
 nodeRegistration:
   # kubeadm checks the kernel, memory and swap of a host. A container has none of its own.
   ignorePreflightErrors: [{", ".join(IGNORED_CHECKS)}]
-{"" if spec.workers else taints}---
+{"" if spec.workers else no_taints}---
 apiVersion: {API}
 kind: ClusterConfiguration
 # Without a version, kubeadm asks the internet for the newest one.
@@ -152,11 +176,11 @@ kubernetesVersion: {spec.version()}
 # All nodes reach the API at this address, which is that of {endpoint_owner}.
 controlPlaneEndpoint: {endpoint}:{API_PORT}
 networking:
-  # Pods get their addresses from this subnet. {FLANNEL} names the same one.
+  # Pods get their addresses from this subnet. {FLANNEL_MANIFEST_PATH} names the same one.
   podSubnet: {spec.pod_subnet}
   # Services get theirs from this one.
   serviceSubnet: {spec.service_subnet}
-{etcd if machine.etcd_tag else ""}{dns if machine.dns_tag else ""}---
+{etcd_section if machine.etcd_tag else ""}{dns_section if machine.dns_tag else ""}---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 conntrack:
@@ -165,13 +189,15 @@ conntrack:
 """
 
 
-def name_images(version: str) -> list[str]:
+def build_tag_images_command(version: str) -> list[str]:
     """Return the command that tags a node's images with the names that kubeadm expects.
 
     A node may have other versions of etcd and CoreDNS than kubeadm would pull. For each missing
     image, the script tags another version of the same repository. For etcd it accepts only the same
     minor version, because another one might not know the flags that kubeadm passes.
     """
+    # In the script, $there lists the node's images, and $like is the prefix that a substitute must
+    # have: REPOSITORY: for most images, and REPOSITORY:MAJOR.MINOR. for etcd.
     return [
         "sh",
         "-c",
@@ -187,31 +213,20 @@ done""",
     ]
 
 
-def register_packages(version: str) -> list[str]:
+def build_register_packages_command(version: str) -> list[str]:
     """Return the command that registers a node's binaries with apt, as empty pinned packages.
 
     `apt-get install kubeadm` and `apt-mark hold kubeadm` then succeed without a repository. With a
     repository, they keep the version whose images the node has, unless the user names another one.
     """
-    return ["sh", "-c", f"set -eu\nkubernetes={shlex.quote(version.removeprefix('v'))}{_PACKAGES}"]
+    set_version = f"kubernetes={shlex.quote(version.removeprefix('v'))}"
+    return ["sh", "-c", f"set -eu\n{set_version}{_PLACEHOLDER_PACKAGES_SCRIPT}"]
 
 
-# Builds and installs an empty .deb for each binary, and pins its version. Expects $kubernetes.
-_PACKAGES = r"""
-work=$(mktemp -d)
-trap 'rm -r "$work"' EXIT
-runtime=$(containerd --version | sed 's/^[^ ]* [^ ]* v*\([0-9.]*\).*/\1/')
-for one in kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes containerd=$runtime containerd.io=$runtime; do
-    name=${one%=*} version=${one#*=}-0kubedrill
-    mkdir -p -m 755 "$work/$name/DEBIAN"
-    printf '%s\n' "Package: $name" "Version: $version" "Architecture: all" "Maintainer: kubedrill" \
-        "Description: placeholder for the binary that came with this node" >"$work/$name/DEBIAN/control"
-    dpkg-deb -Znone --build "$work/$name" "$work/$name.deb" >/dev/null
-    printf 'Package: %s\nPin: version %s\nPin-Priority: 1001\n\n' "$name" "$version"
-done >/etc/apt/preferences.d/kubedrill
-dpkg --force-unsafe-io --install "$work"/*.deb
-"""  # noqa: E501
-
-
-# Alias under the name that earlier releases used.
+# Aliases under the names that earlier releases used.
+FLANNEL = FLANNEL_MANIFEST_PATH
+KUBEADM = KUBEADM_CONFIG_PATH
+USUAL = FULL_CONFIG_PATH
 files = list_files
+name_images = build_tag_images_command
+require_plain = require_supported_settings

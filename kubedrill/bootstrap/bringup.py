@@ -22,8 +22,7 @@ from dataclasses import dataclass, field
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import bare_nodes, init_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.context import KUBEADM as _KUBEADM_SECONDS
-from kubedrill.bootstrap.context import BringUpContext
+from kubedrill.bootstrap.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
 from kubedrill.bootstrap.repair import deleted_nodes, losses
 from kubedrill.bootstrap.steps import before_joins, node_boot, plugin_readiness, user_settings
@@ -43,7 +42,7 @@ from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY, has_file
 from kubedrill.terminal.console import Reporter
 
-_CA = "/etc/kubernetes/pki/ca.crt"
+_CA_PATH = "/etc/kubernetes/pki/ca.crt"
 
 
 @dataclass
@@ -51,16 +50,16 @@ class _State:
     """The state that the steps of one bring-up share.
 
     Args:
-        publish: see `BringUp.run`.
+        publish: stores the text of admin.conf for the user, and returns a kubeconfig for this host.
         first_key: the key of the leader, usually control-plane-1.
         further_keys: the keys of the other control planes.
         nodes: by key. Each future completes once its node has booted.
-        init_begun: set once the leader's kubelet runs. The other nodes boot after that.
+        may_boot_other_nodes: usually set once the leader's kubelet runs.
         new_cluster: the running `kubeadm init`; None if the cluster existed before.
         discovery_file: the content of the file with which `kubeadm join` finds the API.
-        host_name: adds a DNS name for the user's machine to CoreDNS and to the nodes.
+        host_name: yields the object that adds a DNS name for the user's machine to the cluster.
         second_member_joined: set once a second control plane has joined etcd.
-        late_dns: the installation of CoreDNS, if it is postponed until workers are Ready.
+        late_dns_installs: holds the installation of CoreDNS, if that waits for Ready workers.
     """
 
     pool: ThreadPoolExecutor
@@ -69,14 +68,14 @@ class _State:
     further_keys: list[str]
     worker_keys: list[str]
     nodes: dict[str, Future[Node]] = field(default_factory=dict)
-    init_begun: threading.Event = field(default_factory=threading.Event)
+    may_boot_other_nodes: threading.Event = field(default_factory=threading.Event)
     new_cluster: StartingCluster | None = None
     discovery_file: str = ""
     host_name: Future[HostName] = field(init=False)
     kubeconfig: str = ""
     api: Kube = field(init=False)
     second_member_joined: threading.Event = field(default_factory=threading.Event)
-    late_dns: list[Future[None]] = field(default_factory=list)
+    late_dns_installs: list[Future[None]] = field(default_factory=list)
     control_plane_joins: list[Future[None]] = field(default_factory=list)
     worker_joins: list[Future[None]] = field(default_factory=list)
 
@@ -92,7 +91,7 @@ class BringUpStep:
 
     Args:
         begin: does the step's work, or starts it in the background.
-        after: runs before `begin`, and blocks until the step's preconditions hold.
+        after: the wait that this step comes after. It blocks until the step's preconditions hold.
     """
 
     name: str
@@ -236,7 +235,7 @@ class BringUp:
         """Start booting the leader, the load balancer and external etcd; with VMs, all nodes."""
         keys = [BALANCER, state.first_key] if state.further_keys else [state.first_key]
         # VMs boot slowly and use one CPU each, so start them all together.
-        if self.spec.kind.virtual:
+        if self.spec.kind.is_vm:
             keys += [*state.further_keys, *state.worker_keys]
         state.nodes = self._begin_boots(state.pool, (*self.spec.etcd_keys(), *keys))
 
@@ -256,13 +255,14 @@ class BringUp:
         if are_slow or not state.further_keys:
             keys += state.worker_keys
         new_keys = [key for key in keys if key not in state.nodes]
-        state.nodes |= self._begin_boots(state.pool, new_keys, after=state.init_begun)
+        state.nodes |= self._begin_boots(state.pool, new_keys, after=state.may_boot_other_nodes)
         if are_slow or self._context.has_joined(state.leader):
-            state.init_begun.set()  # let the nodes boot immediately
+            state.may_boot_other_nodes.set()
 
     def _await_slow_nodes(self, state: _State) -> None:
         """If nodes are slow, say so, and wait until all of them have booted."""
-        if (slowdown := self._context.slowdown()) > 1:
+        slowdown = self._context.slowdown()
+        if slowdown > 1:
             self.console.say(
                 f"nodes are {slowdown:g} times slower than real hardware: timeouts are stretched"
             )
@@ -275,7 +275,7 @@ class BringUp:
         """
         context = self._context
         leader = state.leader
-        if self.spec.kind.elsewhere:  # nodes are pods in another cluster: ask one about its host
+        if self.spec.kind.is_pod:  # the host is in another cluster, so ask a node about it
             context.base_facts = node_specs.with_facts_of_host(context.base_facts, leader)
         etcd_nodes = {key: state.nodes[key].result() for key in self.spec.etcd_keys()}
         before_joins.start_external_etcd(context, etcd_nodes, leader)
@@ -285,20 +285,25 @@ class BringUp:
 
         if context.has_joined(leader):
             before_joins.prepare_for_new_nodes(context, self._first_control_plane, leader)
-            ca = leader.run(["cat", _CA], show=False).stdout
+            ca = leader.run(["cat", _CA_PATH], show=False).stdout
         else:
             ca = self._start_new_cluster(state).ca
+        state.discovery_file = self._render_discovery_file(ca)
+
+    def _render_discovery_file(self, ca: str) -> str:
         # With an authentication-config, the API server may refuse the anonymous request with which
         # `kubeadm join` begins. The discovery file then needs the token.
         needs_login = "authentication-config" in self.spec.extra_args.get("apiserver", {})
         token = self._secrets.token if needs_login else ""
         endpoint = self.addresses.endpoint(self.spec)
-        state.discovery_file = kubeadm_config.discovery_file(ca, endpoint, token)
+        return kubeadm_config.discovery_file(ca, endpoint, token)
 
     def _start_new_cluster(self, state: _State) -> StartingCluster:
         """Run `kubeadm init` until the API serves, then begin the work that needs only the API."""
         balancer = state.nodes[BALANCER].result() if state.further_keys else None
-        cluster = self._first_control_plane.begin(state.leader, state.init_begun, balancer)
+        cluster = self._first_control_plane.begin(
+            state.leader, state.may_boot_other_nodes, balancer
+        )
         state.new_cluster = cluster
         state.pool.submit(self.once_serving, state.leader)
         if not init_phases.is_dns_delayed(self.spec):
@@ -327,22 +332,25 @@ class BringUp:
                     cluster.init.done() or cluster.api.has_config_map("kube-public", "cluster-info")
                 ),
                 lambda is_done: (is_done, "kubeadm has not come so far"),
-                within=_KUBEADM_SECONDS,
+                within=KUBEADM_SECONDS,
                 every=0.1,
                 what="kubeadm's bootstrap tokens",
                 transient=(client.ApiUnavailable,),
             )
 
     def _join_control_planes(self, state: _State) -> None:
-        """Begin to join the further control planes, each once it has booted.
-
-        This runs in the background.
-        """
+        """Join the further control planes in the background, each once it has booted."""
         if not state.further_keys:
             return
         boots = {key: state.nodes[key] for key in state.further_keys}
-        arguments = (state.leader, boots, state.discovery_file, state.second_member_joined)
-        state.control_plane_joins = [state.pool.submit(self._joins.join_control_planes, *arguments)]
+        joins = state.pool.submit(
+            self._joins.join_control_planes,
+            state.leader,
+            boots,
+            state.discovery_file,
+            state.second_member_joined,
+        )
+        state.control_plane_joins = [joins]
 
     def _await_second_etcd_member(self, state: _State) -> None:
         """Delay the workers until etcd has a second member, so that control planes get the CPUs."""
@@ -350,11 +358,12 @@ class BringUp:
             return
         (joins,) = state.control_plane_joins
         cluster = state.new_cluster
-        with prefer_init_error(cluster.init) if cluster else contextlib.nullcontext():
+        error_handler = prefer_init_error(cluster.init) if cluster else contextlib.nullcontext()
+        with error_handler:
             self._context.wait(
                 lambda: state.second_member_joined.is_set() or joins.done(),
                 lambda is_done: (is_done, "still joining"),
-                within=3 * _KUBEADM_SECONDS,
+                within=3 * KUBEADM_SECONDS,
                 every=0.1,
                 what="the second member of etcd",
             )
@@ -382,8 +391,10 @@ class BringUp:
             api_ready.set()
 
         for key in state.worker_keys:
-            arguments = (state.nodes[key], key, state.discovery_file, api_ready)
-            state.worker_joins.append(state.pool.submit(self._joins.join_worker, *arguments))
+            join = state.pool.submit(
+                self._joins.join_worker, state.nodes[key], key, state.discovery_file, api_ready
+            )
+            state.worker_joins.append(join)
         if cluster and not api_ready.is_set():
             # With one control plane, the joins have already started. Release the kubelets once the
             # API is ready: an earlier request would fail, and be retried only after 2 s.
@@ -402,7 +413,6 @@ class BringUp:
         """
         admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
         state.kubeconfig = state.publish(admin_conf)
-        # `limit` stretches the timeout for slow nodes.
         state.api = Kube(state.kubeconfig, timeout=self._context.limit(seconds=5))
         if self.existing:
             nodes = [boot.result() for boot in state.nodes.values()]
@@ -423,7 +433,7 @@ class BringUp:
         """Install CoreDNS in the background, if `kubeadm init` has left it out."""
         host_name = state.host_name.result()
         if init_phases.is_dns_delayed(self.spec):
-            state.late_dns = [state.pool.submit(self._install_dns, state, host_name)]
+            state.late_dns_installs = [state.pool.submit(self._install_dns, state, host_name)]
 
     def _install_dns(self, state: _State, host_name: HostName) -> None:
         """Install CoreDNS once the workers are Ready, unless an earlier `up` has installed it."""
@@ -443,7 +453,7 @@ class BringUp:
             phase = pool.submit(
                 context.run_kubeadm,
                 leader,
-                init_phases.coredns(),
+                init_phases.install_coredns(),
                 name="kubeadm-init",
                 part="-coredns",
             )
@@ -451,7 +461,7 @@ class BringUp:
             phase.result()
 
     def _await_joins(self, state: _State) -> None:
-        for work in (*state.control_plane_joins, *state.worker_joins, *state.late_dns):
+        for work in (*state.control_plane_joins, *state.worker_joins, *state.late_dns_installs):
             work.result()
 
     def _check_cluster(self, state: _State) -> None:
@@ -468,7 +478,7 @@ class BringUp:
         # Write the marker file READY to every control plane, because any of them may be lost.
         keys = (state.first_key, *state.further_keys)
         control_planes = [state.nodes[key].result() for key in keys]
-        losses.mark_cluster({node.name: node for node in control_planes})
+        losses.write_ready_markers({node.name: node for node in control_planes})
 
     def _list_control_planes_joined_first(self) -> list[str]:
         """Return the keys of all control planes, with those that have already joined first.
@@ -493,7 +503,7 @@ class BringUp:
                 self._context.wait(
                     after.is_set,
                     lambda is_set: (is_set, "still waiting"),
-                    within=_KUBEADM_SECONDS,
+                    within=KUBEADM_SECONDS,
                     every=0.05,
                     what="its turn",
                 )
@@ -510,8 +520,9 @@ class BringUp:
     def _boot_node(self, key: str) -> Node:
         """Create a node, or start the existing one. Return once its containerd or HAProxy runs."""
         name = kubeadm_config.node_name(self.spec, key)
-        if node := self.existing.get(name) or self.reset.get(name):
-            return node_boot.start_node(self._context, node)
+        existing_node = self.existing.get(name) or self.reset.get(name)
+        if existing_node:
+            return node_boot.start_node(self._context, existing_node)
         published_port = self.api_port if self.api_host == "127.0.0.1" else None
         return node_boot.create_node(self._context, key, self.images, published_port)
 
@@ -521,8 +532,8 @@ class BringUp:
         facts = self._context.read_node_facts()
         flannel = self.images.flannel_image
         node.write(bare_nodes.list_files(spec, self.addresses, facts, self._secrets, flannel, key))
-        node.run(bare_nodes.name_images(spec.version()))
-        node.run(bare_nodes.register_packages(spec.version()), show=False)
+        node.run(bare_nodes.build_tag_images_command(spec.version()))
+        node.run(bare_nodes.build_register_packages_command(spec.version()), show=False)
         host_name = HostName(self._context, node, is_docker_remote=bool(self.proxy))
         host_name.add_to_nodes([node])
 

@@ -12,7 +12,7 @@ import yaml
 
 from kubedrill.kube.network import to_yaml
 
-_GATES = "feature-gates"
+_GATES_FLAG = "feature-gates"
 
 
 def flags(values: Mapping[str, str | Sequence[str]]) -> list[dict[str, str]]:
@@ -43,15 +43,15 @@ def with_arguments(
             ones. Any other flag replaces all existing ones of its name.
     """
     cluster = yaml.safe_load(configuration)
-    component = cluster.setdefault(part, None) or {}
+    component = cluster.get(part) or {}
     merged_flags: dict[str, str | Sequence[str]] = {}
     for argument in component.get("extraArgs") or []:
         earlier_values = merged_flags.get(argument["name"], [])
         merged_flags[argument["name"]] = [*earlier_values, argument["value"]]
-    old_gates = merged_flags.get(_GATES, [])
+    old_gates = merged_flags.get(_GATES_FLAG, [])
     merged_flags.update(arguments)
-    if old_gates and _GATES in arguments:
-        merged_flags[_GATES] = ",".join([*old_gates, *as_list(arguments[_GATES])])
+    if old_gates and _GATES_FLAG in arguments:
+        merged_flags[_GATES_FLAG] = ",".join([*old_gates, *as_list(arguments[_GATES_FLAG])])
     cluster[part] = {**component, "extraArgs": flags(merged_flags)}
     return to_yaml([cluster])
 

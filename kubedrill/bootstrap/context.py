@@ -31,8 +31,8 @@ T = TypeVar("T")
 
 # Timeouts in seconds for one kubeadm command, and for the API to come up. Each is five times what a
 # slow machine with two cores needed.
-KUBEADM = 600
-API = 300
+KUBEADM_SECONDS = 600
+API_SECONDS = 300
 
 
 # `old_parameters` and `OldName` keep the names of earlier releases working.
@@ -84,7 +84,7 @@ class BringUpContext:
             node,
             argv,
             self.console,
-            timeout=self.limit(KUBEADM),
+            timeout=self.stretch_timeout(KUBEADM_SECONDS),
             name=name,
             part=part,
             files_on_success=files_on_success,
@@ -138,7 +138,7 @@ class BringUpContext:
         return until(
             read_unless_failed,
             check,
-            within=self.limit(within),
+            within=self.stretch_timeout(within),
             every=every * self.slowdown(),
             what=what,
             transient=transient,
@@ -147,7 +147,7 @@ class BringUpContext:
             because=because,
         )
 
-    def limit(self, seconds: float) -> float:
+    def stretch_timeout(self, seconds: float) -> float:
         """Return a time limit in seconds for these nodes, given the limit for real hardware."""
         return speed.limit(seconds, self.slowdown())
 
@@ -186,5 +186,7 @@ class BringUpContext:
 
 
 # Aliases under the names that earlier releases used.
+API = API_SECONDS
+KUBEADM = KUBEADM_SECONDS
 PATIENCE = speed.MOST_PATIENCE
 Undertaking = BringUpContext

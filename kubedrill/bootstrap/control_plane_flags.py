@@ -15,13 +15,13 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
 from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import init_phases, kubeadm_config, slow_nodes
-from kubedrill.bootstrap.init_phases import HELD, MANIFESTS
+from kubedrill.bootstrap.init_phases import HELD_MANIFESTS, MANIFESTS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import TimedOut
 from kubedrill.kube.components import static_manifest
@@ -33,28 +33,37 @@ from kubedrill.providers.nodes import until_api_serves
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
-# kubeadm's own values for the flags that change. '' means that kubeadm does not set the flag.
+
+class _SwitchedComponent(NamedTuple):
+    """A static pod, and kubeadm's own values of its flags that change. '' means "not set"."""
+
+    name: str
+    kubeadm_flags: Mapping[str, str]
+
+
 _ELECTION_FLAGS = {
+    "leader-elect": "true",
     "leader-elect-lease-duration": "",
     "leader-elect-renew-deadline": "",
     "leader-elect-retry-period": "",
 }
-# {section of the ClusterConfiguration: (name of the static pod, kubeadm's values of the flags)}.
-_FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
-    "etcd": ("etcd", {"heartbeat-interval": "", "election-timeout": ""}),
-    "controllerManager": ("kube-controller-manager", {"leader-elect": "true", **_ELECTION_FLAGS}),
-    "scheduler": ("kube-scheduler", {"leader-elect": "true", **_ELECTION_FLAGS}),
+_COMPONENTS_BY_PART = {
+    "etcd": _SwitchedComponent("etcd", {"heartbeat-interval": "", "election-timeout": ""}),
+    "controllerManager": _SwitchedComponent("kube-controller-manager", _ELECTION_FLAGS),
+    "scheduler": _SwitchedComponent("kube-scheduler", _ELECTION_FLAGS),
 }
 # Limits in seconds, if nodes are not slow: until static pods run with their new flags, and until
 # the API server has found a restarted etcd.
 _RUN_SECONDS = 60
 _SERVE_SECONDS = 120
-_NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
-# HELD is a directory in which manifests are parked while their pods must not run. If a killed run
-# left manifests there, this script moves them back; if it left only the empty directory, the script
-# removes it. The last word of START_CONTROLLERS is the shell script that does the move.
+_STAGED_ETCD_MANIFEST = "/etc/kubernetes/kubedrill-etcd.yaml"
+# Manifests are parked in HELD_MANIFESTS while their pods must not run. START_CONTROLLERS is the
+# command `sh -c SCRIPT` that moves them back.
+_MOVE_MANIFESTS_BACK = init_phases.START_CONTROLLERS[-1]
+# Cleans up after a killed run: removes that directory if it is empty, or else moves its files back.
 _RESTORE_MANIFESTS = (
-    f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
+    f"if [ -d {HELD_MANIFESTS} ] && ! rmdir {HELD_MANIFESTS} 2>/dev/null; "
+    f"then {_MOVE_MANIFESTS_BACK}; fi"
 )
 
 
@@ -67,9 +76,10 @@ def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
     cluster = yaml.safe_load(configuration)
     old_defaults = _list_default_flags(slow, is_single=not is_single)
     new_defaults = _list_default_flags(slow, is_single=is_single)
-    for part in _FLAGS:
-        if (component := _find_component(cluster, part)) is not None:
-            _replace_defaults(component, old_defaults[part], new_defaults[part])
+    for part in _COMPONENTS_BY_PART:
+        section = _find_section(cluster, part)
+        if section is not None:
+            _replace_defaults(section, old_defaults[part], new_defaults[part])
     return to_yaml([cluster])
 
 
@@ -81,7 +91,8 @@ def _replace_defaults(
     names_to_replace = set()
     for name in old.keys() | new.keys():
         values = [argument["value"] for argument in arguments if argument["name"] == name]
-        has_old_default = values == ([old[name]] if old.get(name) else [])
+        old_values = [old[name]] if old.get(name) else []
+        has_old_default = values == old_values
         if has_old_default and old.get(name) != new.get(name):
             names_to_replace.add(name)
     if names_to_replace:
@@ -95,11 +106,11 @@ def _replace_defaults(
 def with_flags(manifest: str, part: str, configuration: str) -> str:
     """Return the text of a static pod manifest, updated to the flags of a ClusterConfiguration.
 
-    Only the flags in _FLAGS change. Regenerating the manifest with `kubeadm init phase` would lose
-    the user's edits, and etcd's `--initial-cluster`, which must not change.
+    Only the flags in _COMPONENTS_BY_PART change. Regenerating the manifest with `kubeadm init
+    phase` would lose the user's edits, and etcd's `--initial-cluster`, which must not change.
     """
-    component, defaults = _FLAGS[part]
-    section = _find_component(yaml.safe_load(configuration), part) or {}
+    component, defaults = _COMPONENTS_BY_PART[part]
+    section = _find_section(yaml.safe_load(configuration), part) or {}
     wanted_flags = []
     for argument in section.get("extraArgs") or []:
         if argument["name"] in defaults:
@@ -129,14 +140,15 @@ def apply(node: Node, configuration: str, slow: float) -> None:
     node.run(["sh", "-c", _RESTORE_MANIFESTS])
     within = speed.limit(_RUN_SECONDS, slow)  # stretched for slow nodes
     new_manifests = {}
-    for part, (component, _) in _FLAGS.items():
-        manifest = static_manifest.find(node, component)
+    for part, component in _COMPONENTS_BY_PART.items():
+        manifest = static_manifest.find(node, component.name)
         if not manifest:
             continue
         text = with_flags(manifest.text, part, configuration)
         if text != manifest.text:
-            new_manifests[component] = text
-    if etcd_manifest := new_manifests.pop("etcd", ""):
+            new_manifests[component.name] = text
+    etcd_manifest = new_manifests.pop("etcd", "")
+    if etcd_manifest:
         _restart_etcd(node, etcd_manifest, within, speed.limit(_SERVE_SECONDS, slow))
     if new_manifests:
         _restart_controllers(node, new_manifests, within)
@@ -148,8 +160,10 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
     The API is unavailable for a minute: the kubelet tries to delete the old mirror pod before it
     starts the new etcd.
     """
-    node.write([File(_NEW_ETCD, manifest, 0o600)])
-    node.run(["mv", _NEW_ETCD, f"{MANIFESTS}/etcd.yaml"])  # the kubelet must not read half a file
+    node.write([File(_STAGED_ETCD_MANIFEST, manifest, 0o600)])
+    node.run(
+        ["mv", _STAGED_ETCD_MANIFEST, f"{MANIFESTS}/etcd.yaml"]
+    )  # the kubelet must not read half a file
     _await_new_flags(node, "etcd", run_seconds)
     until_api_serves(node, serve_seconds)
 
@@ -166,7 +180,10 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
         manifests: {component: text of its new manifest}.
     """
     node.write(
-        [File(f"{HELD}/{component}.yaml", text, 0o600) for component, text in manifests.items()]
+        [
+            File(f"{HELD_MANIFESTS}/{component}.yaml", text, 0o600)
+            for component, text in manifests.items()
+        ]
     )
     kubectl = ["kubectl", "--namespace", "kube-system"]
     pods = [f"{component}-{node.name}" for component in manifests]
@@ -193,12 +210,13 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
         _await_new_flags(node, component, within)
 
 
-def slowness_of(node: Node) -> float:
+def read_slowdown(node: Node) -> float:
     """Return the `slow` with which a node was set up, derived from its kubeadm timeouts."""
     files = f"{kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG}"
     script = f"sed -n 's/^  kubernetesAPICall: //p' {files} 2>/dev/null"
+    # The output is a timeout such as '1020s'. It is empty if the node has kubeadm's defaults.
     timeouts = node.run(["sh", "-c", script], check=False, show=False).stdout.split()
-    return slow_nodes.of_timeout(timeouts[0]) if timeouts else 1.0
+    return slow_nodes.slowdown_from_timeout(timeouts[0]) if timeouts else 1.0
 
 
 def _await_new_flags(node: Node, component: str, within: float) -> None:
@@ -212,7 +230,7 @@ def _await_new_flags(node: Node, component: str, within: float) -> None:
     )
 
 
-def _find_component(cluster: dict[str, Any], part: str) -> dict[str, Any] | None:
+def _find_section(cluster: dict[str, Any], part: str) -> dict[str, Any] | None:
     """Return the part of a ClusterConfiguration that has extraArgs; None for external etcd."""
     if part != "etcd":
         cluster[part] = cluster.get(part) or {}
@@ -229,7 +247,11 @@ def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping
     text = kubeadm_config.init_config(spec, Addresses(POOL), facts, kubeadm_config.Secrets("", ""))
     documents = {document["kind"]: document for document in yaml.safe_load_all(text)}
     default_flags = {}
-    for part in _FLAGS:
-        section = _find_component(documents["ClusterConfiguration"], part) or {}
+    for part in _COMPONENTS_BY_PART:
+        section = _find_section(documents["ClusterConfiguration"], part) or {}
         default_flags[part] = {flag["name"]: flag["value"] for flag in section["extraArgs"]}
     return default_flags
+
+
+# Alias under the name that earlier releases used.
+slowness_of = read_slowdown

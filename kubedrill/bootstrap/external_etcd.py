@@ -43,11 +43,11 @@ Wait = Callable[[Callable[[], Result], Callable[[Result], CheckResult]], object]
 
 
 # Paths on an etcd node: kubeadm's configuration, the kubelet's, and a systemd drop-in.
-CONFIG = "/etc/kubernetes/kubeadm-etcd.yaml"
+KUBEADM_CONFIG = "/etc/kubernetes/kubeadm-etcd.yaml"
 KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
-UNIT = "/etc/systemd/system/kubelet.service.d/20-no-api.conf"
+DROP_IN_PATH = "/etc/systemd/system/kubelet.service.d/20-no-api.conf"
 # Content of the drop-in. A kubelet without a kubeconfig runs standalone, without an API server.
-NO_API = '[Service]\nEnvironment="KUBELET_KUBECONFIG_ARGS="\n'
+STANDALONE_DROP_IN = '[Service]\nEnvironment="KUBELET_KUBECONFIG_ARGS="\n'
 
 
 @dataclass(frozen=True)
@@ -77,8 +77,8 @@ class Members:
             list(pool.map(_prepare_kubelet, self.nodes.values()))
         _run_phase(first, "certs", "apiserver-etcd-client")
         for member_count, key in enumerate(self.nodes, start=1):
-            sponsor = None if member_count == 1 else first
-            self._start_member(key, sponsor, member_count, wait)
+            running_member = None if member_count == 1 else first
+            self._start_member(key, running_member, member_count, wait)
         for node in self.nodes.values():
             node.write([File(JOINED, "")])  # a marker file: the node's setup is complete
 
@@ -98,27 +98,19 @@ class Members:
         """
         node = self.nodes[key]
         other_nodes = [other for other_key, other in self.nodes.items() if other_key != key]
-        signer = next((other for other in other_nodes if has_file(other, CA_KEY)), None)
-        if signer is None:
-            raise KubedrillError(
-                f"the key of etcd's CA was on {node.name} alone: a new member gets no certificate",
-                todo=[
-                    f"restore a checkpoint: invoke restore NAME --name {self.spec.name}",
-                    (
-                        "or remove the cluster, and create it again: "
-                        f"invoke down --name {self.spec.name}"
-                    ),
-                ],
-            )
+        node_with_ca = next((other for other in other_nodes if has_file(other, CA_KEY)), None)
+        if node_with_ca is None:
+            raise _lost_ca_error(node, self.spec.name)
         self._write_config(key, replaces=True)
-        node.write(_read_ca(signer))
+        node.write(_read_ca(node_with_ca))
         _prepare_kubelet(node)
         # The first etcd node must have the API server's client certificate, because
         # `give_client_certificate` copies it from there.
-        if key == next(iter(self.nodes)):
+        first_key = next(iter(self.nodes))
+        if key == first_key:
             _run_phase(node, "certs", "apiserver-etcd-client")
-        forget_member(signer, self.addresses.node(key))  # etcdctl member remove
-        self._start_member(key, signer, len(self.nodes), wait)
+        forget_member(node_with_ca, self.addresses.node(key))  # etcdctl member remove
+        self._start_member(key, node_with_ca, len(self.nodes), wait)
         node.write([File(JOINED, "")])
 
     def _write_config(self, key: str, *, replaces: bool = False) -> None:
@@ -130,31 +122,34 @@ class Members:
         config = member_config(self.spec, key, self.addresses, self.machine, replaces=replaces)
         self.nodes[key].write(
             [
-                File(CONFIG, config),
+                File(KUBEADM_CONFIG, config),
                 File(KUBELET_CONFIG, standalone_kubelet(self.spec, self.machine)),
-                File(UNIT, NO_API),
+                File(DROP_IN_PATH, STANDALONE_DROP_IN),
             ]
         )
 
-    def _start_member(self, key: str, sponsor: Node | None, member_count: int, wait: Wait) -> None:
+    def _start_member(
+        self, key: str, running_member: Node | None, member_count: int, wait: Wait
+    ) -> None:
         """Add a member and start it, then wait until all members are healthy.
 
         Args:
-            sponsor: the node on which `etcdctl member add` runs; None for the very first member.
+            running_member: the node on which etcdctl runs; None if the first member is starting.
             member_count: the number of members, including the new one.
         """
         node = self.nodes[key]
-        if sponsor is not None:
-            url = peer(self.addresses, key)
+        if running_member is not None:
+            url = peer_url(self.addresses, key)
             is_member = f"{ETCDCTL} member list | grep -qF ' {url},'"
             add_member = f"{is_member} || {ETCDCTL} member add {node.name} --peer-urls={url}"
             # Retry: etcd refuses a new member ('unhealthy cluster') until the previous one has been
             # connected for some seconds.
-            wait(partial(sponsor.run, ["sh", "-c", add_member], check=False), _has_succeeded)
+            wait(partial(running_member.run, ["sh", "-c", add_member], check=False), _has_succeeded)
         _run_phase(node, "etcd", "local")
         # Wait until the new member has caught up with the data, before another one is added.
         health = f"{ETCDCTL} endpoint health --cluster --command-timeout=3s"
-        read_health = partial((sponsor or node).run, ["sh", "-c", health], check=False, show=False)
+        queried_node = running_member or node
+        read_health = partial(queried_node.run, ["sh", "-c", health], check=False, show=False)
         wait(read_health, partial(_are_healthy, member_count))
 
     @old_parameters(plane="control_plane")
@@ -163,7 +158,8 @@ class Members:
 
         The other control planes get them through `kubeadm join`.
         """
-        copy_client_certificate(next(iter(self.nodes.values())), control_plane)
+        first_etcd_node = next(iter(self.nodes.values()))
+        copy_client_certificate(first_etcd_node, control_plane)
 
     # Alias under the name that earlier releases used. `old_parameters` does the same for keywords.
     introduce = OldName("give_client_certificate")
@@ -179,6 +175,16 @@ def copy_client_certificate(first: Node, control_plane: Node) -> None:
             File(certificate, _read_file(first, certificate)),
             File(key, _read_file(first, key), 0o600),
         ]
+    )
+
+
+def _lost_ca_error(node: Node, cluster: str) -> KubedrillError:
+    return KubedrillError(
+        f"the key of etcd's CA was on {node.name} alone: a new member gets no certificate",
+        todo=[
+            f"restore a checkpoint: invoke restore NAME --name {cluster}",
+            f"or remove the cluster, and create it again: invoke down --name {cluster}",
+        ],
     )
 
 
@@ -203,7 +209,9 @@ def _prepare_kubelet(node: Node) -> None:
 
 
 def _run_phase(node: Node, *words: str) -> None:
-    node.run(["kubeadm", "init", "phase", *words, "--config", CONFIG], timeout=_PHASE_SECONDS)
+    node.run(
+        ["kubeadm", "init", "phase", *words, "--config", KUBEADM_CONFIG], timeout=_PHASE_SECONDS
+    )
 
 
 def _read_file(node: Node, path: str) -> str:
@@ -235,7 +243,7 @@ def member_config(
     member_keys = spec.etcd_keys()
     if not replaces:
         member_keys = member_keys[: member_keys.index(key) + 1]
-    members = [f"{node_name(spec, member)}={peer(addresses, member)}" for member in member_keys]
+    members = [f"{node_name(spec, member)}={peer_url(addresses, member)}" for member in member_keys]
     join_flags = {}
     if len(members) > 1:
         join_flags = {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"}
@@ -262,7 +270,7 @@ def member_config(
     return to_yaml([init, cluster])
 
 
-def peer(addresses: Addresses, key: str) -> str:
+def peer_url(addresses: Addresses, key: str) -> str:
     """Return the URL at which other members reach the member on etcd-N."""
     return etcd_peer(addresses.node(key))
 
@@ -282,3 +290,10 @@ def standalone_kubelet(spec: ClusterSpec, machine: NodeFacts) -> str:
         "containerRuntimeEndpoint": CRI_SOCKET,
     }
     return to_yaml([{**kubelet_config(spec, machine), **standalone_settings}])
+
+
+# Aliases under the names that earlier releases used.
+CONFIG = KUBEADM_CONFIG
+NO_API = STANDALONE_DROP_IN
+UNIT = DROP_IN_PATH
+peer = peer_url

@@ -3,14 +3,16 @@
 A plain `kubeadm init` runs its phases one after another, and limits itself to five API requests a
 second after a burst of ten. kubedrill runs each of kubeadm's phases once, but in this order:
 
-1. BEGIN starts etcd and the API server.
-2. HOLD writes the manifests of the "controllers" (controller manager and scheduler) to a directory
-that the kubelet does not watch. FINALIZE finishes the kubelet's setup.
-3. Once the API responds, BOOTSTRAP creates the built-in RBAC roles, START_CONTROLLERS releases the
-manifests, and `api_phases` uploads the configuration and installs add-ons.
-4. `last_phases` ends the initialization. The phase show-join-command is left out.
+1. START_ETCD_AND_API starts etcd and the API server.
+2. WRITE_HELD_MANIFESTS writes the manifests of the "controllers" (controller manager and
+   scheduler) to a directory that the kubelet does not watch.
+3. FINALIZE_KUBELET finishes the kubelet's setup.
+4. CREATE_BUILT_IN_OBJECTS creates the built-in RBAC roles, once the API responds.
+5. START_CONTROLLERS moves the held manifests to the kubelet's directory.
+6. `api_phases` uploads the configuration and installs add-ons, at the same time as 4 and 5.
+7. `last_phases` ends the initialization. The phase show-join-command is left out.
 
-Slow (emulated) nodes lack the CPU for overlapping, and run BEGIN and then `remaining_phases`. This
+Slow (emulated) nodes lack the CPU for overlapping, and run only step 1 and `remaining_phases`. This
 module only builds commands; the caller runs them on the first control plane.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-init/#init-phases
 """
@@ -94,35 +96,44 @@ def in_parallel(commands: Sequence[Sequence[str]]) -> list[str]:
 # a minute of serving (pkg/registry/core/rest/storage_core.go), or has not created its roles within
 # 30 s (storage_rbac.go), and no flag changes these limits. A crash-looping controller manager and a
 # retrying scheduler would take the CPU time that it needs.
-BEGIN = only_phases(*_BEGIN_PHASES)
-# All phases that BEGIN leaves out.
+START_ETCD_AND_API = only_phases(*_BEGIN_PHASES)
+# All phases that START_ETCD_AND_API leaves out.
 _REMAINING_PHASES = tuple(phase for phase in PHASES if phase not in _BEGIN_PHASES)
-_CONTROLLERS = ("control-plane/controller-manager", "control-plane/scheduler")
+_CONTROLLER_PHASES = ("control-plane/controller-manager", "control-plane/scheduler")
 MANIFESTS = "/etc/kubernetes/manifests"
 # The controllers' manifests wait in this directory until START_CONTROLLERS moves them.
-HELD = "/etc/kubernetes/held-manifests"
+HELD_MANIFESTS = "/etc/kubernetes/held-manifests"
 
-# Writes the controllers' manifests to HELD while etcd and the API server start. kubeadm can only
-# write to MANIFESTS, so HELD is bind-mounted over it in a private mount namespace.
-HOLD = [
+# Writes the controllers' manifests to HELD_MANIFESTS while etcd and the API server start. kubeadm
+# can only write to MANIFESTS, so HELD_MANIFESTS is bind-mounted over it in a private mount
+# namespace.
+WRITE_HELD_MANIFESTS = [
     "unshare",
     "--mount",
     "sh",
     "-c",
     (
-        f"mkdir -p {HELD} && mount --bind {HELD} {MANIFESTS} && exec "
-        f"{shlex.join(only_phases(*_CONTROLLERS))}"
+        f"mkdir -p {HELD_MANIFESTS} && mount --bind {HELD_MANIFESTS} {MANIFESTS} && exec "
+        f"{shlex.join(only_phases(*_CONTROLLER_PHASES))}"
     ),
 ]
 # Prints one container ID each for etcd and the API server, once they are running.
-STARTED = ["crictl", "ps", "--quiet", "--state", "running", "--name", "^(etcd|kube-apiserver)$"]
+LIST_STARTED_PODS = [
+    "crictl",
+    "ps",
+    "--quiet",
+    "--state",
+    "running",
+    "--name",
+    "^(etcd|kube-apiserver)$",
+]
 # Switches the kubelet to its rotating client certificate, and restarts it. kubeadm does this near
-# its end, where the restart delays the node's first pods. Run it as soon as STARTED lists the
-# static pods: the certificate exists by then, and the kubelet is idle until the API responds.
-FINALIZE = only_phases("kubelet-finalize")
+# its end, where the restart delays the node's first pods. Run it as soon as LIST_STARTED_PODS lists
+# the static pods: the certificate exists by then, and the kubelet is idle until the API responds.
+FINALIZE_KUBELET = only_phases("kubelet-finalize")
 # A script in the node image that immediately creates the API server's built-in objects, such as its
 # RBAC roles. The API server would only begin a second after it serves, and take another second.
-BOOTSTRAP = ["kubedrill-bootstrap-objects"]
+CREATE_BUILT_IN_OBJECTS = ["kubedrill-bootstrap-objects"]
 # The built-in PriorityClasses (pkg/apis/scheduling/v1/helpers.go), which kubedrill creates before
 # all other objects. The kubelet tries to create its mirror pods as soon as the API responds. If
 # their PriorityClass is missing, it retries up to 10 s later, and joining control planes wait for
@@ -144,33 +155,34 @@ PRIORITY_CLASSES = (
         ),
     },
 )
-# Exit status of BOOTSTRAP if the node has no list of the built-in objects. This is the case for
-# nodes built from official packages.
-NO_LIST = 3
-# API server flags that change which built-in roles exist. With any of them, BOOTSTRAP is not used.
-_OTHER_ROLES = {
+# Exit status of CREATE_BUILT_IN_OBJECTS if the node has no list of the built-in objects. This is
+# the case for nodes built from official packages.
+UNSUPPORTED_STATUS = 3
+# API server flags that change which built-in roles exist. With any of them, CREATE_BUILT_IN_OBJECTS
+# is not used.
+_FLAGS_THAT_CHANGE_ROLES = {
     "feature-gates",
     "authorization-mode",
     "authorization-config",
     "runtime-config",
     "emulated-version",
 }
-# Without BOOTSTRAP, this ClusterRole is the signal to start the controllers. The API server creates
-# it about halfway through its roles, and finishes the rest while the controllers' pods start. An
-# earlier start would cost time: a refused scheduler retries after up to 3 s, and a controller
-# manager that finds the API server unhealthy retries after 1 s
+# Without CREATE_BUILT_IN_OBJECTS, this ClusterRole is the signal to start the controllers. The API
+# server creates it about halfway through its roles, and finishes the rest while the controllers'
+# pods start. An earlier start would cost time: a refused scheduler retries after up to 3 s, and a
+# controller manager that finds the API server unhealthy retries after 1 s
 # (cmd/kube-controller-manager/app/helper.go).
 #
-# Even with BOOTSTRAP, the API server reports healthy only after it has checked its roles and
-# PriorityClasses. Both checks begin a second after it serves, and the second one is instant
-# (wait.Poll in storage_rbac.go and storage_scheduling.go).
+# Even with CREATE_BUILT_IN_OBJECTS, the API server reports healthy only after it has checked its
+# roles and PriorityClasses. Both checks begin a second after it serves, and the check of the
+# PriorityClasses is instant (wait.Poll in storage_rbac.go and storage_scheduling.go).
 MARKER_ROLE = "system:controller:attachdetach-controller"
-START_CONTROLLERS = ["sh", "-c", f"mv {HELD}/* {MANIFESTS} && rmdir {HELD}"]
-_DNS = "addon/coredns"
-_PROXY = "addon/kube-proxy"
+START_CONTROLLERS = ["sh", "-c", f"mv {HELD_MANIFESTS}/* {MANIFESTS} && rmdir {HELD_MANIFESTS}"]
+_DNS_PHASE = "addon/coredns"
+_PROXY_PHASE = "addon/kube-proxy"
 # Besides tainting the node, this phase makes kubeadm bind the user of admin.conf to its role,
 # because it is the first phase to use that kubeconfig.
-_MARK = "mark-control-plane"
+_MARK_PHASE = "mark-control-plane"
 
 
 def must_spread_dns(spec: ClusterSpec) -> bool:
@@ -188,18 +200,25 @@ def is_dns_delayed(spec: ClusterSpec) -> bool:
     With `network: none`, the user installs a plugin after `up`, so `up` cannot wait for Ready
     workers.
     """
-    return must_spread_dns(spec) if spec.has_flannel else spec.network != "none"
+    if spec.has_flannel:
+        return must_spread_dns(spec)
+    return spec.network != "none"
 
 
 def makes_usual_roles(spec: ClusterSpec) -> bool:
-    """Return whether the cluster's API server creates the same objects for itself as BOOTSTRAP."""
-    return not spec.feature_gates and not _OTHER_ROLES & set(spec.extra_args.get("apiserver", {}))
+    """Return whether the API server would create the same objects as CREATE_BUILT_IN_OBJECTS."""
+    api_server_flags = set(spec.extra_args.get("apiserver", {}))
+    return not spec.feature_gates and api_server_flags.isdisjoint(_FLAGS_THAT_CHANGE_ROLES)
 
 
 def remaining_phases(*, dns: bool, proxy: bool = True) -> list[str]:
-    """Return the command for all phases after BEGIN, with or without CoreDNS and kube-proxy."""
-    is_wanted = {_DNS: dns, _PROXY: proxy}
-    return only_phases(*(phase for phase in _REMAINING_PHASES if is_wanted.get(phase, True)))
+    """Return the command for all phases after the first step, with or without the two add-ons."""
+    phases = list(_REMAINING_PHASES)
+    if not dns:
+        phases.remove(_DNS_PHASE)
+    if not proxy:
+        phases.remove(_PROXY_PHASE)
+    return only_phases(*phases)
 
 
 @old_parameters(other_planes="has_further_control_planes")
@@ -210,7 +229,7 @@ def last_phases(*, has_further_control_planes: bool) -> list[str]:
     """
     if has_further_control_planes:  # `api_phases` has marked the control plane already
         return only_phases("wait-control-plane")
-    return only_phases("wait-control-plane", _MARK)
+    return only_phases("wait-control-plane", _MARK_PHASE)
 
 
 @old_parameters(other_planes="has_further_control_planes")
@@ -236,27 +255,35 @@ def api_phases(*, has_further_control_planes: bool, dns: bool, proxy: bool = Tru
     elif proxy:
         commands.append(_single_phase("addon", "kube-proxy"))
     if has_further_control_planes:
-        commands.append(only_phases(_MARK))
+        commands.append(only_phases(_MARK_PHASE))
     return in_parallel(commands)
 
 
-def mark() -> list[str]:
+def mark_control_plane() -> list[str]:
     """Return the command that taints the first control plane, once its kubelet has registered."""
-    return only_phases(_MARK)
+    return only_phases(_MARK_PHASE)
 
 
-def coredns() -> list[str]:
+def install_coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
     return _single_phase("addon", "coredns")
 
 
 # Aliases under the names that earlier releases used.
+BEGIN = START_ETCD_AND_API
+BOOTSTRAP = CREATE_BUILT_IN_OBJECTS
+FINALIZE = FINALIZE_KUBELET
 HALFWAY = MARKER_ROLE
+HELD = HELD_MANIFESTS
+HOLD = WRITE_HELD_MANIFESTS
 LET_GO = START_CONTROLLERS
+NO_LIST = UNSUPPORTED_STATUS
 RIGHTS = SUPER_ADMIN_CONF
+STARTED = LIST_STARTED_PODS
 afterwards = remaining_phases
 at_last = last_phases
 at_once = in_parallel
+coredns = install_coredns
 dns_later = is_dns_delayed
 meanwhile = api_phases
 part = only_phases

@@ -1,8 +1,8 @@
 """Commands that run `kubeadm join`, whole for a worker and in three pieces for a control plane.
 
-`invoke up` runs AT_ONCE, ETCD and AT_LAST on each joining control plane, so that its etcd member
-starts before its API server. A plain `kubeadm join` starts the API server first. While etcd is
-still missing, the API server and the kubelet back off, which delays the join.
+`invoke up` runs FIRST_PHASES, ETCD_PHASE and LAST_PHASES on each joining control plane, so that its
+etcd member starts before its API server. A plain `kubeadm join` starts the API server first. While
+etcd is still missing, the API server and the kubelet back off, which delays the join.
 
 This module only builds the commands; the caller runs them on the node.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-join/#join-workflow
@@ -27,25 +27,29 @@ PHASES = (
     "wait-control-plane",
 )
 # All phases, for a worker. The phases for control planes do nothing there.
-WHOLE = ["kubeadm", "join", "--config", JOIN_CONFIG]
+ALL_PHASES = ["kubeadm", "join", "--config", JOIN_CONFIG]
 # Two marker files for workers. The script kubedrill-certificate reads them before the kubelet
 # starts. If the first exists, the script fetches the kubelet's client certificate in advance.
-CERTIFICATE_FIRST = "/var/lib/kubedrill/certificate-first"
+EARLY_CERTIFICATE_MARKER = "/var/lib/kubedrill/certificate-first"
 # If this one exists, the script first blocks on the named pipe /run/kubedrill-turn.
-HELD = "/var/lib/kubedrill/held"
+HOLD_KUBELET_MARKER = "/var/lib/kubedrill/held"
 # Unblocks that script: closing the pipe gives its reader an end of file. The pipe is opened for
 # both reading and writing (3<>), so that this command does not block if there is no reader.
-RELEASE_KUBELET = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HELD}"]
+RELEASE_KUBELET = [
+    "sh",
+    "-c",
+    f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HOLD_KUBELET_MARKER}",
+]
 
 
 def only_phases(*phases: str) -> list[str]:
     """Return the command that runs only these phases of `kubeadm join`."""
     skipped_phases = [phase for phase in PHASES if phase not in phases]
-    return [*WHOLE, f"--skip-phases={','.join(skipped_phases)}"]
+    return [*ALL_PHASES, f"--skip-phases={','.join(skipped_phases)}"]
 
 
 # All control planes may run these phases at the same time.
-AT_ONCE = only_phases(
+FIRST_PHASES = only_phases(
     "preflight",
     "control-plane-prepare/download-certs",
     "control-plane-prepare/certs",
@@ -55,9 +59,9 @@ AT_ONCE = only_phases(
 )
 # Control planes run this phase one after another, unless all of their members were added to etcd in
 # advance. With external etcd, the phase does nothing.
-ETCD = only_phases("etcd-join")
+ETCD_PHASE = only_phases("etcd-join")
 # Starts the API server and completes the join. Run it once the node's etcd member is up.
-AT_LAST = only_phases(
+LAST_PHASES = only_phases(
     "control-plane-prepare/control-plane",
     "kubelet-wait-bootstrap",
     "control-plane-join",
@@ -66,5 +70,11 @@ AT_LAST = only_phases(
 
 
 # Aliases under the names that earlier releases used.
+AT_LAST = LAST_PHASES
+AT_ONCE = FIRST_PHASES
+CERTIFICATE_FIRST = EARLY_CERTIFICATE_MARKER
+ETCD = ETCD_PHASE
+HELD = HOLD_KUBELET_MARKER
 TURN = RELEASE_KUBELET
+WHOLE = ALL_PHASES
 part = only_phases

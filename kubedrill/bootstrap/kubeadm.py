@@ -83,7 +83,8 @@ def await_no_kubeadm(
     def list_processes() -> str:
         return node.run(_LIST_KUBEADM_PROCESSES, timeout=60, show=False).stdout.strip()
 
-    if not (processes := list_processes()):
+    processes = list_processes()
+    if not processes:
         return
     console.say(
         f"{node.name}: kubeadm still runs there, of a run that was cut off: "

@@ -71,15 +71,15 @@ _DNS_CHECKS = ("CoreDNSUnsupportedPlugins", "CoreDNSMigration")
 
 # Raise the burst to speed up the controller manager's start, when it sends over 100 requests for
 # its controllers' tokens. With the defaults (burst 30, 20 a second), that takes 5.5 s.
-_CONTROLLER_MANAGER = {"kube-api-burst": "200"}
+_MANAGER_BURST_FLAG = {"kube-api-burst": "200"}
 # Retry leader election quickly if there is only one control plane: the default (2 to 4.4 s with
 # jitter) would only delay its first start. Several control planes keep the default, so that
 # measured failover times are realistic.
-_SINGLE_ELECTION = {"leader-elect-retry-period": "500ms"}
+_QUICK_ELECTION_FLAG = {"leader-elect-retry-period": "500ms"}
 
 # Kubernetes' default eviction threshold for memory. Only nodes with a memory limit get it; the
 # others see the host's memory, and must not evict pods when the host runs low.
-_EVICTIONS = {"eviction-hard": "memory.available<100Mi"}
+_MEMORY_EVICTION_FLAG = {"eviction-hard": "memory.available<100Mi"}
 # Spreads CoreDNS over zones. kubeadm itself only spreads it over nodes.
 _DNS_OVER_ZONES = {
     "maxSkew": 1,
@@ -91,7 +91,7 @@ _DNS_OVER_ZONES = {
 # Directory with pre-generated serving certificates for the controller manager and the scheduler
 # (see kubedrill-serving-certificates in images/files). If it is empty, each component generates a
 # self-signed certificate at every start.
-_SERVING_CERTIFICATES = "/etc/kubernetes/serving"
+_SERVING_CERTIFICATE_DIRECTORY = "/etc/kubernetes/serving"
 
 
 @dataclass(frozen=True)
@@ -247,7 +247,9 @@ def upgrade_config(
             then skipped: it has nothing to change, and would fail on an unknown version.
         has_patches: whether a worker has patches. Control planes always have some.
     """
-    checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if has_own_dns else ())]
+    checks = list(IGNORED_CHECKS)
+    if has_own_dns:
+        checks += _DNS_CHECKS
     common: dict[str, Any] = {"ignorePreflightErrors": checks, "imagePullPolicy": "Never"}
     if is_control_plane or has_patches:
         common["patches"] = {"directory": PATCHES}
@@ -278,7 +280,7 @@ def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
         slow: how many times slower than real hardware the nodes are.
         zones: whether to spread CoreDNS over zones.
     """
-    container = {"name": "coredns", **slow_nodes.coredns(slow)}
+    container = {"name": "coredns", **slow_nodes.coredns_probes(slow)}
     pod: dict[str, object] = {"containers": [container]}
     if zones:
         pod["topologySpreadConstraints"] = [_DNS_OVER_ZONES]
@@ -311,35 +313,12 @@ def _choose_timeouts(machine: NodeFacts) -> dict[str, Any]:
 
 def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
     """Return kubeadm's ClusterConfiguration."""
-    election = _SINGLE_ELECTION if spec.control_planes == 1 and machine.slow == 1 else {}
-    election = {**election, **slow_nodes.elections(machine.slow, spec.control_planes)}
-    server_flags = {**slow_nodes.apiserver(machine.slow), **_users_flags(spec, "apiserver")}
-    scheduler_flags = {
-        "cert-dir": _SERVING_CERTIFICATES,
-        **election,
-        **_users_flags(spec, "scheduler"),
-    }
+    election_flags = _choose_election_flags(spec, machine)
     manager_flags = {
-        "cert-dir": _SERVING_CERTIFICATES,
-        **_CONTROLLER_MANAGER,
-        **election,
-        **slow_nodes.grace(machine.slow),
-        **_users_flags(spec, "controllerManager"),
+        **_MANAGER_BURST_FLAG,
+        **election_flags,
+        **slow_nodes.node_grace_flag(machine.slow),
     }
-    serving = [
-        {
-            "name": "serving",
-            "hostPath": _SERVING_CERTIFICATES,
-            "mountPath": _SERVING_CERTIFICATES,
-            "pathType": "DirectoryOrCreate",
-        }
-    ]
-    api_server: dict[str, Any] = {
-        "certSANs": _list_certificate_names(spec, addresses),
-        "extraArgs": flags(server_flags),
-    }
-    if volumes := _list_users_volumes(spec, "apiserver"):
-        api_server["extraVolumes"] = volumes
     cluster = {
         "apiVersion": API,
         "kind": "ClusterConfiguration",
@@ -354,15 +333,9 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
             "serviceSubnet": ",".join(spec.service_subnets()),
             "dnsDomain": spec.domain,
         },
-        "apiServer": api_server,
-        "controllerManager": {
-            "extraArgs": flags(manager_flags),
-            "extraVolumes": serving + _list_users_volumes(spec, "controllerManager"),
-        },
-        "scheduler": {
-            "extraArgs": flags(scheduler_flags),
-            "extraVolumes": serving + _list_users_volumes(spec, "scheduler"),
-        },
+        "apiServer": _api_server_config(spec, addresses, machine),
+        "controllerManager": _controller_config(spec, "controllerManager", manager_flags),
+        "scheduler": _controller_config(spec, "scheduler", election_flags),
         "etcd": _etcd_config(spec, addresses, machine),
         "dns": without_none({"imageTag": machine.dns_tag}),
     }
@@ -370,6 +343,51 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
         # kubeadm stores this with the cluster, so that no upgrade brings kube-proxy back.
         cluster["proxy"] = {"disabled": True}
     return cluster
+
+
+def _choose_election_flags(spec: ClusterSpec, machine: NodeFacts) -> dict[str, str]:
+    is_single_and_fast = spec.control_planes == 1 and machine.slow == 1
+    quick_flags = _QUICK_ELECTION_FLAG if is_single_and_fast else {}
+    return {**quick_flags, **slow_nodes.election_flags(machine.slow, spec.control_planes)}
+
+
+def _api_server_config(
+    spec: ClusterSpec, addresses: Addresses, machine: NodeFacts
+) -> dict[str, Any]:
+    """Return the section `apiServer`."""
+    all_flags = {
+        **slow_nodes.api_server_flags(machine.slow),
+        **_read_users_flags(spec, "apiserver"),
+    }
+    section: dict[str, Any] = {
+        "certSANs": _list_certificate_names(spec, addresses),
+        "extraArgs": flags(all_flags),
+    }
+    volumes = _list_users_volumes(spec, "apiserver")
+    if volumes:
+        section["extraVolumes"] = volumes
+    return section
+
+
+def _controller_config(
+    spec: ClusterSpec, component: str, default_flags: Mapping[str, str]
+) -> dict[str, Any]:
+    """Return the section `controllerManager` or `scheduler`. The user's flags override defaults."""
+    all_flags = {
+        "cert-dir": _SERVING_CERTIFICATE_DIRECTORY,
+        **default_flags,
+        **_read_users_flags(spec, component),
+    }
+    certificate_volume = {
+        "name": "serving",
+        "hostPath": _SERVING_CERTIFICATE_DIRECTORY,
+        "mountPath": _SERVING_CERTIFICATE_DIRECTORY,
+        "pathType": "DirectoryOrCreate",
+    }
+    return {
+        "extraArgs": flags(all_flags),
+        "extraVolumes": [certificate_volume, *_list_users_volumes(spec, component)],
+    }
 
 
 def _list_certificate_names(spec: ClusterSpec, addresses: Addresses) -> list[str]:
@@ -395,7 +413,7 @@ def _etcd_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) ->
                 "keyFile": key,
             }
         }
-    slow_node_flags = slow_nodes.etcd(machine.slow, spec.control_planes)
+    slow_node_flags = slow_nodes.etcd_flags(machine.slow, spec.control_planes)
     etcd_flags = flags({**slow_node_flags, **spec.extra_args.get("etcd", {})})
     local = {"dataDir": "/var/lib/etcd", "imageTag": machine.etcd_tag, "extraArgs": etcd_flags}
     return {"local": without_none(local)}
@@ -432,7 +450,7 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
             **spec.feature_gates,
         },
         **_choose_oom_score(machine),
-        **slow_nodes.kubelet(machine.slow),
+        **slow_nodes.kubelet_fields(machine.slow),
         **_read_users_fields(spec, "kubeletConfig"),
     }
 
@@ -495,10 +513,9 @@ def _choose_kubelet_flags(
 ) -> dict[str, str | list[str]]:
     settings = spec.settings(key)
     address = addresses.node(key)
-    evictions = _EVICTIONS if settings.memory else {}
+    evictions = _MEMORY_EVICTION_FLAG if settings.memory else {}
     kubelet_flags = {
-        # `in_families` picks the IPv4 address, the IPv6 address or both, as the cluster requires.
-        "node-ip": ",".join(spec.in_families(address, ipv6.address(address))),
+        "node-ip": ",".join(spec.select_by_ip_family(address, ipv6.address(address))),
         **evictions,
         **slow_nodes.kubelet_flags(machine.slow),
         **spec.extra_args.get("kubelet", {}),
@@ -532,17 +549,17 @@ def _parse_taint(text: str) -> dict[str, str]:
     return {"key": key, "effect": effect}
 
 
-def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
+def _read_users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
     """Return the user's flags for a component, with the cluster-wide feature gates merged in.
 
     The component's own feature gates come last, so they override the cluster's.
     """
     own_flags = spec.extra_args.get(component, {})
-    flags = {**_feature_gates_flag(spec), **own_flags}
+    merged_flags = {**_feature_gates_flag(spec), **own_flags}
     for flag, cluster_gates in _feature_gates_flag(spec).items():
         if flag in own_flags:
-            flags[flag] = ",".join([cluster_gates, *as_list(own_flags[flag])])
-    return flags
+            merged_flags[flag] = ",".join([cluster_gates, *as_list(own_flags[flag])])
+    return merged_flags
 
 
 def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:

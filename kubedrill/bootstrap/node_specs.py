@@ -1,9 +1,9 @@
 """Describe the nodes that `invoke up` creates: their images, resources and configuration files.
 
-`of_containers`, `of_vms` and `of_pods` select the images for each kind of node. `node_spec`
-combines them with the user's settings into a `NodeSpec`, from which a provider (Docker, Vagrant or
-another Kubernetes cluster) creates one node. The other functions generate files for a new node, or
-check it.
+`images_for_containers`, `images_for_vms` and `images_for_pods` select the images for each kind of
+node. `node_spec` combines them with the user's settings into a `NodeSpec`, from which a provider
+(Docker, Vagrant or another Kubernetes cluster) creates one node. The other functions generate files
+for a new node, or check it.
 
 An "image store" is a volume or disk with the binaries and container images of one Kubernetes
 version, which nodes mount. `built` describes the node image and the store that have been built. A
@@ -44,10 +44,12 @@ PROXY_PATH = "/etc/systemd/system/containerd.service.d/proxy.conf"
 SERVICES_PATH = "/etc/systemd/system/kubelet.service.d/10-services.conf"
 # Disables the systemd units that write flannel's CNI configuration, for clusters with another
 # network plugin. They would overwrite the configuration of a flannel that the user installs.
-NO_CNI = "systemctl --quiet disable --now kubedrill-cni.path kubedrill-cni-first.path"
-_CHAINS = ("OUTPUT", "FORWARD")
-# Number of the capability CAP_SYS_RESOURCE.
-_SYS_RESOURCE = 24
+DISABLE_FLANNEL_UNITS = (
+    "systemctl --quiet disable --now kubedrill-cni.path kubedrill-cni-first.path"
+)
+_IPTABLES_CHAINS = ("OUTPUT", "FORWARD")
+# The bit of CAP_SYS_RESOURCE in a capability mask.
+_SYS_RESOURCE_BIT = 24
 
 
 @dataclass(frozen=True)
@@ -97,33 +99,34 @@ def node_spec(
         api_port: the host port on which to publish the API; None to publish none.
     """
     settings = spec.settings(key)
-    publish: dict[tuple[int, str], int] = {
+    # {(port of the node, protocol): port of the host}
+    published_ports: dict[tuple[int, str], int] = {
         (port.node_port, port.protocol): port.host_port for port in settings.ports
     }
     # VMs need a size. For other nodes, 0 means no limit.
-    memory, cpus = spec.vm.size(key) if spec.kind.virtual else (0, 0)
+    default_memory, default_cpus = spec.vm.size(key) if spec.kind.is_vm else (0, 0)
     api_node = BALANCER if spec.control_planes > 1 else "control-plane-1"
     if key == api_node and api_port is not None:
-        publish[network.API_PORT, "tcp"] = api_port
+        published_ports[network.API_PORT, "tcp"] = api_port
     return NodeSpec(
         name=kubeadm_config.node_name(spec, key),
         role=role_of(key),
         address=addresses.balancer if key == BALANCER else addresses.node(key),
         image=images.image,
         stores={} if key == BALANCER else images.stores,
-        publish=publish,
+        publish=published_ports,
         mounts=[(mount.host_path, mount.node_path, mount.read_only) for mount in settings.mounts],
         environment={
             "KUBEDRILL_NAMESERVERS": " ".join(images.nameservers),
             "KUBEDRILL_REBOOT_SECONDS": str(spec.reboot_seconds),
         },
-        memory=settings.memory or memory,
-        cpus=settings.cpus or cpus,
+        memory=settings.memory or default_memory,
+        cpus=settings.cpus or default_cpus,
         ipv6=spec.ip_family != "ipv4",
     )
 
 
-def haproxy(spec: ClusterSpec, addresses: network.Addresses) -> File:
+def haproxy_config_file(spec: ClusterSpec, addresses: network.Addresses) -> File:
     """Return the load balancer's configuration file, with all control planes of the spec."""
     control_planes = {
         kubeadm_config.node_name(spec, key): addresses.node(key)
@@ -148,7 +151,7 @@ def containerd_proxy(
     """
     own_subnets = (str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets())
     settings = proxy.variables(own_subnets, docker)
-    if not settings or proxy.is_local(docker) or spec.kind.elsewhere:
+    if not settings or proxy.is_local(docker) or spec.kind.is_pod:
         return None
     lines = []
     for name, value in settings.items():
@@ -159,20 +162,21 @@ def containerd_proxy(
     return File(PROXY_PATH, f"[Service]\n{''.join(lines)}", 0o600)
 
 
-def closed_services(spec: ClusterSpec) -> File:
+def service_reject_drop_in(spec: ClusterSpec) -> File:
     """Return a systemd drop-in for the kubelet that rejects traffic to unknown Service IPs.
 
     Until kube-proxy has rules for a Service, packets to its IP leave the node, and a proxy or
     another machine may accept the connection. The API server would keep using that connection, and
     never reach metrics-server or a webhook.
     """
-    families = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
+    programs = spec.select_by_ip_family("iptables", "ip6tables")
     commands = []
-    for iptables, subnet in families:
-        for chain in _CHAINS:
+    for iptables, subnet in zip(programs, spec.service_subnets(), strict=True):
+        for chain in _IPTABLES_CHAINS:
             # Packets for known Services do not match: kube-proxy has already rewritten their
             # destination or, in IPVS mode, they go through lo.
             rule = f"{chain} -d {subnet} ! -o lo -j REJECT"
+            # Insert the rule (-I) unless it exists (-C).
             commands.append(f"{iptables} -w -C {rule} || {iptables} -w -I {rule}")
     script = "; ".join(commands)
     return File(SERVICES_PATH, f"[Service]\nExecStartPre=-/bin/sh -c '{script}'\n")
@@ -196,7 +200,7 @@ def require_ipv6(node: Node) -> None:
             )
 
 
-def of_containers(
+def images_for_containers(
     built: Built, missing: Collection[str], host: DockerHost | None = None
 ) -> NodeImages:
     """Return the images for containers: the node image, and the image store as a volume.
@@ -236,7 +240,9 @@ def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> N
 
 
 @old_parameters(engine="docker")
-def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
+def images_for_vms(
+    docker: Docker, built: Built, console: Reporter, driver: str = "auto"
+) -> NodeImages:
     """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk.
 
     Build missing ones.
@@ -266,7 +272,7 @@ def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto"
     )
 
 
-def of_pods(built: Built, image: str) -> NodeImages:
+def images_for_pods(built: Built, image: str) -> NodeImages:
     """Return the images for nodes that are pods: one image, which contains the store.
 
     Args:
@@ -277,7 +283,7 @@ def of_pods(built: Built, image: str) -> NodeImages:
         from kubedrill.images.nodes import pod_image
 
         image = pod_image.name(built.node_image, built.store.volume, components.go_version())
-    images = of_containers(built, missing=())
+    images = images_for_containers(built, missing=())
     return replace(images, image=image, stores={built.store.kubernetes: "in the image"})
 
 
@@ -286,20 +292,26 @@ def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm
 
     This is for nodes that are pods, whose host cannot be inspected in advance.
     """
-    script = (
-        "stat --file-system --format=%T /sys/fs/cgroup; "
-        "awk '/^CapBnd/ { print $2 }' /proc/self/status"
-    )
+    print_cgroup_type = "stat --file-system --format=%T /sys/fs/cgroup"
+    print_capability_mask = "awk '/^CapBnd/ { print $2 }' /proc/self/status"
+    script = f"{print_cgroup_type}; {print_capability_mask}"
     cgroup_type, capability_mask = node.run(["sh", "-c", script], show=False).stdout.split()
+    has_sys_resource = bool(int(capability_mask, 16) & (1 << _SYS_RESOURCE_BIT))
     return replace(
         machine,
         cgroup=2 if cgroup_type == "cgroup2fs" else 1,
-        can_lower_oom_score=bool(int(capability_mask, 16) >> _SYS_RESOURCE & 1),
+        can_lower_oom_score=has_sys_resource,
     )
 
 
-# Alias under the name that earlier releases used.
+# Aliases under the names that earlier releases used.
 Made = NodeImages
+NO_CNI = DISABLE_FLANNEL_UNITS
+closed_services = service_reject_drop_in
+haproxy = haproxy_config_file
+of_containers = images_for_containers
+of_pods = images_for_pods
+of_vms = images_for_vms
 
 # Keep `for_more_nodes` importable from this module, where earlier releases defined it.
 _MOVED = {"for_more_nodes": "kubedrill._compat.images"}

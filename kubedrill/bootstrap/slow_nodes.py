@@ -2,7 +2,7 @@
 
 Emulated VMs can be over 20 times slower, and Kubernetes' default timeouts would kill components
 that only need more time. These functions return the overrides that kubedrill merges into kubeadm's
-configuration. Each is named after the component or setting that it configures.
+configuration.
 
 `slow` is the measured slowdown factor. At 1 (real hardware) the defaults stay, except for the
 periods of readiness probes.
@@ -20,7 +20,7 @@ from kubedrill.providers import speed
 # of its --node-monitor-grace-period).
 NODE_GRACE = 50
 # kubeadm's default for `kubernetesAPICall`, in seconds.
-_API_CALL = 60
+_API_CALL_SECONDS = 60
 
 
 def kubeadm_timeouts(slow: float) -> dict[str, str]:
@@ -28,7 +28,7 @@ def kubeadm_timeouts(slow: float) -> dict[str, str]:
     defaults = {
         "controlPlaneComponentHealthCheck": 240,
         "kubeletHealthCheck": 240,
-        "kubernetesAPICall": _API_CALL,
+        "kubernetesAPICall": _API_CALL_SECONDS,
         "etcdAPICall": 120,
         "tlsBootstrap": 300,
         "discovery": 300,
@@ -37,15 +37,15 @@ def kubeadm_timeouts(slow: float) -> dict[str, str]:
     return {name: f"{min(1500, round(seconds * slow))}s" for name, seconds in defaults.items()}
 
 
-def of_timeout(api_call: str) -> float:
+def slowdown_from_timeout(api_call: str) -> float:
     """Return the `slow` that led to a `kubernetesAPICall` timeout, such as 17 for '1020s'.
 
     This reverses `kubeadm_timeouts`. Because of the cap there, a result of 25 means 25 or more.
     """
-    return round(float(api_call.removesuffix("s")) / _API_CALL, 1)
+    return round(float(api_call.removesuffix("s")) / _API_CALL_SECONDS, 1)
 
 
-def etcd(slow: float, members: int) -> dict[str, str]:
+def etcd_flags(slow: float, members: int) -> dict[str, str]:
     """Return etcd's flags.
 
     A single member keeps its election timeout: it has no peers, and would only wait for itself at
@@ -67,7 +67,7 @@ def etcd(slow: float, members: int) -> dict[str, str]:
     }
 
 
-def apiserver(slow: float) -> dict[str, str]:
+def api_server_flags(slow: float) -> dict[str, str]:
     """Return the API server's flags: longer health checks of etcd, and no priority and fairness.
 
     For priority and fairness, the API server would create and watch thirty objects before it is
@@ -84,7 +84,7 @@ def apiserver(slow: float) -> dict[str, str]:
     }
 
 
-def elections(slow: float, control_planes: int) -> dict[str, str]:
+def election_flags(slow: float, control_planes: int) -> dict[str, str]:
     """Return the leader election flags of the controller manager and the scheduler.
 
     With a single control plane, election is turned off: there is no competitor, and a late renewal
@@ -103,7 +103,7 @@ def elections(slow: float, control_planes: int) -> dict[str, str]:
     }
 
 
-def grace(slow: float) -> dict[str, str]:
+def node_grace_flag(slow: float) -> dict[str, str]:
     """Return the controller manager's flag for late heartbeats: 50 s times `slow`, up to 180 s."""
     if slow == 1:
         return {}
@@ -111,7 +111,7 @@ def grace(slow: float) -> dict[str, str]:
     return {"node-monitor-grace-period": f"{seconds}s"}
 
 
-def kubelet(slow: float) -> dict[str, Any]:
+def kubelet_fields(slow: float) -> dict[str, Any]:
     """Return fields for the KubeletConfiguration.
 
     The interval of heartbeats is left alone, because a failure test or the user may have set a
@@ -160,29 +160,30 @@ def patches(slow: float) -> dict[str, dict[str, Any]]:
             name: {"spec": {"containers": [{"name": name, **rare_probe}]}}
             for name in ("kube-apiserver", "kube-scheduler", "etcd")
         }
-    probe = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}
-    probes = {
-        "livenessProbe": probe,
+    names = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd")
+    return {name: {"spec": {"containers": [_patch_slow_container(name)]}} for name in names}
+
+
+def _patch_slow_container(name: str) -> dict[str, Any]:
+    """Return the patch of a static pod's container on a slow node."""
+    # Go collects garbage a third as often, and uses more memory instead, because the processor is
+    # the bottleneck.
+    env = [{"name": "GOGC", "value": "300"}]
+    container = {
+        "name": name,
+        "env": env,
+        "livenessProbe": {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60},
         "startupProbe": {"timeoutSeconds": 60, "failureThreshold": 360},
     }
-    names = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd")
-    readiness = {"readinessProbe": {"timeoutSeconds": 60, "periodSeconds": 15}}
-    pod_patches: dict[str, dict[str, Any]] = {}
-    for name in names:
-        # Go collects garbage a third as often, and uses more memory instead, because the processor
-        # is the bottleneck.
-        env = [{"name": "GOGC", "value": "300"}]
-        container = {"name": name, "env": env, **probes}
-        if name == "kube-apiserver":
-            container |= readiness
-        else:
-            # With a single thread for Go code, no idle thread wastes CPU by spinning.
-            env.append({"name": "GOMAXPROCS", "value": "1"})
-        pod_patches[name] = {"spec": {"containers": [container]}}
-    return pod_patches
+    if name == "kube-apiserver":
+        container["readinessProbe"] = {"timeoutSeconds": 60, "periodSeconds": 15}
+    else:
+        # With a single thread for Go code, no idle thread wastes CPU by spinning.
+        env.append({"name": "GOMAXPROCS", "value": "1"})
+    return container
 
 
-def apply(slow: float) -> list[str]:
+def apply_arguments(slow: float) -> list[str]:
     """Return the arguments for `kubectl apply`, which skip validation on slow nodes.
 
     For validation, the API server would have to render the OpenAPI schema of all its resources.
@@ -190,7 +191,7 @@ def apply(slow: float) -> list[str]:
     return ["apply"] if slow == 1 else ["apply", "--validate=false"]
 
 
-def coredns(slow: float) -> dict[str, Any]:
+def coredns_probes(slow: float) -> dict[str, Any]:
     """Return CoreDNS's probes.
 
     Unless nodes are slow, readiness is probed every second, which costs nothing there.
@@ -202,3 +203,14 @@ def coredns(slow: float) -> dict[str, Any]:
         "readinessProbe": {"periodSeconds": math.ceil(slow / 2), "timeoutSeconds": 30},
         "livenessProbe": patient_probe,
     }
+
+
+# Aliases under the names that earlier releases used.
+apiserver = api_server_flags
+apply = apply_arguments
+coredns = coredns_probes
+elections = election_flags
+etcd = etcd_flags
+grace = node_grace_flag
+kubelet = kubelet_fields
+of_timeout = slowdown_from_timeout

@@ -17,38 +17,41 @@ from kubedrill.providers.base import Node
 # The number of restarts that counts as a crash loop. A component that exits only because it waits
 # for another one, such as an API server without etcd, takes 20 s per attempt. So it does not reach
 # this number during a normal start.
-TIMES = 3
+RESTART_LIMIT = 3
 # The same limit for slow (emulated) nodes, where such harmless restarts are more frequent.
-SLOW_TIMES = 15
-_LINES = 60
+SLOW_RESTART_LIMIT = 15
+_LOG_LINES = 60
 # Prints a block for the kubelet and for each kube-system container on the node: the line "# NAME
 # RESTARTS", and then the end of the log. A container's log files are named after the restart count:
-# 0.log, 1.log, and so on.
-LOOK = [
+# 0.log, 1.log, and so on. `grep -v` drops systemd's own lines, and `cut` drops the three fields
+# that containerd puts before each line.
+PRINT_RESTARTS_AND_LOGS = [
     "sh",
     "-c",
     f"""echo "# kubelet $(systemctl show kubelet --property=NRestarts --value)"
-journalctl --unit kubelet --output cat --no-pager --lines {_LINES} | grep -vE '^(kubelet.service|Start|Stop|Scheduled)'
+journalctl --unit kubelet --output cat --no-pager --lines {_LOG_LINES} | grep -vE '^(kubelet.service|Start|Stop|Scheduled)'
 for directory in /var/log/pods/kube-system_*/*; do
     newest=$(ls "$directory" 2>/dev/null | grep -E '^[0-9]+[.]log$' | sort -n | tail -n 1)
     [ -n "$newest" ] || continue
     echo "# ${{directory##*/}} ${{newest%.log}}"
-    (cd "$directory" && cat $(ls | grep -E '^[0-9]+[.]log$' | sort -n)) | tail -n {_LINES} | cut -d ' ' -f 4-
+    (cd "$directory" && cat $(ls | grep -E '^[0-9]+[.]log$' | sort -n)) | tail -n {_LOG_LINES} | cut -d ' ' -f 4-
 done""",  # noqa: E501
 ]
 # Lines that tell why a program ended, as cobra, Go, klog and etcd write them.
-_REASON = re.compile(
+_EXIT_REASON = re.compile(
     r"^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} "
     r'|"level":"(fatal|panic)"|command failed'
 )
 # Matches the kubelet's errors about a static pod whose container cannot even be created.
-_OBSTACLE = re.compile(
+_KUBELET_OBSTACLE = re.compile(
     r"hostPath type check failed: "
     r'[^"]*|(Could not process manifest file|CreateContainerConfigError).*'
 )
 _STATIC_POD = "(etcd|kube-apiserver|kube-controller-manager|kube-scheduler)"
-_KUBELET_LOG = ["journalctl", "--unit=kubelet", "--output=cat", "--no-pager", "--since=-45s"]
-_UNSEEN_FILE = "a component sees a file of its node only through a volume: add it to extraVolumes"
+_PRINT_KUBELET_LOG = ["journalctl", "--unit=kubelet", "--output=cat", "--no-pager", "--since=-45s"]
+_MISSING_VOLUME_HINT = (
+    "a component sees a file of its node only through a volume: add it to extraVolumes"
+)
 
 
 @dataclass(frozen=True)
@@ -67,12 +70,13 @@ class Crash:
 
 
 def parse(text: str) -> list[Crash]:
-    """Return the components that have restarted, from the output of LOOK.
+    """Return the components that have restarted, from the output of PRINT_RESTARTS_AND_LOGS.
 
     Those with the most restarts come first.
     """
     crashes: list[Crash] = []
-    for block in re.split(r"^# ", text, flags=re.MULTILINE)[1:]:
+    _before_first_heading, *blocks = re.split(r"^# ", text, flags=re.MULTILINE)
+    for block in blocks:
         heading, *lines = block.splitlines()
         component, _, restart_count = heading.partition(" ")
         if restart_count.isdigit() and int(restart_count):
@@ -83,8 +87,10 @@ def parse(text: str) -> list[Crash]:
 def _find_reason(lines: Sequence[str]) -> tuple[str, ...]:
     """Return the last line of a log that tells why a program ended, or else the last two lines."""
     short_lines = [line.strip()[:300] for line in lines if line.strip()]
-    reasons = [line for line in short_lines if _REASON.search(line)]
-    return tuple(reasons[-1:] or short_lines[-2:])
+    reasons = [line for line in short_lines if _EXIT_REASON.search(line)]
+    if reasons:
+        return (reasons[-1],)
+    return tuple(short_lines[-2:])
 
 
 def find_crashes(node: Node) -> list[Crash]:
@@ -92,7 +98,7 @@ def find_crashes(node: Node) -> list[Crash]:
 
     Those with the most restarts come first.
     """
-    return parse(node.run(LOOK, check=False, show=False, timeout=30).stdout)
+    return parse(node.run(PRINT_RESTARTS_AND_LOGS, check=False, show=False, timeout=30).stdout)
 
 
 def find_obstacle(kubelet_log: str, node: str) -> tuple[str, str] | None:
@@ -100,22 +106,24 @@ def find_obstacle(kubelet_log: str, node: str) -> tuple[str, str] | None:
 
     An error counts only if the log has it twice, since a single one may be transient.
     """
-    seen = set()
+    seen_obstacles = set()
     for line in kubelet_log.splitlines():
-        reason = _OBSTACLE.search(line)
+        reason = _KUBELET_OBSTACLE.search(line)
+        # The kubelet names either the pod, COMPONENT-NODE, or its manifest, COMPONENT.yaml.
         component = re.search(rf'[/"]{_STATIC_POD}(-{re.escape(node)}\b|\.yaml)', line)
         if reason and component:
             obstacle = (component[1], reason[0][:300])
-            if obstacle in seen:
+            if obstacle in seen_obstacles:
                 return obstacle
-            seen.add(obstacle)
+            seen_obstacles.add(obstacle)
     return None
 
 
-def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
+def require_no_crash_loop(node: Node, times: int = RESTART_LIMIT) -> None:
     """Raise if a component of a node keeps crashing, or its kubelet cannot start a static pod."""
-    kubelet_log = node.run(_KUBELET_LOG, check=False, show=False, timeout=30).stdout
-    if obstacle := find_obstacle(kubelet_log, node.name):
+    kubelet_log = node.run(_PRINT_KUBELET_LOG, check=False, show=False, timeout=30).stdout
+    obstacle = find_obstacle(kubelet_log, node.name)
+    if obstacle:
         component, reason = obstacle
         raise KubedrillError(
             f"{component} cannot start on {node.name}",
@@ -131,7 +139,7 @@ def _explain_crash_loop(node: Node, crash: Crash) -> KubedrillError:
     log_path = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
     todo = []
     if any("no such file" in line for line in crash.words):
-        todo.append(_UNSEEN_FILE)
+        todo.append(_MISSING_VOLUME_HINT)
     todo.append(
         "see extraArgs, featureGates and nodes of the configuration; "
         f"the logs that are kept have all of it: {node.name}/{log_path}"
@@ -144,5 +152,8 @@ def _explain_crash_loop(node: Node, crash: Crash) -> KubedrillError:
 
 
 # Aliases under the names that earlier releases used.
+LOOK = PRINT_RESTARTS_AND_LOGS
+SLOW_TIMES = SLOW_RESTART_LIMIT
+TIMES = RESTART_LIMIT
 need_none = require_no_crash_loop
 seen = find_crashes

@@ -23,7 +23,7 @@ from kubedrill.terminal.console import Steps
 
 # Removes flannel's files about the old pod subnet. No pod can then start until flannel has written
 # them for the new subnet.
-FORGET_SUBNET = "rm -f /run/flannel/subnet.env /etc/cni/net.d/10-flannel.conflist"
+REMOVE_FLANNEL_FILES = "rm -f /run/flannel/subnet.env /etc/cni/net.d/10-flannel.conflist"
 # Stops all pods except those with hostNetwork. The kubelet restarts them with new IPs.
 _STOP_PODS = """for pod in $(crictl pods --quiet --state ready); do
     network=$(crictl inspectp --output go-template \\
@@ -35,8 +35,8 @@ _CONTROL_PLANE_LABELS = (
     "node.kubernetes.io/exclude-from-external-load-balancers=",
 )
 # Before the version below, `kubeadm upgrade` reads the CRI socket from this Node annotation.
-_SOCKET = f"kubeadm.alpha.kubernetes.io/cri-socket={kubeadm_config.CRI_SOCKET}"
-_SOCKET_IN_FILE_SINCE = "1.34"
+_SOCKET_ANNOTATION = f"kubeadm.alpha.kubernetes.io/cri-socket={kubeadm_config.CRI_SOCKET}"
+_FIRST_VERSION_WITHOUT_ANNOTATION = "1.34"
 _TIMEOUT_SECONDS = 300
 
 
@@ -55,19 +55,11 @@ def register_again(
     """
     within = speed.limit(_TIMEOUT_SECONDS, slow)
     node_objects = _await_nodes(api, names=[], within=within)  # only waits for the API
-    known_names = {node.name for node in node_objects}
-    # KUBERNETES holds the roles that have a Node object: control-plane and worker.
-    unknown_nodes = [
-        node for node in nodes if node.role in KUBERNETES and node.name not in known_names
-    ]
-    # A kubelet that has lost its kubeconfig cannot register, so a restart would not help.
-    deleted_nodes = [
-        node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)
-    ]
+    deleted_nodes = _find_deleted(nodes, node_objects)
+    control_planes = [node for node in nodes if node.role == "control-plane"]
     # A control plane may have registered again by itself, at a reboot. Its new Node object also
     # lacks kubeadm's labels and taints.
     unlabelled_names = {node.name for node in node_objects if not node.control_plane}
-    control_planes = [node for node in nodes if node.role == "control-plane"]
     unmarked_nodes = [
         node for node in control_planes if node.name in unlabelled_names or node in deleted_nodes
     ]
@@ -83,18 +75,29 @@ def register_again(
         with console.step(f"{node.name} had no Node object: restarted its kubelet and its pods"):
             _restart_kubelet_and_pods(spec, leader, node, within)
             _await_nodes(api, [node.name], within)
-            if versions.number(spec.version()) < versions.number(_SOCKET_IN_FILE_SINCE):
-                kubectl("annotate", "--overwrite", "node", node.name, _SOCKET)
+            if versions.number(spec.version()) < versions.number(_FIRST_VERSION_WITHOUT_ANNOTATION):
+                kubectl("annotate", "--overwrite", "node", node.name, _SOCKET_ANNOTATION)
     for node in unmarked_nodes:
         with console.step(f"{node.name}: marked as a control plane again"):
             _mark_as_control_plane(spec, node.name, kubectl)
+
+
+def _find_deleted(nodes: Sequence[Node], node_objects: Sequence[NodeSnapshot]) -> list[Node]:
+    """Return the nodes that have no Node object, and whose kubelets could register again."""
+    known_names = {node.name for node in node_objects}
+    # KUBERNETES holds the roles that have a Node object: control-plane and worker.
+    unknown_nodes = [
+        node for node in nodes if node.role in KUBERNETES and node.name not in known_names
+    ]
+    # A kubelet that has lost its kubeconfig cannot register, so a restart would not help.
+    return [node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)]
 
 
 def _restart_kubelet_and_pods(spec: ClusterSpec, leader: Node, node: Node, within: float) -> None:
     script = ["systemctl stop kubelet", _STOP_PODS]
     if spec.has_flannel:
         losses.delete_pods(leader, node.name, [FLANNEL_NAMESPACE])
-        script += ["pkill -x flanneld", FORGET_SUBNET]
+        script += ["pkill -x flanneld", REMOVE_FLANNEL_FILES]
     node.run(["sh", "-c", "\n".join([*script, "systemctl start kubelet"])], timeout=within)
 
 
@@ -103,7 +106,9 @@ def _mark_as_control_plane(spec: ClusterSpec, name: str, kubectl: Callable[..., 
 
     The labels come last, because the next run takes them as the sign that the node is complete.
     """
-    if taints := kubeadm_config.list_taints(spec, name.removeprefix(f"{spec.name}-")):
+    node_key = name.removeprefix(f"{spec.name}-")
+    taints = kubeadm_config.list_taints(spec, node_key)
+    if taints:
         kubectl("taint", "--overwrite", "node", name, *taints)
     kubectl("label", "--overwrite", "node", name, *_CONTROL_PLANE_LABELS)
 

@@ -79,14 +79,8 @@ def find_existing(
 def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNodes:
     """Return what exists of a cluster. Raise as `find_existing` does, and remove nothing."""
     network = provider.network(spec.name)
-    # Without a network, the cluster either does not exist, or only leftovers of it do.
     if network is None:
-        if spec.name not in provider.clusters():
-            return ExistingNodes()
-        losses.require_nothing_lost(provider, spec.name)
-        nodes, _ = _split_off_vanished(provider.nodes(spec.name))
-        guard(nodes)
-        return ExistingNodes(has_remains=True)
+        return _examine_without_network(provider, spec.name, guard)
 
     stored = record.read(network.metadata, spec.name)
     nodes, vanished_nodes = _split_off_vanished(provider.nodes(spec.name))
@@ -99,11 +93,15 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
     ]
     reset_nodes.require_no_etcd(spec.name, reset.values())
 
-    lacks_first = kubeadm_config.node_name(spec, "control-plane-1") not in joined_nodes
+    lacks_first_control_plane = (
+        kubeadm_config.node_name(spec, "control-plane-1") not in joined_nodes
+    )
     was_cluster = bool(reset) or losses.was_cluster(provider, spec, nodes, joined_nodes)
     if was_cluster:
         losses.require_quorum(provider, spec, joined_nodes, reset)
-    elif lacks_first or any(node.role in ("control-plane", "etcd") for node in unjoined_nodes):
+    elif lacks_first_control_plane or any(
+        node.role in ("control-plane", "etcd") for node in unjoined_nodes
+    ):
         # Start from scratch. A control plane that joined halfway may hold half of etcd's votes, and
         # the cluster has no data to lose yet.
         guard(nodes)
@@ -118,6 +116,16 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
         unjoined=unjoined_nodes,
         vanished=vanished_nodes,
     )
+
+
+def _examine_without_network(provider: Provider, name: str, guard: Guard) -> ExistingNodes:
+    """Examine a cluster that has no network: either nothing of it exists, or only remains."""
+    if name not in provider.clusters():
+        return ExistingNodes()
+    losses.require_nothing_lost(provider, name)
+    nodes, _ = _split_off_vanished(provider.nodes(name))
+    guard(nodes)
+    return ExistingNodes(has_remains=True)
 
 
 def remove_remains(
@@ -141,11 +149,13 @@ def prepare_repair(
     if existing.is_new:
         return
     if existing.was_cluster:
-        losses.mark_cluster(existing.joined)  # so that no later `up` mistakes it for remains
+        losses.write_ready_markers(existing.joined)  # so that no later `up` mistakes it for remains
     _remove_unjoined(spec, existing.unjoined, existing.joined.values(), console)
     for node in existing.vanished:
         node.remove()  # the VM is gone; this deletes the provider's record of it
-    losses.keep_disks(provider, spec.name, console)  # new nodes must not reuse the old disks
+    losses.set_lost_disks_aside(
+        provider, spec.name, console
+    )  # new nodes must not reuse the old disks
 
 
 def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> None:
@@ -162,7 +172,8 @@ def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> N
 
 
 def _require_same_settings(spec: ClusterSpec, stored_spec: ClusterSpec) -> None:
-    if differences := spec.differences(stored_spec):
+    differences = spec.differences(stored_spec)
+    if differences:
         raise InvalidSpec(
             f"a cluster '{spec.name}' already exists with other settings; nothing was changed",
             evidence=differences,
@@ -207,27 +218,28 @@ def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
 
 def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> list[str]:
     """Return the commands, if any, that turn the existing cluster into the requested one."""
+    name = stored_spec.name
     commands = []
-    for key, flag in (("workers", ""), ("control_planes", " --control-plane")):
-        if getattr(requested_spec, key) > getattr(stored_spec, key):
-            commands.append(
-                f"for one more, as often as needed: invoke add-node{flag} --name {stored_spec.name}"
-            )
-    # ABOUT is a prefix that marks a version as approximate. Names, which begin with a letter,
-    # cannot be compared.
+    if requested_spec.workers > stored_spec.workers:
+        commands.append(f"for one more, as often as needed: invoke add-node --name {name}")
+    if requested_spec.control_planes > stored_spec.control_planes:
+        commands.append(
+            f"for one more, as often as needed: invoke add-node --control-plane --name {name}"
+        )
+    return commands + _suggest_upgrade(requested_spec, stored_spec)
+
+
+def _suggest_upgrade(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> list[str]:
+    """Return the upgrade command if a newer Kubernetes version is requested; else nothing."""
     version = requested_spec.wanted_kubernetes().removeprefix(versions.ABOUT)
-    if version[0].isdigit() and versions.number(version) > versions.number(stored_spec.version()):
-        next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
-        if versions.number(versions.minor_of(version)) > versions.number(next_minor):
-            commands.append(
-                "one minor version at a time: "
-                f"invoke upgrade --to {next_minor} --name {stored_spec.name}"
-            )
-        else:
-            commands.append(
-                f"for the newer version: invoke upgrade --to {version} --name {stored_spec.name}"
-            )
-    return commands
+    is_numeric = version[0].isdigit()  # the names 'default' and 'previous' cannot be compared
+    if not is_numeric or versions.number(version) <= versions.number(stored_spec.version()):
+        return []
+    name = stored_spec.name
+    next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
+    if versions.number(versions.minor_of(version)) > versions.number(next_minor):
+        return [f"one minor version at a time: invoke upgrade --to {next_minor} --name {name}"]
+    return [f"for the newer version: invoke upgrade --to {version} --name {name}"]
 
 
 def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:

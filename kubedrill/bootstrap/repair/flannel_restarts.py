@@ -58,9 +58,12 @@ class FlannelRestarts:
                 # Move the start time into the future, so that the new pod gets twice as long before
                 # the next restart. The API server may still be busy.
                 self._stuck_since[node.name] = now + allowed_seconds
-                kubectl = ["kubectl", "--namespace", FLANNEL_NAMESPACE]
-                on_node = f"--field-selector=spec.nodeName={node.name}"
-                self.leader.run([*kubectl, "delete", "pod", "--wait=false", on_node])
+                self._delete_flannel_pod(node.name)
+
+    def _delete_flannel_pod(self, node_name: str) -> None:
+        kubectl = ["kubectl", "--namespace", FLANNEL_NAMESPACE]
+        on_node = f"--field-selector=spec.nodeName={node_name}"
+        self.leader.run([*kubectl, "delete", "pod", "--wait=false", on_node])
 
     # Alias under the name that earlier releases used.
     look = OldName("restart_where_stuck")

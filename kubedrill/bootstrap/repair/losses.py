@@ -45,7 +45,9 @@ def was_cluster(
     # it before all others, and they could not have joined without it.
     first_name = kubeadm_config.node_name(spec, "control-plane-1")
     has_first = any(node.name == first_name for node in nodes)
-    if not has_first and any(node.role in KUBERNETES for node in joined.values()):
+    # KUBERNETES holds the roles control-plane and worker.
+    have_others_joined = any(node.role in KUBERNETES for node in joined.values())
+    if not has_first and have_others_joined:
         return True
     return bool(lost_disks(provider, spec.name) or list_checkpoints(provider, spec.name))
 
@@ -55,7 +57,7 @@ def was_ready(nodes: Sequence[Node]) -> bool:
     return any(has_file(node, READY) for node in nodes if node.role == "control-plane")
 
 
-def mark_cluster(joined: Mapping[str, Node]) -> None:
+def write_ready_markers(joined: Mapping[str, Node]) -> None:
     """Write the marker file READY to every control plane, since any one of them may be lost."""
     for node in joined.values():
         if node.role == "control-plane" and not has_file(node, READY):
@@ -90,43 +92,58 @@ def require_quorum(
         KubedrillError: etcd has lost its quorum, or no control plane is left. Only control planes
             have the keys of the cluster's CAs.
     """
-    control_plane_keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
+    control_plane_keys = _list_control_plane_keys(spec)
     member_keys = spec.etcd_keys() or control_plane_keys
     joined_members, missing_members = _split_by_joined(spec, member_keys, joined)
+    joined_control_planes, _ = _split_by_joined(spec, control_plane_keys, joined)
+    if joined_control_planes:
+        if len(joined_members) > len(member_keys) // 2:
+            return
+        # etcd may have fewer members than the settings say, and so still have a quorum: an
+        # interrupted `add-node` may never have added its member, and `kubeadm reset` removes the
+        # node's member if it can. If the survivors could be a quorum of the smallest possible size,
+        # ask etcd.
+        reset_members = set(missing_members) & set(reset)
+        smallest_size = max(1, len(member_keys) - 1 - len(reset_members))
+        could_be_quorum = len(joined_members) > smallest_size // 2
+        if could_be_quorum and _have_quorum([joined[name] for name in joined_members]):
+            return
+    raise _explain_fatal_loss(provider, spec, joined, reset)
+
+
+def _explain_fatal_loss(
+    provider: Provider, spec: ClusterSpec, joined: Mapping[str, Node], reset: Collection[str]
+) -> KubedrillError:
+    """Return the error for a cluster that cannot be repaired: what is left, and what to do."""
+    control_plane_keys = _list_control_plane_keys(spec)
     joined_control_planes, missing_control_planes = _split_by_joined(
         spec, control_plane_keys, joined
     )
-    if joined_control_planes and len(joined_members) > len(member_keys) // 2:
-        return
-    # etcd may have fewer members than the settings say, and so still have a quorum: an interrupted
-    # `add-node` may never have added its member, and `kubeadm reset` removes the node's member if
-    # it can. If the survivors could be a quorum of the smallest possible size, ask etcd.
-    smallest_size = max(1, len(member_keys) - 1 - len(set(missing_members) & set(reset)))
-    if (
-        joined_control_planes
-        and len(joined_members) > smallest_size // 2
-        and _have_quorum([joined[name] for name in joined_members])
-    ):
-        return
-    # The cluster cannot be repaired. Explain what is left, and what the user can do.
+    _, missing_etcd_nodes = _split_by_joined(spec, spec.etcd_keys(), joined)
+    lost_nodes = sorted({*missing_etcd_nodes, *missing_control_planes})
     reason = "etcd has lost its quorum" if joined_control_planes else "no control plane is left"
-    lost_nodes = sorted({*missing_members, *missing_control_planes})
+
     reset_notes = [f"{name} was reset by `kubeadm reset`" for name in lost_nodes if name in reset]
     if reset_notes and not joined_control_planes:
         reset_notes += _describe_reset(spec)
-    has_two_members = len(control_plane_keys) == 2 and member_keys == control_plane_keys
     evidence = [*reset_notes, *list_remains(provider, spec.name)]
+
     todo = _suggest_restore(provider, spec.name)
-    last_key = member_keys[-1]
-    if has_two_members and missing_members == [kubeadm_config.node_name(spec, last_key)]:
+    has_two_members = len(control_plane_keys) == 2 and not spec.etcd_keys()
+    last_key = control_plane_keys[-1]
+    if has_two_members and missing_control_planes == [kubeadm_config.node_name(spec, last_key)]:
         remove_node = f"invoke remove-node {last_key} --name {spec.name}"
         todo.append(f"continue with the remaining control plane: {remove_node}")
     todo.append(f"give up the rest, and create the cluster again: invoke down --name {spec.name}")
-    raise KubedrillError(
+    return KubedrillError(
         f"{spec.name} has lost {', '.join(lost_nodes)}, and {reason}; nothing was changed",
         evidence=evidence,
         todo=todo,
     )
+
+
+def _list_control_plane_keys(spec: ClusterSpec) -> list[str]:
+    return [key for key in spec.node_keys() if key.startswith("control-plane")]
 
 
 def _describe_reset(spec: ClusterSpec) -> list[str]:
@@ -142,10 +159,10 @@ def require_nothing_lost(provider: Provider, name: str) -> None:
     """Raise if the remains of a cluster without a network may hold something that users need."""
     nodes = provider.nodes(name)
     if was_ready(nodes) or lost_disks(provider, name) or list_checkpoints(provider, name):
-        raise without_network(provider, name)
+        raise missing_network_error(provider, name)
 
 
-def without_network(provider: Provider, name: str) -> NotFound:
+def missing_network_error(provider: Provider, name: str) -> NotFound:
     """Return the error for a cluster whose Docker network is gone.
 
     The network held the cluster's spec.
@@ -172,7 +189,7 @@ def list_remains(provider: Provider, name: str) -> list[str]:
     return [*nodes, *disks, *hint]
 
 
-def keep_disks(provider: Provider, name: str, console: Reporter) -> None:
+def set_lost_disks_aside(provider: Provider, name: str, console: Reporter) -> None:
     """Set the disks of lost nodes aside, before new nodes get the names of the lost ones."""
     if isinstance(provider, DiskKeeper):
         for node in provider.lost_disks(name):
@@ -188,9 +205,9 @@ def forget_node(leader: Node, name: str) -> None:
     user's pods are left to Kubernetes.
     """
     # kubectl prints nothing if there was no such Node.
-    if not leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60).stdout:
-        return
-    delete_pods(leader, name)
+    deletion = leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
+    if deletion.stdout:
+        delete_pods(leader, name)
 
 
 def delete_pods(
@@ -216,7 +233,8 @@ def _suggest_restore(provider: Provider, name: str) -> list[str]:
 def _have_quorum(members: Sequence[Node]) -> bool:
     """Ask etcd whether these members form a quorum. Stopped or paused nodes are started first."""
     for node in members:
-        if (state := node.state()) != "running":
+        state = node.state()
+        if state != "running":
             dry_run.stop_before_change(f"start {node.name}, and go on if etcd has its quorum then")
             if state == "paused":
                 node.resume()
@@ -255,5 +273,8 @@ def _read_state(node: Node) -> str:
 
 # Aliases under the names that earlier releases used.
 checkpoints = list_checkpoints
+keep_disks = set_lost_disks_aside
+mark_cluster = write_ready_markers
 remains = list_remains
 require_majority = require_quorum
+without_network = missing_network_error

@@ -11,8 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from kubedrill.bootstrap import external_etcd, kubeadm_config
-from kubedrill.bootstrap.context import API as _API_SECONDS
-from kubedrill.bootstrap.context import BringUpContext
+from kubedrill.bootstrap.context import API_SECONDS, BringUpContext
 from kubedrill.bootstrap.repair import losses, reset_nodes
 from kubedrill.bootstrap.steps.first_control_plane import FirstControlPlane
 from kubedrill.kube.components.etcd import forget_member
@@ -34,7 +33,7 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
     members = external_etcd.Members(context.spec, context.addresses, facts, nodes)
 
     def wait(read: Callable[[], Result], check: Callable[[Result], CheckResult]) -> None:
-        context.wait(read, check, within=_API_SECONDS, every=0.3, what="etcd")
+        context.wait(read, check, within=API_SECONDS, every=0.3, what="etcd")
 
     if context.has_joined(leader):  # an existing cluster
         for key in new_keys:
@@ -65,19 +64,24 @@ def prepare_for_new_nodes(
     first_control_plane.await_api(leader, "/etc/kubernetes/admin.conf")
     with context.step(f"{', '.join(new_nodes.values())}: cleared any earlier registration"):
         for key, name in new_nodes.items():
-            if key.startswith("control-plane") and context.spec.etcd == "stacked":
-                forget_member(leader, context.addresses.node(key))  # etcdctl member remove
-            if name in context.reset:
-                # Keep the Node object with its labels and taints; only its system pods go.
-                reset_nodes.report_not_ready(leader, name)
-                losses.delete_pods(leader, name)
-            else:
-                losses.forget_node(leader, name)  # deletes the Node object and its system pods
+            _clear_registration(context, leader, key, name)
     with context.step("token and certificate key renewed"):
         token = context.secrets.token
         leader.run(["kubeadm", "token", "create", token, "--ttl", kubeadm_config.TOKEN_TTL])
         if context.spec.control_planes > 1:
             _upload_certificates(context, leader)
+
+
+def _clear_registration(context: BringUpContext, leader: Node, key: str, name: str) -> None:
+    """Remove what etcd and the API still know of an earlier node with this key and name."""
+    if key.startswith("control-plane") and context.spec.etcd == "stacked":
+        forget_member(leader, context.addresses.node(key))  # etcdctl member remove
+    if name in context.reset:
+        # Keep the Node object with its labels and taints; only its system pods go.
+        reset_nodes.report_not_ready(leader, name)
+        losses.delete_pods(leader, name)
+    else:
+        losses.forget_node(leader, name)  # deletes the Node object and its system pods
 
 
 def _upload_certificates(context: BringUpContext, leader: Node) -> None:

@@ -20,8 +20,7 @@ from typing import TypeVar
 
 from kubedrill._renamed import MovedMember, OldName, old_parameters, old_signature
 from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.context import API as _API_SECONDS
-from kubedrill.bootstrap.context import BringUpContext
+from kubedrill.bootstrap.context import API_SECONDS, BringUpContext
 from kubedrill.bootstrap.repair import crash_loops
 from kubedrill.bootstrap.steps import user_settings
 from kubedrill.config.parts import VOLUMES, Parts, find
@@ -145,7 +144,8 @@ class FirstControlPlane:
         def pass_on_failure(ended_init: Future[None]) -> None:
             pool.shutdown(wait=False)
             # If `kubeadm init` has failed, nothing needs to wait for the API any longer.
-            if error := ended_init.exception():
+            error = ended_init.exception()
+            if error:
                 self.context.failed.set()
                 if not api_and_ca.done():
                     api_and_ca.set_exception(error)
@@ -173,18 +173,19 @@ class FirstControlPlane:
 
         Return a client that uses it, and the cluster's CA.
         """
-        text = self.context.wait(
+        cat_result = self.context.wait(
             lambda: leader.run(["cat", path], check=False, show=False),
             lambda result: (result.status == 0, f"{path} is not there yet"),
-            within=_API_SECONDS,
+            within=API_SECONDS,
             every=0.2,
             what=f"kubeadm on {leader.name}",
-        ).stdout
+        )
+        text = cat_result.stdout
         name = self.context.spec.name
         server = f"https://{self.api_host}:{self.api_port}"
-        standalone = kubeconfig.standalone(name, text, server, self.proxy)
-        timeout = self.context.limit(seconds=5)  # stretched for slow nodes
-        return Kube(standalone, timeout=timeout), kubeconfig.authority(name, text)
+        standalone = kubeconfig.create_standalone(name, text, server, self.proxy)
+        timeout = self.context.stretch_timeout(seconds=5)  # stretched for slow nodes
+        return Kube(standalone, timeout=timeout), kubeconfig.read_ca_certificate(name, text)
 
     def await_ready_api(
         self, leader: Node, api: Kube, *ignored_checks: str, every: float = 0.1
@@ -219,7 +220,7 @@ class FirstControlPlane:
             self.context.secrets,
         )
         patches = self.context.list_patches(node)
-        service_rules = node_specs.closed_services(self.context.spec)
+        service_rules = node_specs.service_reject_drop_in(self.context.spec)
         node.write([File(kubeadm_config.INIT_CONFIG, config, 0o600), service_rules, *patches])
         self.context.console.wrote(node.name, kubeadm_config.INIT_CONFIG, config)
         user_settings.validate(self.context, node)
@@ -231,7 +232,7 @@ class FirstControlPlane:
     def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
         """Run `kubeadm init` on a slow node: first etcd and the API server, then all the rest."""
         with self.context.step(f"{node.name}: kubeadm init: etcd and API server"):
-            self.context.run_kubeadm(node, init_phases.BEGIN, part="-begin")
+            self.context.run_kubeadm(node, init_phases.START_ETCD_AND_API, part="-begin")
             api_and_ca.set_result(self.await_api(node, init_phases.SUPER_ADMIN_CONF))
         with self.context.step(f"{node.name}: kubeadm init"):
             has_dns = not init_phases.is_dns_delayed(self.context.spec)
@@ -256,50 +257,58 @@ class FirstControlPlane:
         The commands' logs are collected in `logs`, and written to the node together at the end.
         """
 
-        def run_part(argv: list[str], part: str) -> None:
-            self.context.run_kubeadm(
-                node, argv, name="kubeadm-init", part=part, unwritten_logs=logs
-            )
-
         with self.context.step(f"{node.name}: kubeadm init"), _write_on_error(node) as logs:
+
+            def run_part(argv: list[str], log_suffix: str) -> None:
+                self.context.run_kubeadm(
+                    node, argv, name="kubeadm-init", part=log_suffix, unwritten_logs=logs
+                )
+
             # etcd and the API server start alone.
-            run_part(init_phases.BEGIN, "-begin")
+            run_part(init_phases.START_ETCD_AND_API, "-begin")
             kubelet_started.set()
             if balancer is not None:
                 # Let HAProxy forward to this API server before its health check passes.
                 balancer.run(loadbalancer.trust(node.name))
             # Write the controllers' manifests, but where the kubelet does not see them yet.
-            run_part(init_phases.HOLD, "-controllers")
+            run_part(init_phases.WRITE_HELD_MANIFESTS, "-controllers")
             self._await_static_pods(node)
-            run_part(init_phases.FINALIZE, "-kubelet")  # kubeadm's phase kubelet-finalize
+            run_part(init_phases.FINALIZE_KUBELET, "-kubelet")  # kubeadm's phase kubelet-finalize
             api, ca = self._connect(node, init_phases.SUPER_ADMIN_CONF)
             self._await_system_namespace(node, api)
 
             # The API server responds. Wait for /readyz, except for its checks of the built-in roles
             # and PriorityClasses, which super-admin.conf does not need.
             controllers_start = pool.submit(self._start_controllers, node, api)
-            self.await_ready_api(node, api, client.ROLES, client.PRIORITIES)
+            self.await_ready_api(node, api, client.ROLES_CHECK, client.PRIORITY_CLASSES_CHECK)
             api_and_ca.set_result((api, ca))
 
             # Other threads use the API from here on.
-            has_further_control_planes = self.context.spec.control_planes > 1
-            api_phases = init_phases.api_phases(
-                has_further_control_planes=has_further_control_planes,
-                dns=not init_phases.is_dns_delayed(self.context.spec),
-                proxy=self.context.spec.has_kube_proxy,
-            )
-            api_phases_run = pool.submit(run_part, api_phases, "-meanwhile")
+            api_phases_run = pool.submit(run_part, self._build_api_phases(), "-meanwhile")
             controllers_start.result()
             api_phases_run.result()
-            self.await_controllers(node, api)
-            self._await_users_scheduler(node)
-            if balancer is not None:
-                balancer.run(loadbalancer.check(node.name))  # turn HAProxy's health check back on
-            last_phases = init_phases.last_phases(
-                has_further_control_planes=has_further_control_planes
-            )
-            # JOINED is the marker file by which later runs know that this node is complete.
-            self.context.run_kubeadm(node, last_phases, files_on_success=[*logs, File(JOINED, "")])
+            self._finish_init(node, api, balancer, logs)
+
+    def _build_api_phases(self) -> list[str]:
+        """Return the command that uploads kubeadm's configuration and installs the add-ons."""
+        spec = self.context.spec
+        return init_phases.api_phases(
+            has_further_control_planes=spec.control_planes > 1,
+            dns=not init_phases.is_dns_delayed(spec),
+            proxy=spec.has_kube_proxy,
+        )
+
+    def _finish_init(self, node: Node, api: Kube, balancer: Node | None, logs: list[File]) -> None:
+        """Wait for the controllers, run kubeadm's last phases, and write the collected logs."""
+        self.await_controllers(node, api)
+        self._await_users_scheduler(node)
+        if balancer is not None:
+            balancer.run(loadbalancer.check(node.name))  # turn HAProxy's health check back on
+        last_phases = init_phases.last_phases(
+            has_further_control_planes=self.context.spec.control_planes > 1
+        )
+        # JOINED is the marker file by which later runs know that this node is complete.
+        self.context.run_kubeadm(node, last_phases, files_on_success=[*logs, File(JOINED, "")])
 
     def await_controllers(self, leader: Node, api: Kube) -> None:
         """Wait until the controller manager works, as shown by the ConfigMap kube-root-ca.crt."""
@@ -319,7 +328,8 @@ class FirstControlPlane:
         This notices a crash loop quickly, whereas kubeadm would wait four minutes before it fails.
         """
         spec = self.context.spec
-        if not (spec.imported.files or "scheduler" in {*spec.extra_args, *spec.extra_volumes}):
+        has_scheduler_settings = "scheduler" in spec.extra_args or "scheduler" in spec.extra_volumes
+        if not has_scheduler_settings and not spec.imported.files:
             return
         with _add_logs_to_timeout(node, "kube-scheduler"):
             self._wait_unless_crashing(
@@ -348,7 +358,7 @@ class FirstControlPlane:
         """
         is_new_node = not self.context.has_joined(node)
         are_slow = self.context.has_slow_nodes()
-        restart_limit = crash_loops.SLOW_TIMES if are_slow else crash_loops.TIMES
+        restart_limit = crash_loops.SLOW_RESTART_LIMIT if are_slow else crash_loops.RESTART_LIMIT
         read_numbers = itertools.count(1)
         reads_per_check = max(1, round(_CRASH_CHECK_SECONDS / every))
 
@@ -360,7 +370,7 @@ class FirstControlPlane:
         return self.context.wait(
             read_unless_crashing,
             check,
-            within=_API_SECONDS,
+            within=API_SECONDS,
             every=every,
             what=what,
             transient=transient,
@@ -372,7 +382,7 @@ class FirstControlPlane:
         with _add_logs_to_timeout(node, "kube-apiserver", "etcd"):
             self._wait_unless_crashing(
                 node,
-                lambda: node.run(init_phases.STARTED, show=False, check=False),
+                lambda: node.run(init_phases.LIST_STARTED_PODS, show=False, check=False),
                 lambda result: (
                     len(result.stdout.split()) == pod_count,
                     f"of {pod_count} there run: {result.output or 'none'}",
@@ -410,35 +420,43 @@ class FirstControlPlane:
     def _start_controllers(self, node: Node, api: Kube) -> None:
         """Start the controllers as soon as their RBAC roles exist.
 
-        The fast way is to create the roles with the script BOOTSTRAP. If that is not possible, wait
-        until the API server has created them itself.
+        The fast way is to create the roles with a script. If that is not possible, wait until
+        the API server has created them itself.
         """
-        if init_phases.makes_usual_roles(self.context.spec):
-            # The script takes a command to run afterwards; `true` does nothing.
-            result = node.run([*init_phases.BOOTSTRAP, "true"], check=False)
-            if result.status == 0:
-                # Do not wait for the API server's own check of the roles. It finishes before the
-                # controllers' pods have started.
-                self.await_ready_api(node, api, client.ROLES, every=0.05)
-                node.run(init_phases.START_CONTROLLERS)
-                return
-            # NO_LIST means that this node image does not support the script, which is expected.
-            if result.status != init_phases.NO_LIST and not self.context.failed.is_set():
-                output = " ".join(result.output.split())
-                self.context.console.say(
-                    f"{node.name}: roles are left to its API server, "
-                    f"a second later ({output[-200:]})"
-                )
+        if init_phases.makes_usual_roles(self.context.spec) and self._try_to_create_roles(node):
+            # Do not wait for the API server's own check of the roles. It finishes before the
+            # controllers' pods have started.
+            self.await_ready_api(node, api, client.ROLES_CHECK, every=0.05)
+        else:
+            self._await_built_in_roles(node, api)
+        node.run(init_phases.START_CONTROLLERS)
+
+    def _try_to_create_roles(self, node: Node) -> bool:
+        """Create the built-in roles with the node's script. Return whether that succeeded."""
+        # The script takes a command to run afterwards; `true` does nothing.
+        result = node.run([*init_phases.CREATE_BUILT_IN_OBJECTS, "true"], check=False)
+        if result.status == 0:
+            return True
+        # Some node images do not support the script. That is expected, and needs no message.
+        is_supported = result.status != init_phases.UNSUPPORTED_STATUS
+        if is_supported and not self.context.failed.is_set():
+            output = " ".join(result.output.split())
+            self.context.console.say(
+                f"{node.name}: roles are left to its API server, a second later ({output[-200:]})"
+            )
+        return False
+
+    def _await_built_in_roles(self, node: Node, api: Kube) -> None:
+        """Wait until the API server has created enough of its roles to start the controllers."""
         with _add_logs_to_timeout(node, "kube-apiserver", "etcd"):
             self.context.wait(
                 lambda: api.has_cluster_role(init_phases.MARKER_ROLE),
                 lambda is_done: (is_done, "still waiting"),
-                within=_API_SECONDS,
+                within=API_SECONDS,
                 every=0.1,
                 what=f"the roles of the API server on {node.name}",
                 transient=(client.ApiUnavailable,),
             )
-        node.run(init_phases.START_CONTROLLERS)
 
     def _apply_flannel(self, leader: Node) -> None:
         """Apply flannel's manifest, without waiting for the end of `kubeadm init`.

@@ -11,23 +11,21 @@ import re
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address
 
-from kubedrill.bootstrap.context import KUBEADM as _KUBEADM_SECONDS
-from kubedrill.bootstrap.context import BringUpContext
+from kubedrill.bootstrap.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.config import ipv6
 from kubedrill.errors import CommandFailed, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import Node
 
-NAME = "host.kubedrill.internal"
+HOST_DNS_NAME = "host.kubedrill.internal"
 # If Docker runs in a VM, the nodes' gateway is that VM, not the user's machine. Docker Desktop and
 # similar products provide the name host.docker.internal for the real host.
 _RESOLVE_DESKTOP_HOST = ["timeout", "2", "getent", "ahostsv4", "host.docker.internal"]
-_CONFIG_MAP = ("kube-system", "coredns")
 # Seconds in which an existing cluster must accept the new Corefile.
 _UPDATE_SECONDS = 60
 # Docker rewrites /etc/hosts whenever a container starts. A rule in this tmpfiles.d file makes
 # systemd append the line again at each boot.
-_AT_BOOT = "/etc/tmpfiles.d/kubedrill-host.conf"
+_BOOT_RULE_FILE = "/etc/tmpfiles.d/kubedrill-host.conf"
 
 
 def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
@@ -38,15 +36,18 @@ def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
     """
     if not is_docker_remote:
         return gateway
+    # Each line of getent's output begins with an address.
     words = node.run(_RESOLVE_DESKTOP_HOST, check=False, show=False).stdout.split()
+    if not words:
+        return gateway
     try:
-        return str(IPv4Address(words[0])) if words else gateway
+        return str(IPv4Address(words[0]))
     except ValueError:
         return gateway
 
 
-def with_name(corefile: str, host: str) -> str:
-    """Return a Corefile with an added server block that resolves NAME to the address `host`.
+def add_host_block(corefile: str, host: str) -> str:
+    """Return a Corefile with an added server block that resolves HOST_DNS_NAME to `host`.
 
     A separate block is needed, because CoreDNS allows the plugin `hosts` only once per block. The
     Corefile is returned unchanged if it has the name already. It is also left alone if it has no
@@ -54,14 +55,19 @@ def with_name(corefile: str, host: str) -> str:
     addresses.
     """
     has_root_zone = re.search(r"^\s*\.(:53)?\s*\{", corefile, re.MULTILINE)
-    if NAME in corefile or not has_root_zone or re.search(r"^\s*bind\s", corefile, re.MULTILINE):
+    uses_bind = re.search(r"^\s*bind\s", corefile, re.MULTILINE)
+    if HOST_DNS_NAME in corefile or not has_root_zone or uses_bind:
         return corefile
-    return f"{NAME}:53 {{\n    hosts {{\n        {host} {NAME}\n    }}\n}}\n{corefile}"
+    block = f"{HOST_DNS_NAME}:53 {{\n    hosts {{\n        {host} {HOST_DNS_NAME}\n    }}\n}}\n"
+    return block + corefile
 
 
-def find_block(corefile: str) -> str:
-    """Return the block that `with_name` has added to a Corefile; '' if it has none."""
-    block = re.search(rf"^{re.escape(NAME)}:53 .*?^}}\n", corefile, re.MULTILINE | re.DOTALL)
+def find_host_block(corefile: str) -> str:
+    """Return the block that `add_host_block` has added to a Corefile; '' if it has none."""
+    # The block reaches from the line with the name to the next closing brace without indentation.
+    block = re.search(
+        rf"^{re.escape(HOST_DNS_NAME)}:53 .*?^}}\n", corefile, re.MULTILINE | re.DOTALL
+    )
     return block[0] if block else ""
 
 
@@ -72,9 +78,10 @@ def add_to_coredns(api: Kube, host: str) -> bool:
         ApiUnavailable: the API does not respond, or somebody else has changed the ConfigMap
             meanwhile.
     """
-    config_map = api.config_map(*_CONFIG_MAP)
+    config_map = api.config_map("kube-system", "coredns")
     old_corefile = (config_map.get("data") or {}).get("Corefile", "")
-    if (new_corefile := with_name(old_corefile, host)) == old_corefile:
+    new_corefile = add_host_block(old_corefile, host)
+    if new_corefile == old_corefile:
         return False
     api.replace_config_map({**config_map, "data": {**config_map["data"], "Corefile": new_corefile}})
     return True
@@ -85,11 +92,13 @@ def add_to_node(node: Node, host: str, *, virtual: bool) -> None:
 
     `virtual` is True for a VM. A container also needs the rule that restores the line at boot.
     """
-    line = f"{host} {NAME}"
+    line = f"{host} {HOST_DNS_NAME}"
     append = f"echo '{line}' >>/etc/hosts"
     if not virtual:
-        append += f" && printf '%s\\n' 'w+ /etc/hosts - - - - {line}\\n' >{_AT_BOOT}"
-    node.run(["sh", "-c", f"grep -qF {NAME} /etc/hosts || {{ {append}; }}"], show=False)
+        # In tmpfiles.d, `w+` appends the last field to a file. The dashes are unused fields.
+        boot_rule = f"w+ /etc/hosts - - - - {line}\\n"
+        append += f" && printf '%s\\n' '{boot_rule}' >{_BOOT_RULE_FILE}"
+    node.run(["sh", "-c", f"grep -qF {HOST_DNS_NAME} /etc/hosts || {{ {append}; }}"], show=False)
 
 
 class HostName:
@@ -103,13 +112,11 @@ class HostName:
         self._context = context
         gateway = context.addresses.gateway
         self._address = ""
-        if not context.spec.kind.elsewhere:  # `elsewhere`: the nodes are pods
+        if not context.spec.kind.is_pod:
             self._address = find_address(node, gateway, is_docker_remote=is_docker_remote)
-        # `in_families` lists the addresses of the cluster's IP families, IPv4 first. So only pods
-        # in an IPv6-only cluster get the IPv6 gateway, which is the first address of the nodes'
-        # subnet.
-        ipv6_gateway = str(ipv6.subnet(gateway)[1])
-        self._address_for_pods = context.spec.in_families(self._address, ipv6_gateway)[0]
+        ipv6_gateway = str(ipv6.subnet(gateway)[1])  # the first address of the nodes' IPv6 subnet
+        is_ipv6_only = context.spec.ip_family == "ipv6"
+        self._address_for_pods = ipv6_gateway if is_ipv6_only else self._address
 
     def add_to_new_coredns(self, api: Kube, has_kubeadm_ended: Callable[[], bool]) -> None:
         """Add the name as soon as the Corefile exists, so that CoreDNS starts with it."""
@@ -125,7 +132,7 @@ class HostName:
         self._context.wait(
             try_to_add,
             lambda is_done: (is_done, "there is no Corefile yet"),
-            within=_KUBEADM_SECONDS,
+            within=KUBEADM_SECONDS,
             every=0.1,
             what="the configuration of CoreDNS",
         )
@@ -139,10 +146,10 @@ class HostName:
             return
         for node in nodes:
             try:
-                add_to_node(node, self._address, virtual=self._context.spec.kind.virtual)
+                add_to_node(node, self._address, virtual=self._context.spec.kind.is_vm)
             except CommandFailed as error:
                 self._context.console.say(
-                    f"{node.name}: could not add {NAME} to /etc/hosts: {error.what}"
+                    f"{node.name}: could not add {HOST_DNS_NAME} to /etc/hosts: {error.what}"
                 )
 
     def add_to_running_coredns(self, api: Kube) -> None:
@@ -161,10 +168,11 @@ class HostName:
             )
         except TimedOut as error:
             self._context.console.say(
-                f"could not add {NAME} to CoreDNS: {' '.join(error.evidence)}"
+                f"could not add {HOST_DNS_NAME} to CoreDNS: {' '.join(error.evidence)}"
             )
             return
         if is_added:
             self._context.console.say(
-                f"added {NAME} to CoreDNS, which reloads its configuration within two minutes"
+                f"added {HOST_DNS_NAME} to CoreDNS, "
+                "which reloads its configuration within two minutes"
             )

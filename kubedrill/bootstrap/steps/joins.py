@@ -20,9 +20,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 from kubedrill._renamed import MovedMember, OldName, old_parameters
 from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.context import API as _API_SECONDS
-from kubedrill.bootstrap.context import KUBEADM as _KUBEADM_SECONDS
-from kubedrill.bootstrap.context import BringUpContext
+from kubedrill.bootstrap.context import API_SECONDS, KUBEADM_SECONDS, BringUpContext
 from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
 from kubedrill.errors import TimedOut
 from kubedrill.kube import network
@@ -31,6 +29,19 @@ from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
+
+
+def _build_login_check(node: Node) -> str:
+    """Return a shell script that succeeds once the node's own API server accepts its kubelet."""
+    url = f"https://{node.address}:{network.API_PORT}/version"
+    ping = f"curl --silent --insecure --fail --max-time 5 --output /dev/null {url}"
+    # Log in as the kubelet would: with the bootstrap token, or with its certificate if it has one.
+    use_token = f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}"
+    prefer_certificate = (
+        f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && config={kubeadm_config.KUBELET_KUBECONFIG}"
+    )
+    log_in = "kubectl --kubeconfig $config --request-timeout 30s get --raw /version"
+    return f"{use_token}; {prefer_certificate}; {ping} && {log_in}"
 
 
 class Joins:
@@ -54,16 +65,17 @@ class Joins:
         node = boot.result()
         if self._context.has_joined(node):
             return
-        # Marker files control a script that runs before the kubelet starts. CERTIFICATE_FIRST makes
-        # it fetch the certificate in advance, and HELD makes it wait until it is released. The
-        # first costs an extra start of the kubelet, which on slow nodes takes longer than it saves.
-        markers = [] if self._context.has_slow_nodes() else [join_phases.CERTIFICATE_FIRST]
-        if markers and not api_ready.is_set():
-            self._write_join_config(node, key, discovery, *markers, join_phases.HELD)
+        # Two marker files control a script that runs before the kubelet starts. One makes it fetch
+        # the certificate in advance, and the other makes it wait until it is released. The first
+        # costs an extra start of the kubelet, which on slow nodes takes longer than it saves.
+        fetches_certificate_first = not self._context.has_slow_nodes()
+        markers = [join_phases.EARLY_CERTIFICATE_MARKER] if fetches_certificate_first else []
+        if fetches_certificate_first and not api_ready.is_set():
+            self._write_join_config(node, key, discovery, *markers, join_phases.HOLD_KUBELET_MARKER)
             self._join_with_held_kubelet(node, api_ready)
         else:
             self._write_join_config(node, key, discovery, *markers)
-            self._run_last_phases(node, join_phases.WHOLE)
+            self._run_last_phases(node, join_phases.ALL_PHASES)
 
     def join_control_planes(
         self,
@@ -75,7 +87,7 @@ class Joins:
         """Join all control planes except the first. `boots` has their futures by key.
 
         Their etcd members must join one after another. Everything else runs in parallel.
-        `second_member_joined` is set once the first of these nodes is past that point.
+        `second_member_joined` is set once the first of these nodes has joined etcd.
         """
         # Use a separate pool, so that this work cannot queue behind joining workers. Each control
         # plane submits up to four tasks.
@@ -121,13 +133,13 @@ class Joins:
                 )
             reset_nodes.mark_unfinished(node)
         with self._context.step(f"{node.name}: kubeadm join: checks, certificates, kubelet"):
-            self._context.run_kubeadm(node, join_phases.AT_ONCE, part="-begin")
+            self._context.run_kubeadm(node, join_phases.FIRST_PHASES, part="-begin")
 
     def start_etcd_member(self, node: Node) -> None:
         """Start the member of etcd on a joining control plane."""
         if not self._context.has_joined(node):
             with self._context.step(f"{node.name}: kubeadm join: its etcd member"):
-                self._context.run_kubeadm(node, join_phases.ETCD, part="-etcd")
+                self._context.run_kubeadm(node, join_phases.ETCD_PHASE, part="-etcd")
 
     def await_etcd_vote(self, leader: Node, node: Node, join: Future[None]) -> None:
         """Wait until a node's new etcd member is a voting member. Only then may the next one join.
@@ -142,8 +154,12 @@ class Joins:
             return
         has_own_log_level = "log-level" in self._context.spec.extra_args.get("etcd", {})
         can_read_log = not self._context.has_slow_nodes() and not has_own_log_level
-        source = node if can_read_log else leader
-        command = etcd.LOG if can_read_log else etcd.LIST
+        if can_read_log:
+            queried_node = node
+            command = etcd.LOG  # prints the log lines about promoted members
+        else:
+            queried_node = leader
+            command = etcd.LIST  # etcdctl member list
 
         def check_vote(result: Result) -> CheckResult:
             if join.done():
@@ -157,9 +173,9 @@ class Joins:
 
         # Wait longer than kubeadm may run, so that its error, which has its output, comes first.
         self._context.wait(
-            lambda: source.run(["sh", "-c", command], check=False, show=False),
+            lambda: queried_node.run(["sh", "-c", command], check=False, show=False),
             check_vote,
-            within=2 * _KUBEADM_SECONDS,
+            within=2 * KUBEADM_SECONDS,
             every=0.2 if can_read_log else 0.3,
             what=f"etcd's member on {node.name}",
         )
@@ -167,7 +183,7 @@ class Joins:
     def finish_control_plane(self, node: Node) -> None:
         """Run the last phases of `kubeadm join` on a control plane, from its API server on."""
         if not self._context.has_joined(node):
-            self._run_last_phases(node, join_phases.AT_LAST)
+            self._run_last_phases(node, join_phases.LAST_PHASES)
 
     def wake_kubelet(self, node: Node, join: Future[None]) -> None:
         """Restart a joining control plane's kubelet as soon as the node's API server accepts it.
@@ -178,25 +194,15 @@ class Joins:
         resets the back-off. There is no need to wait the further 2 s until the API server is fully
         ready.
 
+        A kubelet that already has its certificate is restarted, too. Its watch of Services, without
+        which it starts no pod, might otherwise retry only 25 s later.
+
         Args:
             join: the running `finish_control_plane`.
         """
         if self._context.has_joined(node):
             return
-        url = f"https://{node.address}:{network.API_PORT}/version"
-        ping = f"curl --silent --insecure --fail --max-time 5 --output /dev/null {url}"
-        # Log in as the kubelet would: with the bootstrap token, or with its certificate if it
-        # already has one. Restart it even then, because its watch of Services, without which it
-        # starts no pod, might retry only 25 s later.
-        use_certificate = (
-            f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && "
-            f"config={kubeadm_config.KUBELET_KUBECONFIG}"
-        )
-        log_in = "kubectl --kubeconfig $config --request-timeout 30s get --raw /version"
-        script = (
-            f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}; {use_certificate}; {ping} && {log_in}"
-        )
-
+        script = _build_login_check(node)
         # A timeout is no error: the restart only saves time, and kubeadm tells whether the node
         # joins.
         with contextlib.suppress(TimedOut):
@@ -206,7 +212,7 @@ class Joins:
                     join.done() or result.status == 0,
                     result.output[-200:] or "no response",
                 ),
-                within=_API_SECONDS,
+                within=API_SECONDS,
                 every=0.2,
                 what=f"the API of {node.name}",
             )
@@ -216,13 +222,13 @@ class Joins:
     def _join_with_held_kubelet(self, node: Node, api_ready: threading.Event) -> None:
         """Start `kubeadm join` immediately, but release the kubelet only when the API is ready."""
         pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
-        join = pool.submit(self._run_last_phases, node, join_phases.WHOLE)
+        join = pool.submit(self._run_last_phases, node, join_phases.ALL_PHASES)
         pool.shutdown(wait=False)
         try:
             self._context.wait(
                 lambda: api_ready.is_set() or join.done(),
                 lambda is_done: (is_done, "still waiting"),
-                within=_API_SECONDS,
+                within=API_SECONDS,
                 every=0.05,
                 what="an API server that reports ready",
             )
@@ -249,14 +255,14 @@ class Joins:
         files = [
             File(kubeadm_config.JOIN_CONFIG, config, 0o600),
             File(kubeadm_config.DISCOVERY_FILE, discovery, 0o600),
-            node_specs.closed_services(spec),
+            node_specs.service_reject_drop_in(spec),
         ]
         files += [File(marker, "") for marker in markers]
         if key.startswith("control-plane"):
             files += context.list_patches(node)
         if node.name in context.reset and spec.has_flannel:
             # A reset node still has flannel's files about its old pod subnet.
-            node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
+            node.run(["sh", "-c", deleted_nodes.REMOVE_FLANNEL_FILES])
         node.write(files)
         context.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)
 

@@ -31,32 +31,40 @@ def create_node(
     with context.step(f"{kubeadm_config.node_name(spec, key)}: started"):
         node_spec = node_specs.node_spec(spec, key, addresses, images, published_port)
         node = context.provider.create_node(spec.name, node_spec)
-        if key == BALANCER:
-            node.write([node_specs.haproxy(spec, addresses)])
-            # Restart, because the boot may already have started HAProxy with the distribution's
-            # default configuration, which opens no port.
-            _await_service(context, node, ["systemctl", "restart", "haproxy"])
-        elif proxy_settings := node_specs.containerd_proxy(spec, addresses, images.proxy):
-            node.write([proxy_settings])
-            # systemd may have read its units and started containerd before the file existed.
-            restart = "systemctl daemon-reload && systemctl restart containerd"
-            _await_service(context, node, ["sh", "-c", restart])
-        else:
-            _await_service(context, node, ["systemctl", "start", "containerd"])
-
-        # All nodes are alike in this respect, so checking one is enough.
+        _start_main_service(context, key, node, images)
+        # Either all nodes support IPv6 or none does, so checking one is enough.
         if spec.ip_family != "ipv4" and key == "control-plane-1":
             node_specs.require_ipv6(node)
         # A worker may be configured to run another kubelet version than the cluster's.
-        if bundle := images.kubelets.get(key):
-            bundle.install(node, "kubelet")
+        own_kubelet = images.kubelets.get(key)
+        if own_kubelet:
+            own_kubelet.install(node, "kubelet")
     return node
+
+
+def _start_main_service(context: BringUpContext, key: str, node: Node, images: NodeImages) -> None:
+    """Configure HAProxy or containerd on a new node, and wait until that service runs."""
+    if key == BALANCER:
+        node.write([node_specs.haproxy_config_file(context.spec, context.addresses)])
+        # Restart, because the boot may already have started HAProxy with the distribution's default
+        # configuration, which opens no port.
+        _await_service(context, node, ["systemctl", "restart", "haproxy"])
+        return
+    proxy_settings = node_specs.containerd_proxy(context.spec, context.addresses, images.proxy)
+    if proxy_settings:
+        node.write([proxy_settings])
+        # systemd may have read its units and started containerd before the file existed.
+        restart = "systemctl daemon-reload && systemctl restart containerd"
+        _await_service(context, node, ["sh", "-c", restart])
+    else:
+        _await_service(context, node, ["systemctl", "start", "containerd"])
 
 
 def start_node(context: BringUpContext, node: Node) -> Node:
     """Start or resume an existing node, unless it is running."""
     state = node.state()
-    with context.step(f"{node.name}: {'already running' if state == 'running' else 'started'}"):
+    outcome = "already running" if state == "running" else "started"
+    with context.step(f"{node.name}: {outcome}"):
         if state == "stopped":
             node.start()
         elif state == "paused":
@@ -73,8 +81,8 @@ def _await_service(context: BringUpContext, node: Node, command: list[str]) -> N
     """
     # With another network plugin, first disable the units that write flannel's CNI configuration.
     if not context.spec.has_flannel and node.role != "load-balancer":
-        command = ["sh", "-c", f"{node_specs.NO_CNI} && {shlex.join(command)}"]
-    timeout = context.limit(_BOOT_SECONDS)
+        command = ["sh", "-c", f"{node_specs.DISABLE_FLANNEL_UNITS} && {shlex.join(command)}"]
+    timeout = context.stretch_timeout(_BOOT_SECONDS)
     context.wait(
         lambda: node.run(command, check=False, show=False, timeout=timeout),
         lambda result: (result.status == 0, f"{shlex.join(command)}: {result.output.strip()}"),

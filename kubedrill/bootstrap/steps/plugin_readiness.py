@@ -38,8 +38,8 @@ def await_agents(context: BringUpContext, api: Kube) -> None:
             are_ready, progress = checks.workloads_ready(cluster.plugin.agents)
             if not are_ready:
                 # A new DaemonSet desires 0 pods at first. Report progress only with real numbers.
-                is_counted = all(agent.desired for agent in cluster.plugin.agents)
-                if is_counted and progress not in reported_progress:
+                has_real_numbers = all(agent.desired for agent in cluster.plugin.agents)
+                if has_real_numbers and progress not in reported_progress:
                     reported_progress.add(progress)
                     context.console.say(f"waiting for {progress}")
                 return False, progress
@@ -66,7 +66,7 @@ def explain_failure(context: BringUpContext, api: Kube) -> Callable[[], Kubedril
     namespace = getattr(spec.network, "namespace", "") or "kube-system"
     # `starting` is the grace period before a pending pod makes the wait give up.
     missing_pods = MissingPods(api, spec.name, nodes, [namespace], starting=_DNS_SECONDS)
-    return lambda: failing_plugin.why() or missing_pods.why()
+    return lambda: failing_plugin.find_reason() or missing_pods.why()
 
 
 def spread_dns(context: BringUpContext, api: Kube, leader: Node) -> None:
@@ -79,10 +79,11 @@ def spread_dns(context: BringUpContext, api: Kube, leader: Node) -> None:
         return
     pods = api.pods("kube-system", "k8s-app=kube-dns")
     nodes = {pod.node for pod in pods}
-    if len(pods) < 2 or len(nodes) > 1 or not all(pod.ready for pod in pods):
+    share_one_node = len(pods) >= 2 and len(nodes) == 1
+    if not share_one_node or not all(pod.ready for pod in pods):
         return
     kubectl = ["kubectl", "--namespace", "kube-system"]
-    timeout = context.limit(_DNS_SECONDS)
+    timeout = context.stretch_timeout(_DNS_SECONDS)
     with context.step(f"moved a pod of CoreDNS away from {pods[0].node}, which had all of them"):
         leader.run([*kubectl, "delete", "pod", pods[0].name], timeout=timeout)
         rollout = ["rollout", "status", "deployment", "coredns", f"--timeout={timeout:g}s"]

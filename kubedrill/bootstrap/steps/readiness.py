@@ -56,26 +56,18 @@ def await_ready_cluster(
     spec = context.spec
     nodes = [node_name(spec, key) for key in spec.node_keys()]
     has_flannel = spec.has_flannel
-    check_nodes = checks.nodes_able(nodes)  # Ready, and with a pod network
     check_all = checks.cluster_ready(nodes, flannel=has_flannel)
-    namespaces = ("kube-system", FLANNEL_NAMESPACE)
-    # `starting` is a grace period for pending pods. A new cluster needs it for its scheduler.
-    missing_pods = MissingPods(
-        api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY_SECONDS
-    )
+    explain_failure = _combine_explanations(context, api, nodes, find_known_cause)
     flannel = FlannelRestarts(leader, speed.patience(context.slowdown()))
-    quick_checks_end = time.monotonic() + (
-        context.limit(_QUICK_CHECK_SECONDS) if has_flannel else 0
-    )
+    quick_check_seconds = context.stretch_timeout(_QUICK_CHECK_SECONDS) if has_flannel else 0
+    quick_checks_end = time.monotonic() + quick_check_seconds
 
     def check_cluster() -> CheckResult:
         # At first, check only what becomes ready last: CoreDNS, and the nodes' pod network. That
         # takes one request each, whereas the full check takes three more while CPU is scarce.
         # Later, always run the full check, because something else may be missing.
         if time.monotonic() < quick_checks_end:
-            is_ready, reason = checks.available(api.coredns(), "CoreDNS", at_least=1)
-            if is_ready:
-                is_ready, reason = check_nodes(api.nodes())
+            is_ready, reason = _check_dns_and_nodes(api, nodes)
             if not is_ready:
                 return False, reason
         cluster = api.cluster()
@@ -83,17 +75,6 @@ def await_ready_cluster(
         if has_flannel and not is_ready:
             flannel.restart_where_stuck(cluster.nodes, api.pods(FLANNEL_NAMESPACE))
         return is_ready, reason
-
-    explanations = [find_known_cause]
-    if not has_flannel:
-        explanations.append(plugin_readiness.explain_failure(context, api))
-    explanations.append(missing_pods.why)
-
-    def explain_failure() -> KubedrillError | None:
-        for explain in explanations:
-            if error := explain():
-                return error
-        return None
 
     with context.step(checks.goal(flannel=has_flannel)):
         context.wait(
@@ -105,3 +86,38 @@ def await_ready_cluster(
             transient=(ApiUnavailable,),
             because=explain_failure,
         )
+
+
+def _check_dns_and_nodes(api: Kube, nodes: Sequence[str]) -> CheckResult:
+    """Check that CoreDNS is available, and that the nodes are Ready and have a pod network."""
+    has_dns, reason = checks.available(api.coredns(), "CoreDNS", at_least=1)
+    if not has_dns:
+        return False, reason
+    check_nodes = checks.nodes_able(nodes)
+    return check_nodes(api.nodes())
+
+
+def _combine_explanations(
+    context: BringUpContext,
+    api: Kube,
+    nodes: Sequence[str],
+    find_known_cause: Callable[[], KubedrillError | None],
+) -> Callable[[], KubedrillError | None]:
+    """Return a function that finds why the cluster is not ready. The first cause found counts."""
+    namespaces = ("kube-system", FLANNEL_NAMESPACE)
+    # Pending pods of a new cluster get a grace period, because its scheduler is still starting.
+    grace_seconds = 0 if context.existing else _READY_SECONDS
+    missing_pods = MissingPods(api, context.spec.name, nodes, namespaces, starting=grace_seconds)
+    explanations = [find_known_cause]
+    if not context.spec.has_flannel:
+        explanations.append(plugin_readiness.explain_failure(context, api))
+    explanations.append(missing_pods.why)
+
+    def explain_failure() -> KubedrillError | None:
+        for explain in explanations:
+            error = explain()
+            if error:
+                return error
+        return None
+
+    return explain_failure

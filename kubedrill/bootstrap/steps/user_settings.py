@@ -19,15 +19,16 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers import text_files
 from kubedrill.providers.base import File, Node
 
+# Captures the name in kubeadm's message `unknown field "NAME"`, whose quotes may be escaped.
 _UNKNOWN_FIELD = re.compile(r'unknown field \\?"([^"\\]+)')
-# The beginning of a warning, as klog writes it.
+# Captures the text of a warning in klog's format: `W0102 TIME PID FILE:LINE] TEXT`.
 _WARNING = re.compile(r"^W\d{4} .*?\] (.*)", re.MULTILINE)
 _SIGNING_REQUESTS_PATH = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 _KUBELET_SERVING_SELECTOR = "spec.signerName=kubernetes.io/kubelet-serving"
 _KUBELET_SECONDS = 60
 
 
-def has_any(spec: ClusterSpec) -> bool:
+def has_custom_settings(spec: ClusterSpec) -> bool:
     """Return whether the user has set flags or files of components."""
     return bool(spec.extra_args or spec.imported.files)
 
@@ -51,7 +52,8 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
         current_files = text_files.read(control_planes[0], *paths)
         contents = dict.fromkeys(spec.imported.files, "")
         contents |= {path: data.decode() for path, data in current_files.items()}
-    if spec.imported.files.keys() - contents.keys():
+    missing_paths = spec.imported.files.keys() - contents.keys()
+    if missing_paths:
         raise KubedrillError(
             f"{spec.name} needs files that no node has any more",
             todo=[f"name the configuration again: invoke up --name {spec.name} --config FILE"],
@@ -59,10 +61,12 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     return [File(path, text, 0o600) for path, text in contents.items()]
 
 
-def add_lines(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterSpec:
+def copy_source_locations(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterSpec:
     """Copy the source locations of the user's settings into a stored spec, for error messages."""
     imported = stored_spec.imported.model_copy(update={"lines": requested_spec.imported.lines})
-    return stored_spec.model_copy(update={"imported": imported}) if imported.lines else stored_spec
+    if not imported.lines:
+        return stored_spec
+    return stored_spec.model_copy(update={"imported": imported})
 
 
 def validate(context: BringUpContext, node: Node) -> None:
@@ -74,14 +78,9 @@ def validate(context: BringUpContext, node: Node) -> None:
     if not has_fields and not context.spec.imported.is_kubeadms:
         return
     command = ["kubeadm", "config", "validate", "--config", INIT_CONFIG]
-    result = node.run(command, check=False, timeout=context.limit(60))
+    result = node.run(command, check=False, timeout=context.stretch_timeout(60))
     output = context.console.redacted(result.output)
-    problems = []
-    for field in dict.fromkeys(_UNKNOWN_FIELD.findall(output)):
-        # Locations are known for top-level fields only: 'logging' for 'logging.verbosity'.
-        top_field = re.split(r"[.\[]", field)[0]
-        location = context.spec.imported.lines.get(top_field, "extraArgs")
-        problems.append(f"{location}: Kubernetes {context.spec.version()} has no field {field}")
+    problems = _describe_unknown_fields(context.spec, output)
     if problems or result.status != 0:
         raise InvalidSpec(
             "kubeadm refuses the configuration",
@@ -92,24 +91,30 @@ def validate(context: BringUpContext, node: Node) -> None:
         context.console.say(f"kubeadm warns: {warning}")
 
 
+def _describe_unknown_fields(spec: ClusterSpec, kubeadm_output: str) -> list[str]:
+    """Return a message for each field that kubeadm does not know, with its place in the file."""
+    problems = []
+    for field in dict.fromkeys(_UNKNOWN_FIELD.findall(kubeadm_output)):
+        # Locations are known for top-level fields only: 'logging' for 'logging.verbosity'.
+        top_field = re.split(r"[.\[]", field)[0]
+        location = spec.imported.lines.get(top_field, "extraArgs")
+        problems.append(f"{location}: Kubernetes {spec.version()} has no field {field}")
+    return problems
+
+
 def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
     """Wait until the API server reaches every kubelet, so that `kubectl logs` works.
 
     With serverTLSBootstrap, kubelets first need their serving certificates. Their requests are
     approved here, with kubectl on the control plane `leader`.
     """
-    if not has_any(context.spec):
+    if not has_custom_settings(context.spec):
         return
     nodes = [node_name(context.spec, key) for key in context.spec.node_keys()]
     unreached_nodes = list(nodes)
 
     def reach_kubelets() -> list[str]:
-        if requests := _list_pending(api, nodes):
-            leader.run(["kubectl", "certificate", "approve", *requests], check=False)
-            context.console.say(
-                "approving the serving certificates that kubelets have requested: "
-                f"{' '.join(requests)}"
-            )
+        _approve_serving_certificates(context, api, leader, nodes)
         # `kubelet_health` raises for an unreachable kubelet. The next poll resumes at that node.
         while unreached_nodes and api.kubelet_health(unreached_nodes[0]):
             del unreached_nodes[0]
@@ -130,6 +135,17 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
             "also see the kubelets' authentication"
         )
         raise TimedOut(error.what, evidence=error.evidence, todo=[hint]) from error
+
+
+def _approve_serving_certificates(
+    context: BringUpContext, api: Kube, leader: Node, nodes: list[str]
+) -> None:
+    requests = _list_pending(api, nodes)
+    if requests:
+        leader.run(["kubectl", "certificate", "approve", *requests], check=False)
+        context.console.say(
+            f"approving the serving certificates that kubelets have requested: {' '.join(requests)}"
+        )
 
 
 def _are_all_reached(unreached: list[str]) -> tuple[bool, str]:
