@@ -79,7 +79,8 @@ class Imported(Frozen):
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Omit empty newer keys, so that earlier releases of kubedrill can read the result."""
-        return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
+        fields = write(self)
+        return {key: value for key, value in fields.items() if value or key in _ALWAYS_WRITTEN}
 
     def list_digests(self) -> dict[str, Any]:
         """Return short values that differ if the files, the hand edits or the Corefile differ."""
@@ -108,10 +109,10 @@ def find_on_node(volumes: Sequence[ExtraVolume], path: str) -> str:
 
     kubeadm's own volumes have the same path on both sides.
     """
-    container_path = PurePosixPath(node_paths.normal(path))
+    container_path = PurePosixPath(node_paths.normalize(path))
     # Try the longest mountPath first, because mounts may be nested.
     for volume in sorted(volumes, key=lambda volume: -len(volume.mount_path)):
         if node_paths.is_within(path, volume.mount_path):
-            relative_path = container_path.relative_to(node_paths.normal(volume.mount_path))
-            return node_paths.normal(str(volume.host_path / relative_path))
+            relative_path = container_path.relative_to(node_paths.normalize(volume.mount_path))
+            return node_paths.normalize(str(volume.host_path / relative_path))
     return str(container_path)

@@ -35,17 +35,17 @@ _SPACING = re.compile(
     f"(?P<quoted>{_QUOTED})|{_ODD_INDENT}|{_AFTER_SEPARATOR}|{_AT_LINE_END}", re.MULTILINE
 )
 # A key without a space after its colon, or with a Chinese colon.
-_NO_SPACE = re.compile(r"\s*([A-Za-z][\w-]*)(?::|\s*：\s*)([^\s/].*)")
+_KEY_WITHOUT_SPACE = re.compile(r"\s*([A-Za-z][\w-]*)(?::|\s*：\s*)([^\s/].*)")
 # The lines that enclose a block of code in Markdown, which people copy along.
-_FENCES = re.compile(r"\A```\w*|^```\s*\Z", re.MULTILINE)
+_MARKDOWN_FENCES = re.compile(r"\A```\w*|^```\s*\Z", re.MULTILINE)
 # Recognizes a kubeadm document, also inside a ConfigMap. A configuration of the tool kind may embed
 # such documents as patches, so it is recognized separately.
-_KUBEADM = re.compile(
+_KUBEADM_API_VERSION = re.compile(
     r"""apiVersion["']?\s*:\s*["']?(kubeadm|kubelet\.config|kubeproxy\.config)\.k8s\.io/"""
 )
-_KIND_TOOL = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
+_SIGN_OF_KIND_TOOL = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
 # The keys of a ConfigMap in which kubeadm keeps its documents.
-_IN_CONFIG_MAPS = ("ClusterConfiguration", "kubelet", "config.conf")
+_CONFIG_MAP_KEYS = ("ClusterConfiguration", "kubelet", "config.conf")
 _NULL_TAG = "tag:yaml.org,2002:null"
 _MERGE_TAG = "tag:yaml.org,2002:merge"
 
@@ -119,7 +119,7 @@ class ConfigFile:
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
         # True if kubedrill generated the file from a running cluster (a "twin"). The user may never
         # have seen such a file, so messages do not cite its lines.
-        self.is_twins = False
+        self.is_from_twin = False
 
     def translated(
         self, content: dict[str, Any], origins: Mapping[tuple[object, ...], tuple[object, ...]]
@@ -133,16 +133,16 @@ class ConfigFile:
         """
         file = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
         file._origins = origins
-        file.is_twins = self.is_twins
+        file.is_from_twin = self.is_from_twin
         return file
 
     def locate(self, path: Sequence[object]) -> str:
         """Return 'FILE, line N' for a key. The directory is omitted, since reports keep this."""
         return f"{Path(self.name).name}, line {self.line(path) or 1}"
 
-    def remark(self, path: Sequence[object], text: str) -> str:
+    def format_remark(self, path: Sequence[object], text: str) -> str:
         """Return a message about a key, prefixed with its location unless the file is generated."""
-        return text if self.is_twins else f"{self.locate(path)}: {text}"
+        return text if self.is_from_twin else f"{self.locate(path)}: {text}"
 
     def line(self, path: Sequence[object]) -> int | None:
         """Return the line of a key, or else of the closest key above it.
@@ -184,20 +184,11 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         data = sys.stdin.buffer.read() if is_stdin else config.expanduser().read_bytes()
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
-    text = decoded(data, name)
-    text = prepared(_FENCES.sub("", text))
+    text = decode_text(data, name)
+    text = prepared(_MARKDOWN_FENCES.sub("", text))
     file_kinds.require_no_cluster_api(name, text)
-    is_kubeadms = bool(_KUBEADM.search(text)) and not _KIND_TOOL.search(text)
-    try:
-        root, content = _parse(text, is_kubeadms=is_kubeadms)
-    except (yaml.YAMLError, ValueError, RecursionError) as error:
-        # `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
-        # Raise a more helpful error if the file is a template or a set of manifests.
-        file_kinds.require_no_template(name, text)
-        if not is_kubeadms:
-            file_kinds.require_no_manifests(name, text)
-        evidence = _explain_syntax_error(error, text, is_secret=is_kubeadms)
-        raise InvalidSpec(f"{name} is not YAML", evidence=evidence) from error
+    is_kubeadms = bool(_KUBEADM_API_VERSION.search(text)) and not _SIGN_OF_KIND_TOOL.search(text)
+    root, content = _parse_or_explain(name, text, is_kubeadms=is_kubeadms)
     if content is None:  # an empty file is valid: every key is optional
         return ConfigFile(name, {}, None)
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
@@ -210,9 +201,26 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     return ConfigFile(name, content, root, is_kubeadms=is_kubeadms)
 
 
+def _parse_or_explain(name: str, text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
+    """Return a file's YAML tree and content, or raise InvalidSpec with the most helpful reason."""
+    try:
+        return _parse(text, is_kubeadms=is_kubeadms)
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
+        # `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
+        file_kinds.require_no_template(name, text)
+        if not is_kubeadms:
+            file_kinds.require_no_manifests(name, text)
+        evidence = _explain_syntax_error(error, text, is_secret=is_kubeadms)
+        raise InvalidSpec(f"{name} is not YAML", evidence=evidence) from error
+
+
+def _blank_unless_quoted(match: re.Match[str]) -> str:
+    return match["quoted"] or " " * len(match[0])
+
+
 def _parse(text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
     """Return the tree of a YAML text, which knows the lines, and its content."""
-    text = _SPACING.sub(lambda match: match["quoted"] or " " * len(match[0]), text)
+    text = _SPACING.sub(_blank_unless_quoted, text)
     root: yaml.Node | None
     loader: _Loader
     if is_kubeadms:
@@ -229,7 +237,7 @@ def _parse(text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
 def _join_by_kind(text: str) -> yaml.MappingNode:
     """Return one mapping with each document of kubeadm's under its kind."""
     pairs = []
-    for document in _unpack(yaml.compose_all(text, _TypedLoader)):
+    for document in _unpack_config_maps(yaml.compose_all(text, _TypedLoader)):
         kinds = [value for key, _, value in _list_children(document) if key == "kind"]
         if not kinds:
             raise yaml.composer.ComposerError(
@@ -239,19 +247,19 @@ def _join_by_kind(text: str) -> yaml.MappingNode:
     return yaml.MappingNode("tag:yaml.org,2002:map", pairs)
 
 
-def _unpack(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
+def _unpack_config_maps(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
     """Yield documents. Replace ConfigMaps, and lists of them, with the documents that they hold."""
     for document in documents:
         fields = {key: value for key, _, value in _list_children(document)}
         kind = fields["kind"].value if "kind" in fields else ""
         if kind == "List" and isinstance(fields.get("items"), yaml.SequenceNode):
-            yield from _unpack(fields["items"].value)
+            yield from _unpack_config_maps(fields["items"].value)
         elif kind == "ConfigMap":
             for key, line, value in _list_children(fields.get("data")):
-                if key in _IN_CONFIG_MAPS:
+                if key in _CONFIG_MAP_KEYS:
                     # Pad with empty lines, so that line numbers refer to the outer file.
                     text = "\n" * line + str(value.value)
-                    yield from _unpack(yaml.compose_all(text, _TypedLoader))
+                    yield from _unpack_config_maps(yaml.compose_all(text, _TypedLoader))
         elif document.tag != _NULL_TAG:
             yield document
 
@@ -273,7 +281,7 @@ def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
     return documents[0] if documents else None
 
 
-def decoded(data: bytes, name: str) -> str:
+def decode_text(data: bytes, name: str) -> str:
     """Return the text of a YAML or JSON file. Raise InvalidSpec if it is in no Unicode encoding."""
     # YAML (section 5.2 of its specification) detects the encoding from the first bytes in the same
     # way as JSON.
@@ -302,7 +310,7 @@ def _explain_syntax_error(error: Exception, text: str, *, is_secret: bool = Fals
     if not isinstance(error, yaml.MarkedYAMLError) or error.problem_mark is None:
         return str(error).splitlines()
     lines = text.splitlines()
-    index = error.problem_mark.line
+    index = error.problem_mark.line  # PyYAML counts lines from 0
     first_index = error.context_mark.line if error.context_mark else index
     hints = list(_find_missing_spaces(lines[: index + 1], first_index))
     if hints and not is_secret:
@@ -318,7 +326,8 @@ def _explain_syntax_error(error: Exception, text: str, *, is_secret: bool = Fals
 def _find_missing_spaces(lines: Sequence[str], first: int = 0) -> Iterator[str]:
     """Yield an error for each line such as 'workers:3', in which YAML sees no key."""
     for number, line in enumerate(lines[first:], first + 1):
-        if match := _NO_SPACE.fullmatch(line):
+        match = _KEY_WITHOUT_SPACE.fullmatch(line)
+        if match:
             key, value = match.groups()
             yield f"line {number}: write a colon and a space: '{key}: {value.strip()}'"
 

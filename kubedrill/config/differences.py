@@ -30,7 +30,8 @@ def _format_value(value: object, path: str) -> str:
         return "not set"
     # Memory is stored in MiB.
     if isinstance(value, int) and path.endswith(".memory"):
-        return f"{value}Mi" if value % 1024 else f"{value // 1024}Gi"
+        is_whole_gibibytes = value % 1024 == 0
+        return f"{value // 1024}Gi" if is_whole_gibibytes else f"{value}Mi"
     if isinstance(value, str):
         return value or "empty"
     text = yaml.safe_dump(value, default_flow_style=True, width=1 << 20)  # never wrap

@@ -25,7 +25,7 @@ from kubedrill.system import redaction
 
 KUBELET = "kubelet"
 # The key of each component in `extraArgs` of a cluster's configuration.
-ARGUMENT_KEYS = {
+EXTRA_ARGS_KEYS = {
     "kube-apiserver": "apiserver",
     "kube-controller-manager": "controllerManager",
     "kube-scheduler": "scheduler",
@@ -33,7 +33,7 @@ ARGUMENT_KEYS = {
     KUBELET: "kubeletConfig",
 }
 # A caveat for the user, shown with a list of hand edits.
-LIKE_A_PATCH = (
+PATCH_CAVEAT = (
     "a patch of kubeadm or a flag of a kubelet looks the same in the API, but survives; "
     "mark it `survives: true` in a saved twin"
 )
@@ -75,7 +75,9 @@ class Edit(Frozen):
 
     @model_validator(mode="after")
     def _check(self) -> Edit:
-        if (self.component == KUBELET) != (self.type == "field"):
+        is_for_kubelet = self.component == KUBELET
+        is_field = self.type == "field"
+        if is_for_kubelet != is_field:
             raise ValueError("the kubelet has fields; the others have flags, volumes and resources")
         if not re.fullmatch(_NAME_PATTERNS[self.type], self.name):
             raise ValueError(f"{self.name!r} is no name of a {self.type}")
@@ -115,12 +117,13 @@ class Edit(Frozen):
         if self.type in ("volume", "resource"):
             is_withheld = self.value == production.WITHHELD
             return "only volumes with a hostPath are read" if is_withheld else ""
-        component = ARGUMENT_KEYS[self.component]
+        component = EXTRA_ARGS_KEYS[self.component]
         # The rules know only top-level fields: 'logging' for 'logging.verbosity'.
         name = self.name.partition(".")[0] if self.type == "field" else self.name
         # A removed setting has no value, but its name must still be checked.
         for text in self.list_texts() or [""]:
-            if reason := production.why_left_out(component, name, text):
+            reason = production.why_left_out(component, name, text)
+            if reason:
                 return reason
         return ""
 

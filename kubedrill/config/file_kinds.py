@@ -11,16 +11,17 @@ import re
 from kubedrill.errors import InvalidSpec
 
 # Advice that several errors end with.
-USE_LIKE = "or read the settings from the running cluster: --like CONTEXT"
+LIKE_FLAG_ADVICE = "or read the settings from the running cluster: --like CONTEXT"
 # Placeholders of Jinja, Go templates and Helm ({{ }}, {%), envsubst and Terraform (${ }, %{), and
 # ERB (<%).
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%|\$\{\w[^}]*\}|%\{ ?(if|for)\b|<%")
 _COMMENT = re.compile(r"(^|\s)#.*")
-_CLUSTER_API = re.compile(
+# An apiVersion in a group such as infrastructure.cluster.x-k8s.io, in YAML or JSON.
+_CLUSTER_API_VERSION = re.compile(
     r"""^[\s"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M
 )
-_KIND = re.compile(r"^kind:\s*(\w+)", re.MULTILINE)
-_METADATA = re.compile(r"^metadata:", re.MULTILINE)
+_KIND_LINE = re.compile(r"^kind:\s*(\w+)", re.MULTILINE)
+_METADATA_LINE = re.compile(r"^metadata:", re.MULTILINE)
 
 
 def has_placeholder(text: str) -> bool:
@@ -28,12 +29,15 @@ def has_placeholder(text: str) -> bool:
     return bool(_PLACEHOLDER.search(text))
 
 
-def refuse_template(name: str, line: int) -> InvalidSpec:
+def template_error(name: str, line: int) -> InvalidSpec:
     """Return the error for a template. Its line is not quoted, because it may hold a token."""
     return InvalidSpec(
         f"{name} is a template, and kubedrill does not know its variables",
         evidence=[f"line {line} has a placeholder"],
-        todo=["take the rendered file from a control plane, often in /etc/kubernetes", USE_LIKE],
+        todo=[
+            "take the rendered file from a control plane, often in /etc/kubernetes",
+            LIKE_FLAG_ADVICE,
+        ],
     )
 
 
@@ -41,12 +45,12 @@ def require_no_template(name: str, text: str) -> None:
     """Raise InvalidSpec if a file has a placeholder outside its comments."""
     for number, line in enumerate(text.splitlines(), 1):
         if has_placeholder(_COMMENT.sub("", line)):
-            raise refuse_template(name, number)
+            raise template_error(name, number)
 
 
 def require_no_cluster_api(name: str, text: str) -> None:
     """Raise InvalidSpec for a file of Cluster API."""
-    if _CLUSTER_API.search(text):
+    if _CLUSTER_API_VERSION.search(text):
         raise InvalidSpec(
             f"{name} is a file of Cluster API, whose controllers write kubeadm's configuration",
             todo=["read the settings from the cluster that they made: --like CONTEXT"],
@@ -55,13 +59,13 @@ def require_no_cluster_api(name: str, text: str) -> None:
 
 def require_no_manifests(name: str, text: str) -> None:
     """Raise InvalidSpec for a file with several objects of Kubernetes."""
-    kinds = _KIND.findall(text)
+    kinds = _KIND_LINE.findall(text)
     # A k3d configuration has `kind: Simple` and may embed manifests.
     is_for_k3d = "Simple" in kinds
-    if len(kinds) > 1 and _METADATA.search(text) and not is_for_k3d:
+    if len(kinds) > 1 and _METADATA_LINE.search(text) and not is_for_k3d:
         distinct_kinds = list(dict.fromkeys(kinds))
         listed = ", ".join(distinct_kinds[:5])
         raise InvalidSpec(
             f"{name} holds manifests ({listed}), and not the settings of a cluster",
-            todo=["to install them in a cluster: invoke up --apply FILE", USE_LIKE],
+            todo=["to install them in a cluster: invoke up --apply FILE", LIKE_FLAG_ADVICE],
         )

@@ -10,29 +10,29 @@ from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 # Default subnets for pods and Services. They are the same as in kind, for manifests that rely on
 # it.
-PODS = "fd00:10:244::/56"
-SERVICES = "fd00:10:96::/112"
+DEFAULT_POD_SUBNET = "fd00:10:244::/56"
+DEFAULT_SERVICE_SUBNET = "fd00:10:96::/112"
 # The first 32 bits of every node's address: a unique local prefix (RFC 4193), and 'kdr' in ASCII.
 _PREFIX = 0xFD6B6472
+# Nodes start at ::1:0, because Docker gives the subnet's first addresses to other containers.
+_FIRST_NODE_ADDRESS = 0x1_0000
 
 
 def subnet(ipv4: str) -> IPv6Network:
     """Return the IPv6 subnet of nodes, given their /24 or an address in it."""
     ipv4_address = IPv4Address(ipv4.partition("/")[0])
-    ipv4_network = int(ipv4_address) & ~0xFF
-    # 32 bits of the prefix, then the 32 bits of the IPv4 network.
-    return IPv6Network((_PREFIX << 96 | ipv4_network << 64, 64))
+    ipv4_network = int(ipv4_address) & ~0xFF  # with the last octet set to 0
+    # The /64 consists of the 32 bits of the prefix, and then the 32 bits of the IPv4 network.
+    first_address = (_PREFIX << 96) | (ipv4_network << 64)
+    return IPv6Network((first_address, 64))
 
 
 def address(ipv4: str) -> str:
-    """Return the IPv6 address of the node with an IPv4 address.
-
-    Nodes start at ::1:0, because Docker gives the subnet's first addresses to other containers.
-    """
+    """Return the IPv6 address of the node with an IPv4 address."""
     network = int(subnet(ipv4).network_address)
     # Parse the last octet as hexadecimal, so that both addresses end in the same digits.
     host = int(ipv4.rpartition(".")[2], 16)
-    return str(IPv6Address(network | 1 << 16 | host))
+    return str(IPv6Address(network | _FIRST_NODE_ADDRESS | host))
 
 
 def valid_subnet(text: str, shortest: int, longest: int, example: str) -> str:

@@ -2,7 +2,7 @@
 
 The value is 'flannel' (the default), 'none', or a mapping that describes the user's own plugin as a
 Helm chart or as manifests. `invoke up` installs that plugin. When the settings are loaded,
-`anchor_paths` makes its paths absolute, and `with_digest` checks its files.
+`make_paths_absolute` makes its paths absolute, and `with_digest` checks its files.
 """
 
 from __future__ import annotations
@@ -33,9 +33,10 @@ from kubedrill.system import redaction
 # callers strip them, since the user wrote no such key.
 _NAME_TAG = "<name>"
 _PLUGIN_TAG = "<plugin>"
-TAGS = (_NAME_TAG, _PLUGIN_TAG)
+FORM_TAGS = (_NAME_TAG, _PLUGIN_TAG)
 HOW_TO_INSTALL = "network: {chart: DIRECTORY, values: [FILE]}"
-_MOST_BYTES = 16 << 20
+_MOST_MEBIBYTES = 16
+_MOST_BYTES = _MOST_MEBIBYTES * 2**20
 _MOST_FILES = 5000
 _HOW_TO_CORRECT = "nothing was created; correct the settings and run the command again"
 
@@ -54,6 +55,7 @@ def _check_name(text: str) -> str:
 
 
 def _check_no_login(text: str) -> str:
+    # Matches a URL with USER@ before its host, or with a query.
     if re.search(r"://([^/]*@|.*\?)", text):
         raise ValueError(
             "write no login and no query: `helm repo add` or `helm registry login` keeps it"
@@ -99,10 +101,10 @@ class NetworkPlugin(Frozen):
 
     @property
     def is_chart_local(self) -> bool:
-        """Whether the chart is a local path, which `anchor_paths` has made absolute."""
+        """Whether the chart is a local path, which `make_paths_absolute` has made absolute."""
         return self.chart.startswith("/")
 
-    def without_places(self) -> NetworkPlugin:
+    def without_directories(self) -> NetworkPlugin:
         """Return a copy for reports, with file names only: no directories and no repository."""
         names = {
             "chart": Path(self.chart).name,
@@ -125,7 +127,7 @@ Network = Annotated[
 ]
 
 
-def anchor_paths(given: object, directory: Path) -> object:
+def make_paths_absolute(given: object, directory: Path) -> object:
     """Return the raw value of `network`, with relative paths resolved against `directory`.
 
     This runs before validation, so values of the wrong type are passed through unchanged.
@@ -166,7 +168,7 @@ def with_digest(plugin: NetworkPlugin) -> NetworkPlugin:
         for count, file in enumerate(_list_files(plugin), 1):
             size += file.stat().st_size
             if size > _MOST_BYTES or count > _MOST_FILES:
-                limits = f"{_MOST_BYTES >> 20} MiB in {_MOST_FILES} files"
+                limits = f"{_MOST_MEBIBYTES} MiB in {_MOST_FILES} files"
                 raise InvalidSpec(f"the files of `network` exceed {limits}", todo=[_HOW_TO_CORRECT])
             digest.update(file.read_bytes())
     except OSError as error:

@@ -9,12 +9,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName, old_parameters
+
 # Names of the providers: Docker for containers, Vagrant for VMs, another cluster for pods.
 CONTAINERS = "docker"
 VMS = "vagrant"
 PODS = "kubernetes"
 
 
+# `old_parameters` and `OldName` keep the names of earlier releases working.
+@old_parameters(virtual="is_vm", elsewhere="is_pod")
 @dataclass(frozen=True)
 class NodeKind:
     """What the nodes of one provider are, and what they can do.
@@ -25,8 +29,8 @@ class NodeKind:
             reached at their own addresses.
         shares_kernel: they use this host's kernel, and so its clock, processor counters and
             inotify limits.
-        virtual: they are VMs, with their own memory, disk and CPUs, and boot slowly.
-        elsewhere: they run on the hosts of another cluster, which may evict a node with its disk.
+        is_vm: they are VMs, with their own memory, disk and CPUs, and boot slowly.
+        is_pod: they are pods of another cluster, which may evict a node with its disk.
         external_etcd: they support dedicated etcd nodes.
         upgrades: they can be upgraded to another Kubernetes version.
         checkpoints: the whole cluster can be saved, and restored later.
@@ -37,13 +41,16 @@ class NodeKind:
     plural: str
     publishes_ports: bool = False
     shares_kernel: bool = False
-    virtual: bool = False
-    elsewhere: bool = False
+    is_vm: bool = False
+    is_pod: bool = False
     external_etcd: bool = False
     upgrades: bool = False
     checkpoints: bool = False
     sizes: bool = False
     ipv6: bool = False
+
+    elsewhere = OldName("is_pod")
+    virtual = OldName("is_vm")
 
 
 KINDS: Mapping[str, NodeKind] = {
@@ -57,8 +64,8 @@ KINDS: Mapping[str, NodeKind] = {
         sizes=True,
         ipv6=True,
     ),
-    VMS: NodeKind("VMs", virtual=True, upgrades=True, checkpoints=True, sizes=True),
-    PODS: NodeKind("pods", elsewhere=True, external_etcd=True),
+    VMS: NodeKind("VMs", is_vm=True, upgrades=True, checkpoints=True, sizes=True),
+    PODS: NodeKind("pods", is_pod=True, external_etcd=True),
 }
 
 

@@ -1,8 +1,8 @@
 """Well-known paths inside a node, and the rules for where a user may mount host directories.
 
-A cluster's settings can mount files and directories of the host into nodes. `clash` rejects a mount
-that would hide something the node needs, and `mismatch` rejects a file mounted over a directory, or
-the reverse.
+A cluster's settings can mount files and directories of the host into nodes.
+`explain_forbidden_mount` rejects a mount that would hide something the node needs, and
+`find_type_mismatch` rejects a file mounted over a directory, or the reverse.
 """
 
 from __future__ import annotations
@@ -11,28 +11,28 @@ import posixpath
 from pathlib import PurePosixPath
 
 # The directory with the data of PersistentVolumes (kube/components/storage.py).
-VOLUMES = "/var/local-path"
+VOLUME_DIRECTORY = "/var/local-path"
 # The volume with the layers of loaded images, which the nodes of a cluster share
 # (clusters/container_images/shared_images.py).
 LOADED_IMAGES = "/opt/kubedrill/loaded"
 # kubeadm's patches: kubedrill's own, and copies of the user's.
 PATCHES = "/etc/kubernetes/patches"
 
-_SYSTEM = "the node's operating system"
+_OPERATING_SYSTEM = "the node's operating system"
 # {path: description of its content}. Nothing may be mounted at these paths or at their parents: the
 # mount would hide the content, and the node would write and delete files in the user's directory.
-_NEEDED = {
-    "/usr/bin": _SYSTEM,
-    "/usr/sbin": _SYSTEM,
-    "/usr/lib/systemd": _SYSTEM,
-    "/usr/local/bin": _SYSTEM,
-    "/usr/local/sbin": _SYSTEM,
-    "/bin": _SYSTEM,
-    "/sbin": _SYSTEM,
-    "/lib": _SYSTEM,
-    "/lib64": _SYSTEM,
-    "/sys/fs/cgroup": _SYSTEM,
-    "/etc/systemd/system": _SYSTEM,
+_NEEDED_PATHS = {
+    "/usr/bin": _OPERATING_SYSTEM,
+    "/usr/sbin": _OPERATING_SYSTEM,
+    "/usr/lib/systemd": _OPERATING_SYSTEM,
+    "/usr/local/bin": _OPERATING_SYSTEM,
+    "/usr/local/sbin": _OPERATING_SYSTEM,
+    "/bin": _OPERATING_SYSTEM,
+    "/sbin": _OPERATING_SYSTEM,
+    "/lib": _OPERATING_SYSTEM,
+    "/lib64": _OPERATING_SYSTEM,
+    "/sys/fs/cgroup": _OPERATING_SYSTEM,
+    "/etc/systemd/system": _OPERATING_SYSTEM,
     "/etc/machine-id": "the node's own ID",
     "/run/systemd": "the sockets of the node's services",
     "/run/containerd": "containerd's sockets",
@@ -44,9 +44,9 @@ _NEEDED = {
     "/var/lib/kubelet/config.yaml": "the kubelet's configuration",
     "/var/lib/kubelet/pki": "the kubelet's certificates",
 }
-# Like _NEEDED, but mounts below these paths are forbidden, too.
+# Like _NEEDED_PATHS, but mounts below these paths are forbidden, too.
 _NEEDED_WITH_SUBPATHS = {
-    "/proc": _SYSTEM,
+    "/proc": _OPERATING_SYSTEM,
     "/var/lib/containerd": "containerd's images",
     "/var/lib/etcd": "etcd's data",
     "/var/lib/kubelet/pods": "the volumes of running pods",
@@ -57,8 +57,8 @@ _NEEDED_WITH_SUBPATHS = {
 _NEEDED_BY_FLANNEL = dict.fromkeys(
     ("/opt/cni/bin", "/etc/cni/net.d", "/run/flannel"), "flannel's files"
 )
-# Paths at which a mount is allowed, but must be a directory (_DIRECTORIES) or a file (_FILES).
-_DIRECTORIES = {
+# Paths at which a mount is allowed, provided that it is of the same type: a directory, or a file.
+_KNOWN_DIRECTORIES = {
     "/boot",
     "/dev",
     "/home",
@@ -76,9 +76,9 @@ _DIRECTORIES = {
     "/var/cache",
     "/var/log",
     "/var/tmp",
-    VOLUMES,
+    VOLUME_DIRECTORY,
 }
-_FILES = {
+_KNOWN_FILES = {
     "/etc/hosts",
     "/etc/hostname",
     "/etc/resolv.conf",
@@ -87,7 +87,7 @@ _FILES = {
 }
 
 
-def normal(path: str) -> str:
+def normalize(path: str) -> str:
     """Normalize a node's path: resolve '..', repeated slashes, and the symlink /var/run."""
     normalized = PurePosixPath(posixpath.normpath(f"/{path.lstrip('/')}"))
     if normalized.is_relative_to("/var/run"):
@@ -97,20 +97,20 @@ def normal(path: str) -> str:
 
 def is_within(path: str, directory: str) -> bool:
     """Return whether a path in a node is the given directory, or is below it."""
-    return PurePosixPath(normal(path)).is_relative_to(normal(directory))
+    return PurePosixPath(normalize(path)).is_relative_to(normalize(directory))
 
 
 def is_file_of_node(path: str) -> bool:
     """Return whether every node has a file at a path."""
-    return normal(path) in _FILES
+    return normalize(path) in _KNOWN_FILES
 
 
-def clash(path: str, *, flannel: bool = True) -> str:
+def explain_forbidden_mount(path: str, *, flannel: bool = True) -> str:
     """Return why nothing may be mounted at a path in a node; '' if a mount is allowed.
 
     `flannel` tells whether the cluster runs kubedrill's flannel, whose paths are then protected.
     """
-    needed_paths = _NEEDED | _NEEDED_WITH_SUBPATHS
+    needed_paths = _NEEDED_PATHS | _NEEDED_WITH_SUBPATHS
     if flannel:
         needed_paths |= _NEEDED_BY_FLANNEL
     for needed, content in needed_paths.items():
@@ -121,7 +121,7 @@ def clash(path: str, *, flannel: bool = True) -> str:
     return ""
 
 
-def mismatch(path: str, *, directory: bool) -> str:
+def find_type_mismatch(path: str, *, directory: bool) -> str:
     """Return 'file' or 'directory' if nodes have that at a path, but the mount is the other kind.
 
     Args:
@@ -131,5 +131,6 @@ def mismatch(path: str, *, directory: bool) -> str:
         '' if the mount fits.
     """
     if directory:
-        return "file" if normal(path) in _FILES else ""
-    return "directory" if normal(path) in _DIRECTORIES or path.endswith("/") else ""
+        return "file" if normalize(path) in _KNOWN_FILES else ""
+    is_directory_in_node = normalize(path) in _KNOWN_DIRECTORIES or path.endswith("/")
+    return "directory" if is_directory_in_node else ""

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
 
 from pydantic import (
     AfterValidator,
@@ -34,6 +34,14 @@ from kubedrill.config.node_kinds import PODS as PODS
 from kubedrill.config.node_kinds import VMS as VMS
 from kubedrill.config.value_types import Cores, Mebibytes, Number, OneOrMore, Text, Truth, Word
 
+
+class NodeMinimum(NamedTuple):
+    """The least memory and cores that a node may have."""
+
+    mebibytes: int
+    cores: float
+
+
 # Default memory (MiB) and virtual processors of VMs. kubeadm wants 2 GB and 2 processors for a
 # control plane.
 SIZES: Mapping[str, tuple[int, int]] = {
@@ -41,23 +49,25 @@ SIZES: Mapping[str, tuple[int, int]] = {
     "worker": (1536, 1),
     "load-balancer": (512, 1),
 }
-# The minimum memory (MiB) and cores of a node: enough for its system pods, and a little more.
-SMALLEST: Mapping[str, tuple[int, float]] = {"control-plane": (1024, 1), "worker": (384, 0.5)}
+# Enough for a node's system pods, and a little more.
+MINIMUM_SIZES = {"control-plane": NodeMinimum(1024, 1), "worker": NodeMinimum(384, 0.5)}
 ZONE = "topology.kubernetes.io/zone"
 REGION = "topology.kubernetes.io/region"
 # Upstream allows a kubelet to be this many minor versions older than the API server, and never
 # newer.
-SKEW = 3
+MAX_KUBELET_SKEW = 3
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # The taint that control planes have if there are workers.
 CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane:NoSchedule"
+# KEY[=VALUE]:EFFECT, with a trailing "-" for a removal.
+_TAINT_FORMAT = re.compile(r"[A-Za-z0-9][-A-Za-z0-9_./]*(=[-A-Za-z0-9_.]*)?:[A-Za-z]+-?")
 # A validation error: (the key under `nodes` that it concerns, message).
 Problem = tuple[str, str]
 
 
 def _check_taint(text: str) -> str:
     effect = text.rpartition(":")[2].removesuffix("-")
-    if not re.fullmatch(r"[A-Za-z0-9][-A-Za-z0-9_./]*(=[-A-Za-z0-9_.]*)?:[A-Za-z]+-?", text):
+    if not _TAINT_FORMAT.fullmatch(text):
         raise ValueError(f"{text!r} is not a taint: write key=value:Effect")
     if effect not in TAINT_EFFECTS:
         raise ValueError(f"{text!r}: the effect must be one of {', '.join(TAINT_EFFECTS)}")
@@ -83,7 +93,7 @@ def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
 # Source: k8s.io/kubelet/pkg/apis/well_known_labels.go, cmd/kubelet/app/options/options.go
 _KUBERNETES_DOMAIN = re.compile(r"(.*\.)?(kubernetes|k8s)\.io")
 _KUBELET_DOMAIN = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io")
-_WELL_KNOWN = {
+_WELL_KNOWN_LABELS = {
     "kubernetes.io/hostname",
     "kubernetes.io/os",
     "kubernetes.io/arch",
@@ -97,8 +107,8 @@ _WELL_KNOWN = {
 }
 # Keys of `NodeSettings` that are serialized even if they are empty.
 _ALWAYS_WRITTEN = ("labels", "taints", "ports", "mounts")
-_LABEL = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
-_PREFIX = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
+_LABEL_NAME_OR_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
+_LABEL_PREFIX = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 
 
 def _fill_empty_values(labels: object) -> object:
@@ -108,27 +118,29 @@ def _fill_empty_values(labels: object) -> object:
     return {key: "" if value is None else value for key, value in labels.items()}
 
 
-def may_set(label: str) -> bool:
+def may_kubelet_set(label: str) -> bool:
     """Return whether a kubelet may set this label on its node."""
     prefix = label.rpartition("/")[0]
     if not _KUBERNETES_DOMAIN.fullmatch(prefix):
         return True
-    return bool(_KUBELET_DOMAIN.fullmatch(prefix)) or label in _WELL_KNOWN
+    return bool(_KUBELET_DOMAIN.fullmatch(prefix)) or label in _WELL_KNOWN_LABELS
 
 
 def _check_labels(labels: dict[str, str]) -> dict[str, str]:
     for key, value in labels.items():
         prefix, slash, name = key.rpartition("/")
-        if not _LABEL.fullmatch(name) or (slash and not _PREFIX.fullmatch(prefix)):
+        if not _LABEL_NAME_OR_VALUE.fullmatch(name) or (
+            slash and not _LABEL_PREFIX.fullmatch(prefix)
+        ):
             raise ValueError(
                 f"{key!r} is not a label: write name or example.org/name, of letters, digits, "
                 "'-', '_' and '.'"
             )
-        if value and not _LABEL.fullmatch(value):
+        if value and not _LABEL_NAME_OR_VALUE.fullmatch(value):
             raise ValueError(
                 f"{value!r} is not a label's value: use up to 63 letters, digits, '-', '_' and '.'"
             )
-        if not may_set(key):
+        if not may_kubelet_set(key):
             raise ValueError(
                 f"{key!r}: a kubelet may not set this label; set it on the running node: "
                 "kubectl label node"
@@ -144,7 +156,7 @@ def _check_port(port: int) -> int:
 
 def _parse_kubelet_version(version: str) -> str:
     # Accept any age here. The real limit depends on the cluster's version: see `skew_problems`.
-    return version and versions.parse_wanted(version, oldest="1.0")
+    return versions.parse_wanted(version, oldest="1.0") if version else ""
 
 
 _Labels = Annotated[
@@ -282,7 +294,9 @@ class VmSettings(Frozen):
         """
         if key.startswith("control-plane"):
             return self.control_plane_memory, self.control_plane_cpus
-        return (self.worker_memory, self.worker_cpus) if key.startswith("worker") else (0, 0)
+        if key.startswith("worker"):
+            return self.worker_memory, self.worker_cpus
+        return 0, 0
 
 
 def settings_of(nodes: Mapping[str, NodeSettings], key: str) -> NodeSettings:
@@ -315,22 +329,31 @@ def mount_problems(
     problems = []
     for key, settings in nodes.items():
         for mount in settings.mounts:
-            if reason := node_paths.clash(mount.node_path, flannel=flannel):
+            reason = node_paths.explain_forbidden_mount(mount.node_path, flannel=flannel)
+            if reason:
                 advice = "choose another nodePath, such as /mnt/data"
                 problems.append((key, f"{key}: mounts: {reason}; {advice}"))
-    # Check for two mounts at one path, with role and node settings combined.
+    problems += _find_duplicate_mounts(nodes, keys)
+    return list(dict.fromkeys(problems))
+
+
+def _find_duplicate_mounts(
+    nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]
+) -> list[Problem]:
+    """Return an error for two mounts at one path, with role and node settings combined."""
+    problems = []
     for key in keys:
         has_own_mounts = key in nodes and nodes[key].mounts
         # Report the error under the key where the user wrote the mounts.
         key_in_file = key if has_own_mounts else key.rpartition("-")[0]
         host_paths: dict[str, str] = {}
         for mount in settings_of(nodes, key).mounts:
-            path = node_paths.normal(mount.node_path)
+            path = node_paths.normalize(mount.node_path)
             if path in host_paths:
                 reason = f"{host_paths[path]} and {mount.host_path} are both at {path}"
                 problems.append((key_in_file, f"{key_in_file}: mounts: {reason}"))
             host_paths.setdefault(path, mount.host_path)
-    return list(dict.fromkeys(problems))
+    return problems
 
 
 def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
@@ -344,7 +367,7 @@ def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[Prob
 
 
 def _check_size(settings: NodeSettings, role: str, kind: NodeKind | None) -> Iterator[str]:
-    least_memory, least_cpus = SMALLEST[role]
+    least_memory, least_cpus = MINIMUM_SIZES[role]
     memory = settings.memory
     cpus = settings.cpus
     if kind and not kind.sizes and (cpus or memory):
@@ -353,14 +376,14 @@ def _check_size(settings: NodeSettings, role: str, kind: NodeKind | None) -> Ite
         yield f"memory: {memory}Mi is too little for a {role}; use {least_memory}Mi or more"
     if 0 < cpus < least_cpus:
         yield f"cpus: {cpus:g} is too little for a {role}; use {least_cpus:g} or more"
-    elif kind and kind.virtual and cpus % 1:
+    elif kind and kind.is_vm and cpus % 1 != 0:
         yield f"cpus: {kind.plural} have whole cores, not {cpus:g}"
 
 
 def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
     """Return an error for each kubelet that is too old or too new for the version `cluster`."""
     newest = _minor_number(cluster)
-    oldest = max(newest - SKEW, _minor_number(versions.OLDEST_MINOR))
+    oldest = max(newest - MAX_KUBELET_SKEW, _minor_number(versions.OLDEST_MINOR))
     problems = []
     for key, settings in nodes.items():
         if not settings.kubernetes:
@@ -379,7 +402,7 @@ def _minor_number(version: str) -> int:
     return versions.number(minor)[1]
 
 
-def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
+def provider_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
     """Return an error for each port or mount, if the provider's nodes are not containers."""
     if provider not in KINDS or KINDS[provider].publishes_ports:
         return []
@@ -399,3 +422,8 @@ def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[Proble
 _MOVED = {"NODES_ARE": "kubedrill._compat.clusters"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)
+
+
+# Aliases under the names that earlier releases used.
+may_set = may_kubelet_set
+unsupported = provider_problems

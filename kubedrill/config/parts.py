@@ -54,12 +54,12 @@ class NodePart:
     digest: str = ""
     changed: tuple[str, ...] = ()
 
-    def words(self) -> str:
+    def describe(self) -> str:
         """Describe the part: 'coredns 1.14.2 (compiled with changes)'."""
         name_and_version = f"{self.name} {self.version}".strip()
-        return f"{name_and_version} ({self.how()})"
+        return f"{name_and_version} ({self.describe_origin()})"
 
-    def how(self) -> str:
+    def describe_origin(self) -> str:
         """Return the origin, and whether the part differs from upstream's."""
         return f"{self.origin} with changes" if self.changed else self.origin
 
@@ -84,8 +84,10 @@ def fingerprint(parts: Iterable[NodePart]) -> str:
     Results with the same fingerprint are compared over time. Digests are excluded, so that an edit
     of kubedrill's own Go code does not break up such a series.
     """
-    descriptions = sorted(part.words() for part in parts)
-    return hashlib.sha256("\n".join(descriptions).encode()).hexdigest()[:8] if descriptions else ""
+    descriptions = sorted(part.describe() for part in parts)
+    if not descriptions:
+        return ""
+    return hashlib.sha256("\n".join(descriptions).encode()).hexdigest()[:8]
 
 
 def to_json(parts: Iterable[NodePart]) -> str:

@@ -18,28 +18,32 @@ import yaml
 from kubedrill.system import redaction
 
 # Reasons that the user is shown for a setting that is left out.
-SERVERS = "it names a server outside the cluster"
-ADDRESSES = "kubedrill chooses addresses and ports"
-IMAGES = "nodes run kubedrill's own images"
-CERTIFICATES = "the cluster gets its own keys and certificates"
-SECRET = "it holds a secret"
-USUAL_PATHS = "nodes keep kubeadm's usual paths"
+WHY_NO_SERVERS = "it names a server outside the cluster"
+WHY_NO_ADDRESSES = "kubedrill chooses addresses and ports"
+WHY_NO_IMAGES = "nodes run kubedrill's own images"
+WHY_NO_CERTIFICATES = "the cluster gets its own keys and certificates"
+WHY_NO_SECRETS = "it holds a secret"
+WHY_NO_PATHS = "nodes keep kubeadm's usual paths"
 # The placeholder that a saved twin has in place of a value that must not leave the real cluster.
 WITHHELD = "<left out>"
-_PRIVATE = "it names a server outside the cluster, or holds a secret"
+_SERVER_OR_SECRET = "it names a server outside the cluster, or holds a secret"
 _SHARED_HOST = "nodes share the host's kernel, memory and disk"
 # {pattern of a flag's or field's name, in lower case and without dashes: reason to leave it out}
-_REASONS = {
+_REASONS_BY_NAME = {
     "cloud.*|externalcloud.*|providerid|.*credentialprovider.*": "there is no cloud provider",
-    "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": SERVERS,
-    ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": ADDRESSES,
-    "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": ADDRESSES,
-    "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
-    ".*(cert|key|ca|crl)file|certdir|tlssni.*": CERTIFICATES,
-    "kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,
+    "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": (
+        WHY_NO_SERVERS
+    ),
+    ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": (
+        WHY_NO_ADDRESSES
+    ),
+    "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": WHY_NO_ADDRESSES,
+    "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": WHY_NO_ADDRESSES,
+    ".*(cert|key|ca|crl)file|certdir|tlssni.*": WHY_NO_CERTIFICATES,
+    "kubeletclient.*|.*authority|.*kubeconfig": WHY_NO_CERTIFICATES,
     "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
-    "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": USUAL_PATHS,
-    "tokenauthfile": SECRET,
+    "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": WHY_NO_PATHS,
+    "tokenauthfile": WHY_NO_SECRETS,
     ".*cgroup.*|.*reserved.*|enforcenodeallocatable": _SHARED_HOST,
     "eviction(hard|soft|minimum).*|imagegc.*|.*swap.*|protectkernel.*": _SHARED_HOST,
     "(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _SHARED_HOST,
@@ -50,19 +54,20 @@ _CREATED_BY_KUBEADM = re.compile(
     r"|/etc/kubernetes/pki/(ca|sa|front-proxy-(ca|client)|apiserver(-(kubelet|etcd)-client)?"
     r"|etcd/(ca|peer|server|healthcheck-client))\.(crt|key|pub)"
 )
-# A URL, an address of IPv4 or IPv6, or a host with a port.
-_SERVER = re.compile(
-    r"://|\b\d{1,3}(\.\d{1,3}){3}\b|\b[0-9a-f]{4}:[0-9a-f:]*:[0-9a-f]"
-    r"|(^|[=,@])([\w-]+(\.[\w-]+)*|\[[\w:]+\]):\d+(,|$)"
-)
-_ONLY_LOCAL = re.compile(r"(http://)?(0\.0\.0\.0|127\.0\.0\.1)(:\d+)?")
+# Four signs that a text names a server.
+_URL = r"://"
+_IPV4_ADDRESS = r"\b\d{1,3}(\.\d{1,3}){3}\b"
+_IPV6_ADDRESS = r"\b[0-9a-f]{4}:[0-9a-f:]*:[0-9a-f]"
+_HOST_AND_PORT = r"(^|[=,@])([\w-]+(\.[\w-]+)*|\[[\w:]+\]):\d+(,|$)"
+_SERVER = re.compile(f"{_URL}|{_IPV4_ADDRESS}|{_IPV6_ADDRESS}|{_HOST_AND_PORT}")
+_LOCAL_ADDRESS = re.compile(r"(http://)?(0\.0\.0\.0|127\.0\.0\.1)(:\d+)?")
 # Names of the addresses on which a component serves metrics and health. They are harmless if they
 # are local.
-_LISTENING = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
+_LISTEN_ADDRESS_NAME = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
 # The default issuer of service account tokens. It looks like a URL, but names no outside server.
 _OWN_ISSUER = re.compile(r"https://kubernetes\.default\b[\w.-]*")
 # In these flags, a word with a dot is the name of a host.
-_LISTS_OF_NAMES = (
+_FLAGS_WITH_HOST_NAMES = (
     "serviceaccountissuer",
     "apiaudiences",
     "corsallowedorigins",
@@ -70,8 +75,11 @@ _LISTS_OF_NAMES = (
 )
 # {API server flag: {item to remove from its comma-separated value: reason}}
 UNWANTED_ITEMS = {
-    "authorization-mode": {"Webhook": SERVERS},
-    "enable-admission-plugins": {"ImagePolicyWebhook": SERVERS, "AlwaysPullImages": IMAGES},
+    "authorization-mode": {"Webhook": WHY_NO_SERVERS},
+    "enable-admission-plugins": {
+        "ImagePolicyWebhook": WHY_NO_SERVERS,
+        "AlwaysPullImages": WHY_NO_IMAGES,
+    },
 }
 # A document is invalid if one of these lists loses all its items.
 _NEEDED_LISTS = ("providers", "resources", "authorizers", "clusters", "egressSelections")
@@ -90,24 +98,24 @@ def why_left_out(component: str, name: str, value: str) -> str:
     """Return why a flag or configuration field must be left out; '' if it is safe to copy."""
     plain_name = name.replace("-", "").lower()
     value = value.strip('"')
-    is_listen_address = component != "apiserver" and _LISTENING.fullmatch(plain_name)
-    if (is_listen_address and _ONLY_LOCAL.fullmatch(value)) or is_created_by_kubeadm(value):
+    is_listen_address = component != "apiserver" and _LISTEN_ADDRESS_NAME.fullmatch(plain_name)
+    if (is_listen_address and _LOCAL_ADDRESS.fullmatch(value)) or is_created_by_kubeadm(value):
         return ""
-    for pattern, reason in _REASONS.items():
+    for pattern, reason in _REASONS_BY_NAME.items():
         if re.fullmatch(pattern, plain_name):
             return reason
     if WITHHELD in value:
-        return _PRIVATE
+        return _SERVER_OR_SECRET
     if redaction.holds_secret(name, value):
-        return SECRET
+        return WHY_NO_SECRETS
     # The kubelet's `authentication` field, as JSON, may name a CA file that nodes lack.
     if plain_name == "authentication":
-        files = re.findall(r'"(/[^"]*)"', value)
+        files = re.findall(r'"(/[^"]*)"', value)  # JSON strings that begin with a slash
         if not all(is_created_by_kubeadm(file) for file in files):
-            return CERTIFICATES
+            return WHY_NO_CERTIFICATES
     without_own_issuer = _OWN_ISSUER.sub("", value)
-    has_host_name = plain_name in _LISTS_OF_NAMES and "." in without_own_issuer
-    return SERVERS if has_host_name or names_server(without_own_issuer) else ""
+    has_host_name = plain_name in _FLAGS_WITH_HOST_NAMES and "." in without_own_issuer
+    return WHY_NO_SERVERS if has_host_name or names_server(without_own_issuer) else ""
 
 
 def names_server(text: str) -> bool:
@@ -117,13 +125,14 @@ def names_server(text: str) -> bool:
 
 def points_outside(key: str, value: str) -> bool:
     """Return whether a value in a file or patch names an outside server, an image or a secret."""
-    if flag := re.fullmatch(r"--([\w-]+)=(.*)", value):
+    flag = re.fullmatch(r"--([\w-]+)=(.*)", value)
+    if flag:
         flag_name, flag_value = flag.groups()
         return bool(why_left_out(component="", name=flag_name, value=flag_value))
     if key.lower().startswith("kubeconfig"):
         return bool(value) and not is_created_by_kubeadm(value)
     is_image = key == "path" and value.endswith("/image")  # a JSON patch that replaces an image
-    is_server = names_server(value) and not _ONLY_LOCAL.fullmatch(value)
+    is_server = names_server(value) and not _LOCAL_ADDRESS.fullmatch(value)
     return is_image or is_server or redaction.holds_secret(key, value)
 
 
@@ -148,7 +157,7 @@ def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
         return None, []
     if not removed:
         return text, []
-    is_json = text.lstrip()[0] in "[{"
+    is_json = text.lstrip().startswith(("[", "{"))
     pruned_text = json.dumps(kept[0]) if is_json else yaml.safe_dump_all(kept)
     return pruned_text, removed
 

@@ -29,7 +29,9 @@ _NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)"
 _WITH_SUFFIX = re.compile(rf"(?P<number>{_NUMBER})(?P<suffix>{'|'.join(_FACTORS)})")
 _WITHOUT_SUFFIX = re.compile(rf"{_NUMBER}(?:[eE][-+]?\d+)?")
 _SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
-_PART_OF_DURATION = r"(\d+\.?\d*|\.\d+)(ms|[hms])"
+_DURATION_NUMBER = r"(\d+\.?\d*|\.\d+)"
+_DURATION_UNIT = r"(ms|[hms])"
+_DURATION = re.compile(f"({_DURATION_NUMBER}{_DURATION_UNIT})+")
 
 
 def is_quantity(quantity: object) -> bool:
@@ -51,11 +53,10 @@ def parse_quantity(quantity: object) -> float:
 
 def is_duration(value: object) -> bool:
     """Return whether a value is a duration with units, such as '1m30s'."""
-    return isinstance(value, str) and bool(re.fullmatch(f"({_PART_OF_DURATION})+", value))
+    return isinstance(value, str) and bool(_DURATION.fullmatch(value))
 
 
 def parse_duration(text: str, unit: str = "s") -> float:
     """Return the seconds of '1m30s'; 0 for a text without numbers. A bare number is in `unit`."""
-    # The appended "?" makes the unit, the pattern's last group, optional.
-    parts = re.findall(f"{_PART_OF_DURATION}?", text)
+    parts = re.findall(f"{_DURATION_NUMBER}{_DURATION_UNIT}?", text)
     return sum(float(number) * _SECONDS_PER_UNIT[own_unit or unit] for number, own_unit in parts)

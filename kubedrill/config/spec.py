@@ -31,7 +31,7 @@ from kubedrill.config.component_settings import ExtraVolume, ExtraVolumes, Impor
 from kubedrill.config.differences import describe_differences
 from kubedrill.config.network_plugin import Network, NetworkPlugin
 from kubedrill.config.node_kinds import CONTAINERS, KINDS, NodeKind
-from kubedrill.config.node_kinds import PODS as IN_PODS
+from kubedrill.config.node_kinds import PODS as POD_PROVIDER
 from kubedrill.config.node_settings import (
     REGION,
     ZONE,
@@ -44,9 +44,9 @@ from kubedrill.config.node_settings import (
     VmSettings,
     mount_problems,
     port_problems,
+    provider_problems,
     settings_of,
     size_problems,
-    unsupported,
 )
 from kubedrill.config.value_types import MAX_NAME as MAX_NAME
 from kubedrill.config.value_types import (
@@ -58,7 +58,7 @@ from kubedrill.config.value_types import (
     as_number,
     valid_subnet,
 )
-from kubedrill.config.value_types import nearest as nearest
+from kubedrill.config.value_types import did_you_mean as did_you_mean
 from kubedrill.config.value_types import valid_name as valid_name
 from kubedrill.errors import InvalidSpec
 
@@ -70,8 +70,8 @@ MAX_WORKERS = 99
 MAX_HOLLOW = 3000
 MAX_REBOOT_SECONDS = 900
 # Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
-PODS = "10.244.0.0/16"
-MANY_PODS = "10.240.0.0/12"
+DEFAULT_POD_SUBNET = "10.244.0.0/16"
+LARGE_POD_SUBNET = "10.240.0.0/12"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
 ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys
@@ -100,7 +100,7 @@ _COMPONENTS_WITH_VOLUMES = ("apiserver", "controllerManager", "scheduler")
 DOMAIN = "cluster.local"
 ROLES = ("control-plane", "worker")
 
-_CHANGED_FILES = "network: the values or manifests have other content than the cluster got"
+_CHANGED_FILES_MESSAGE = "network: the values or manifests have other content than the cluster got"
 _ROLE_OR_NODE = r"(control-plane|worker)(-[1-9][0-9]*)?"
 
 # Keys that show that the user has pasted a part of kubeadm's configuration.
@@ -161,6 +161,40 @@ def _parse_kubernetes_version(text: str, info: ValidationInfo) -> str:
     return versions.parse_wanted(text, oldest=oldest)
 
 
+def _find_invalid_node_keys(nodes: Mapping[str, NodeSettings]) -> list[Problem]:
+    return [
+        (key, f"'{key}' is neither a role (control-plane, worker) nor one node (worker-2)")
+        for key in nodes
+        if not re.fullmatch(_ROLE_OR_NODE, key)
+    ]
+
+
+def _find_missing_nodes(
+    nodes: Mapping[str, NodeSettings], node_keys: Sequence[str]
+) -> list[Problem]:
+    """Return an error for the settings of each node that the cluster does not have."""
+    return [
+        (key, f"there is no '{key}' in this cluster")
+        for key in nodes
+        if re.fullmatch(_ROLE_OR_NODE, key) and key not in (*ROLES, *node_keys)
+    ]
+
+
+def _find_impossible_settings(
+    nodes: Mapping[str, NodeSettings], ip_family: str | None
+) -> list[Problem]:
+    """Return errors for a kubelet version that is not one worker's, and for ports without IPv4."""
+    problems = []
+    for key, settings in nodes.items():
+        if settings.kubernetes and not key.startswith("worker-"):
+            reason = "only a single worker, such as worker-2, may have its own"
+            problems.append((key, f"{key}: kubernetes: {reason}"))
+        if settings.ports and ip_family == "ipv6":
+            reason = "Docker forwards them over IPv4; use ipFamily: dual"
+            problems.append((key, f"{key}: ports: {reason}"))
+    return problems
+
+
 class ClusterSpec(Frozen):
     """Configuration of a cluster, as the user asked for it.
 
@@ -182,7 +216,7 @@ class ClusterSpec(Frozen):
     vm: VmSettings = Field(default_factory=VmSettings)
     etcd: Annotated[Literal["stacked", "external"], Word] = "stacked"
     pod_subnet: Annotated[str, AfterValidator(valid_subnet)] = Field(
-        default=PODS, alias="podSubnet"
+        default=DEFAULT_POD_SUBNET, alias="podSubnet"
     )
     service_subnet: Annotated[str, AfterValidator(_check_service_subnet)] = Field(
         default="10.96.0.0/16", alias="serviceSubnet"
@@ -202,8 +236,8 @@ class ClusterSpec(Frozen):
     ip_family: Annotated[Literal["ipv4", "dual", "ipv6"], Word] = Field(
         default="ipv4", alias="ipFamily"
     )
-    pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
-    service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
+    pod_subnet_v6: str = Field(default=ipv6.DEFAULT_POD_SUBNET, alias="podSubnetV6")
+    service_subnet_v6: str = Field(default=ipv6.DEFAULT_SERVICE_SUBNET, alias="serviceSubnetV6")
     # How long a node stays down in a simulated reboot. The default is long enough to expose a
     # script that fails to wait, and short enough for the node to stay Ready.
     reboot_seconds: Annotated[Number, AfterValidator(_at_most(MAX_REBOOT_SECONDS, "seconds"))] = (
@@ -238,13 +272,13 @@ class ClusterSpec(Frozen):
     @field_validator("host_cluster")
     @classmethod
     def _check_host_cluster(cls, host: HostSettings, info: ValidationInfo) -> HostSettings:
-        needs_host_cluster = KINDS[info.data.get("provider", CONTAINERS)].elsewhere
+        needs_host_cluster = KINDS[info.data.get("provider", CONTAINERS)].is_pod
         if needs_host_cluster and not host.context:
             raise ValueError(
                 "name the context of the cluster that will run the nodes: --context CTX"
             )
         if not needs_host_cluster and (host.context or host.image):
-            raise ValueError(f"only nodes that are pods have one; add --provider {IN_PODS}")
+            raise ValueError(f"only nodes that are pods have one; add --provider {POD_PROVIDER}")
         return host
 
     @field_validator("etcd")
@@ -300,10 +334,10 @@ class ClusterSpec(Frozen):
         # The limits are Kubernetes' own: a pod subnet holds at most 65536 /64 subnets, one for each
         # node, and a Service subnet has at most 20 host bits.
         if is_for_pods:
-            default = ipv6.PODS
+            default = ipv6.DEFAULT_POD_SUBNET
             valid_text = ipv6.valid_subnet(text, shortest=48, longest=63, example=default)
         else:
-            default = ipv6.SERVICES
+            default = ipv6.DEFAULT_SERVICE_SUBNET
             valid_text = ipv6.valid_subnet(text, shortest=108, longest=120, example=default)
         subnet = ipaddress.IPv6Network(valid_text)
         if str(subnet) != default and not has_ipv6:
@@ -330,7 +364,7 @@ class ClusterSpec(Frozen):
         problems = []
         for name in by_component:
             if name not in components:
-                problems.append((name, f"no component '{name}'{nearest(name, components)}"))
+                problems.append((name, f"no component '{name}'{did_you_mean(name, components)}"))
         if problems:
             raise _FieldProblems(problems)
         return by_component
@@ -340,33 +374,19 @@ class ClusterSpec(Frozen):
     def _check_nodes(
         cls, nodes: dict[str, NodeSettings], info: ValidationInfo
     ) -> dict[str, NodeSettings]:
-        problems = []
-        for key in nodes:
-            if not re.fullmatch(_ROLE_OR_NODE, key):
-                message = (
-                    f"'{key}' is neither a role (control-plane, worker) nor one node (worker-2)"
-                )
-                problems.append((key, message))
+        problems = _find_invalid_node_keys(nodes)
         has_valid_counts = {"control_planes", "workers"} <= info.data.keys()
         if has_valid_counts:
             node_keys = _list_node_keys(info.data["control_planes"], info.data["workers"])
-            for key in nodes:
-                if re.fullmatch(_ROLE_OR_NODE, key) and key not in (*ROLES, *node_keys):
-                    problems.append((key, f"there is no '{key}' in this cluster"))
+            problems += _find_missing_nodes(nodes, node_keys)
             problems += port_problems(nodes, node_keys)
             if info.context != _EXISTING_CLUSTER:
                 has_flannel = info.data.get("network", "flannel") == "flannel"
                 problems += mount_problems(nodes, node_keys, flannel=has_flannel)
         provider = info.data.get("provider", "")
-        problems += unsupported(nodes, provider)
+        problems += provider_problems(nodes, provider)
         problems += size_problems(nodes, provider)
-        for key, settings in nodes.items():
-            if settings.kubernetes and not key.startswith("worker-"):
-                reason = "only a single worker, such as worker-2, may have its own"
-                problems.append((key, f"{key}: kubernetes: {reason}"))
-            if settings.ports and info.data.get("ip_family") == "ipv6":
-                reason = "Docker forwards them over IPv4; use ipFamily: dual"
-                problems.append((key, f"{key}: ports: {reason}"))
+        problems += _find_impossible_settings(nodes, info.data.get("ip_family"))
         if problems:
             raise _FieldProblems(problems)
         return nodes
@@ -439,17 +459,19 @@ class ClusterSpec(Frozen):
         key = node if is_key else node.removeprefix(f"{self.name}-")
         return self.settings(key).labels.get(ZONE, "")
 
-    def in_families(self, ipv4: str, of_ipv6: str) -> tuple[str, ...]:
+    def select_by_ip_family(self, ipv4_value: str, ipv6_value: str) -> tuple[str, ...]:
         """Select from an IPv4 and an IPv6 value those that the cluster uses, IPv4 first."""
-        return {"ipv4": (ipv4,), "dual": (ipv4, of_ipv6), "ipv6": (of_ipv6,)}[self.ip_family]
+        if self.ip_family == "dual":
+            return ipv4_value, ipv6_value
+        return (ipv4_value,) if self.ip_family == "ipv4" else (ipv6_value,)
 
     def pod_subnets(self) -> tuple[str, ...]:
         """Return the subnet of pods in each IP family of the cluster."""
-        return self.in_families(self.pod_subnet, self.pod_subnet_v6)
+        return self.select_by_ip_family(self.pod_subnet, self.pod_subnet_v6)
 
     def service_subnets(self) -> tuple[str, ...]:
         """Return the subnet of Services in each IP family of the cluster."""
-        return self.in_families(self.service_subnet, self.service_subnet_v6)
+        return self.select_by_ip_family(self.service_subnet, self.service_subnet_v6)
 
     def version(self) -> str:
         """Return the exact Kubernetes version, such as v1.37.2.
@@ -471,7 +493,7 @@ class ClusterSpec(Frozen):
         """Return the configuration as one line that `from_json` can read."""
         # MetalLB's presence is read from the cluster itself, so it is not stored.
         omitted = {"load_balancer"}
-        if not self.kind.elsewhere:
+        if not self.kind.is_pod:
             omitted.add("host_cluster")
         values = self.model_dump()
         defaults = ClusterSpec.model_construct().model_dump()
@@ -496,7 +518,7 @@ class ClusterSpec(Frozen):
         return load_mapping(given, source=source, context=_EXISTING_CLUSTER)
 
     @classmethod
-    def of_metadata(cls, metadata: Mapping[str, str]) -> ClusterSpec:
+    def from_metadata(cls, metadata: Mapping[str, str]) -> ClusterSpec:
         """Return an existing cluster's settings, which are stored with its nodes' network."""
         spec = cls.from_json(metadata["spec"])
         version = metadata.get("version")
@@ -517,13 +539,15 @@ class ClusterSpec(Frozen):
             # Earlier releases stored 1.37.2 as 1.37.
             if versions.parse(requested_kubelet, oldest=_ANY_VERSION) == existing_kubelet:
                 requested["nodes"][key]["kubernetes"] = existing_kubelet
-        for key in (*self.open_subnets(), "loadBalancer"):
+        for key in (*self.replaceable_subnets(), "loadBalancer"):
             requested[key] = existing[key]
 
         requested["imported"] = self.imported.list_digests()
         existing["imported"] = other.imported.list_digests()
         lines = describe_differences(existing, requested)
-        return [_CHANGED_FILES if line.startswith("network.digest:") else line for line in lines]
+        return [
+            _CHANGED_FILES_MESSAGE if line.startswith("network.digest:") else line for line in lines
+        ]
 
     def _accepts_version_of(self, existing: ClusterSpec) -> bool:
         wanted = self.wanted_kubernetes()
@@ -540,7 +564,7 @@ class ClusterSpec(Frozen):
         zones = {self.settings(key).labels.get(ZONE) for key in self.node_keys()}
         return len(zones - {None}) > 1
 
-    def open_subnets(self) -> dict[str, str]:
+    def replaceable_subnets(self) -> dict[str, str]:
         """Return the pod and Service subnets that the user has not chosen, by setting name.
 
         `invoke up` may replace these if they clash with the host's networks.
@@ -549,15 +573,17 @@ class ClusterSpec(Frozen):
         if self.imported.is_kubeadms:  # the subnets in such a file were chosen for another network
             return subnets
         chosen_keys = {key_of(field) for field in self.model_fields_set}
-        # MANY_PODS counts as not chosen, because `load_mapping` sets it automatically.
+        # LARGE_POD_SUBNET counts as not chosen, because `load_mapping` sets it automatically.
         return {
             key: subnet
             for key, subnet in subnets.items()
-            if key not in chosen_keys or subnet == MANY_PODS
+            if key not in chosen_keys or subnet == LARGE_POD_SUBNET
         }
 
-    # Alias under the name that earlier releases used.
+    # Aliases under the names that earlier releases used.
     computers = count_nodes
+    of_metadata = from_metadata
+    open_subnets = replaceable_subnets
 
 
 def load_mapping(
@@ -577,24 +603,31 @@ def load_mapping(
     # Many hollow nodes need a larger default pod subnet, since each node takes a /24.
     hollow = as_number(given.get("hollow"))
     if isinstance(hollow, int) and hollow > 100 and given.get("podSubnet") is None:
-        given = {**given, "podSubnet": MANY_PODS}
+        given = {**given, "podSubnet": LARGE_POD_SUBNET}
     try:
         return ClusterSpec.model_validate(dict(given), context=context)
     except ValidationError as error:
-        evidence = []
-        has_wrong_version_in_file = False
-        for problem in error.errors():
-            for path, reason in _explain(problem):
-                line_number = line(path)
-                evidence.append(f"line {line_number}: {reason}" if line_number else reason)
-                if line_number and reason.startswith("kubernetes:"):
-                    has_wrong_version_in_file = True
-        todo = ["nothing was created; correct the settings and run the command again"]
-        if has_wrong_version_in_file:
-            newest = versions.newest_minor()
-            todo.append(f"or override the version in the file: --kubernetes {newest}")
-        message = f"invalid cluster configuration ({source})"
-        raise InvalidSpec(message, evidence=evidence, todo=todo) from None
+        raise _convert_validation_error(error, source, line) from None
+
+
+def _convert_validation_error(
+    error: ValidationError, source: str, find_line: Callable[[Sequence[object]], int | None]
+) -> InvalidSpec:
+    """Return an error that lists each mistake, with its line in the user's file if it has one."""
+    evidence = []
+    has_wrong_version_in_file = False
+    for problem in error.errors():
+        for path, reason in _explain_pydantic_error(problem):
+            line_number = find_line(path)
+            evidence.append(f"line {line_number}: {reason}" if line_number else reason)
+            if line_number and reason.startswith("kubernetes:"):
+                has_wrong_version_in_file = True
+    todo = ["nothing was created; correct the settings and run the command again"]
+    if has_wrong_version_in_file:
+        newest = versions.newest_minor()
+        todo.append(f"or override the version in the file: --kubernetes {newest}")
+    message = f"invalid cluster configuration ({source})"
+    return InvalidSpec(message, evidence=evidence, todo=todo)
 
 
 def _list_node_keys(control_planes: int, workers: int) -> tuple[str, ...]:
@@ -609,10 +642,11 @@ def key_of(name: str) -> str:
     return field.alias if field is not None and field.alias else name
 
 
-def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
+def _explain_pydantic_error(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
     """Yield (path of the key, message) for each mistake in one pydantic error."""
     # TAGS are pydantic's labels for the forms of `network`, not keys that the user wrote.
-    first, *rest = [part for part in problem["loc"] if part not in network_plugin.TAGS] or [""]
+    keys = [part for part in problem["loc"] if part not in network_plugin.FORM_TAGS]
+    first, *rest = keys or [""]
     path = (key_of(str(first)), *rest)
     location = ".".join(str(part) for part in path)
     if problem["type"] == "extra_forbidden":
@@ -630,7 +664,7 @@ def _describe_unknown_key(path: tuple[Any, ...], location: str) -> str:
     if location in _KUBEADM_KEYS:
         advice = "give --config its whole file, with apiVersion and kind"
         return f"{location} is a key of kubeadm; {advice}"
-    suggestion = nearest(str(path[-1]), _list_known_keys(path[:-1]))
+    suggestion = did_you_mean(str(path[-1]), _list_known_keys(path[:-1]))
     return f"unknown key '{location}'{suggestion}"
 
 
@@ -666,3 +700,9 @@ def _list_known_keys(parents: tuple[Any, ...]) -> list[str]:
         for name, field in model.model_fields.items()
         if name not in ("imported", "digest")
     ]
+
+
+# Aliases under the names that earlier releases used.
+MANY_PODS = LARGE_POD_SUBNET
+PODS = DEFAULT_POD_SUBNET
+nearest = did_you_mean

@@ -47,22 +47,29 @@ def load(
     spec = load_mapping(_merge(from_file, from_flags), source=source, line=find_line)
     if isinstance(spec.network, NetworkPlugin):
         spec = spec.model_copy(update={"network": network_plugin.with_digest(spec.network)})
-    if spec.extra_args or spec.extra_volumes or spec.patches or spec.imported != Imported():
+    if _has_component_settings(spec):
         spec = _adapt_component_settings(spec, file, directory, say)
     return spec
+
+
+def _has_component_settings(spec: ClusterSpec) -> bool:
+    """Return whether the user has customized Kubernetes components, or imported a configuration."""
+    return bool(
+        spec.extra_args or spec.extra_volumes or spec.patches or spec.imported != Imported()
+    )
 
 
 def _find_directory(config: Path | None, file: ConfigFile | None) -> Path:
     """Return the directory in which the relative paths of a configuration begin."""
     if config is None or file is None:
         return Path()
-    return config.expanduser() if file.is_twins else config.expanduser().parent
+    return config.expanduser() if file.is_from_twin else config.expanduser().parent
 
 
 def _anchor_plugin_paths(settings: dict[str, Any], directory: Path) -> None:
     """Give a network plugin absolute paths."""
     if "network" in settings:
-        settings["network"] = network_plugin.anchor_paths(settings["network"], directory)
+        settings["network"] = network_plugin.make_paths_absolute(settings["network"], directory)
 
 
 def _merge(from_file: Mapping[str, Any], from_flags: Mapping[str, Any]) -> dict[str, Any]:
@@ -78,7 +85,7 @@ def _name_sources(config: Path | None, file: ConfigFile | None, *, has_flags: bo
     """Say where the settings come from: 'cluster.yaml and the flags'."""
     if file is None:
         return "the flags"
-    name = str(config) if file.is_twins else file.name
+    name = str(config) if file.is_from_twin else file.name
     return f"{name} and the flags" if has_flags else name
 
 
@@ -90,10 +97,10 @@ def _adapt_component_settings(
     from kubedrill.config.adapting import anonymous_health, cautions, component_files, twin_edits
 
     if file:
-        spec = component_files.bring_along(spec, file, directory)
-    spec = anonymous_health.allow(spec)
+        spec = component_files.load_referenced_files(spec, file, directory)
+    spec = anonymous_health.allow_health_checks(spec)
     spec = cautions.add_warnings(spec)
-    hand_edits = twin_edits.describe(spec.imported, spec.node_keys())
+    hand_edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
     for remark in (*spec.imported.changes, *hand_edits):
         say(remark)
     return spec
@@ -105,11 +112,13 @@ def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) ->
         from kubedrill.config.twins import twin_settings
 
         return twin_settings.read(config.expanduser(), flags)
-    file = config_file.read(config, prepared=foreign.expanded)  # expands variables in k3d files
+    file = config_file.read(
+        config, prepared=foreign.expand_k3d_variables
+    )  # expands variables in k3d files
     # These two keys identify the twin.yaml in a twin's directory.
     if {"format", "source"} <= file.content.keys():
         todo = [f"name its directory: --config {config.parent}"]
         raise InvalidSpec(f"{file.name} is only one file of a saved twin", todo=todo)
     if not file.content:
         say(f"{file.name} is empty, so it changes no setting")
-    return foreign.translated(file, say)
+    return foreign.translate_file(file, say)

@@ -45,12 +45,12 @@ def valid_subnet(text: str) -> str:
     return str(network)
 
 
-def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
+def did_you_mean(word: str, known: tuple[str, ...] | list[str]) -> str:
     """Return the end of an error message: '; did you mean X?', or else all known words."""
     similar_words = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
-    return (
-        f"; did you mean '{similar_words[0]}'?" if similar_words else f"; known: {', '.join(known)}"
-    )
+    if similar_words:
+        return f"; did you mean '{similar_words[0]}'?"
+    return f"; known: {', '.join(known)}"
 
 
 def _normalize(text: str) -> str:
@@ -131,7 +131,8 @@ def as_arguments(given: object) -> object:
     flags: dict[str, list[object]] = {}
     for item in given:
         if isinstance(item, Mapping) and item.keys() == {"name", "value"}:
-            name, value = str(item["name"]), item["value"]
+            name = str(item["name"])
+            value = item["value"]
         elif isinstance(item, str) and item.startswith("-"):
             name, equals, value = item.partition("=")
             value = value if equals else "true"
@@ -166,3 +167,7 @@ Gates = Annotated[dict[str, Truth], BeforeValidator(_as_gates)]
 # Value of a component's flag. If the flag is given several times, the value is a list.
 Argument = Annotated[str | list[str], BeforeValidator(_as_argument)]
 Arguments = Annotated[dict[str, Argument], BeforeValidator(as_arguments)]
+
+
+# Alias under the name that earlier releases used.
+nearest = did_you_mean

@@ -44,10 +44,11 @@ END_OF_SUPPORT = {
     "1.37": datetime.date(2027, 10, 28),
 }
 # Words of other tools for the newest version.
-_NEWEST = ("latest", "stable", "newest")
+_WORDS_FOR_NEWEST = ("latest", "stable", "newest")
 # Prefix of a version that another patch version may replace.
 ABOUT = "~"
-_WRITTEN = re.compile(rf"({ABOUT}?)v?(1\.\d+)(?:\.x|(\.\d+))?", flags=re.IGNORECASE)
+# Matches 1.34, v1.34.3, 1.34.x and ~1.34.3. The groups are that prefix, '1.34' and '.3'.
+_VERSION_FORMAT = re.compile(rf"({ABOUT}?)v?(1\.\d+)(?:\.x|(\.\d+))?", flags=re.IGNORECASE)
 
 
 def components_dir() -> Path:
@@ -109,11 +110,11 @@ def parse_wanted(written: str, *, oldest: str = "") -> str:
         oldest: the oldest minor version that is accepted; OLDEST_MINOR by default.
     """
     word = written.strip()
-    if word.lower() in _NEWEST:
+    if word.lower() in _WORDS_FOR_NEWEST:
         return newest_minor()
     if word in (DEFAULT, PREVIOUS):
         return word
-    match = _WRITTEN.fullmatch(word)
+    match = _VERSION_FORMAT.fullmatch(word)
     if not match:
         raise ValueError(
             f"{written!r} is not a Kubernetes version; write it like 1.34, 1.34.3 or latest"
@@ -143,7 +144,8 @@ def fits(wanted: str, version: str) -> bool:
 def support_ended(version: str, today: datetime.date | None = None) -> datetime.date | None:
     """Return the day on which upstream's support for a version ended. None if it lasts."""
     end = END_OF_SUPPORT.get(minor_of(version))
-    return end if end and end < (today or datetime.date.today()) else None
+    today = today or datetime.date.today()
+    return end if end and end < today else None
 
 
 def is_exact(version: str) -> bool:
@@ -217,14 +219,14 @@ def of_worker(wanted: str, cluster: str) -> str:
 
 def minor_before(version: str) -> str:
     """Return the minor version before that of a version: '1.37.2' gives '1.36'."""
-    major, last = number(minor_of(version))
-    return f"{major}.{last - 1}"
+    major, minor_number = number(minor_of(version))
+    return f"{major}.{minor_number - 1}"
 
 
 def next_minor(minor: str) -> str:
     """Return the minor version after another one: '1.37' gives '1.38'."""
-    major, last = number(minor)
-    return f"{major}.{last + 1}"
+    major, minor_number = number(minor)
+    return f"{major}.{minor_number + 1}"
 
 
 def component_version(component: str, module: str) -> str:

@@ -2,8 +2,8 @@
 
 The kubelet's probes and the load balancer's checks have no credentials. With `anonymous-auth:
 false`, the kubelet would kill the API server after about four minutes. So when a cluster's settings
-(`ClusterSpec`) are loaded, `allow` replaces that flag with an AuthenticationConfiguration that
-permits anonymous requests to the health paths only.
+(`ClusterSpec`) are loaded, `allow_health_checks` replaces that flag with an
+AuthenticationConfiguration that permits anonymous requests to the health paths only.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from kubedrill.errors import InvalidSpec
 
 _HEALTH_PATHS = ("/livez", "/readyz", "/healthz")
 _ANONYMOUS_FLAG = "anonymous-auth"
+_SPELLINGS_OF_FALSE = ("false", "f", "0")
 _CONFIG_FLAG = "authentication-config"
 _OWN_CONFIG_FILE = "/etc/kubernetes/kubedrill-authentication.yaml"
 _EMPTY_CONFIG = {
@@ -26,7 +27,7 @@ _EMPTY_CONFIG = {
 }
 
 
-def allow(spec: ClusterSpec) -> ClusterSpec:
+def allow_health_checks(spec: ClusterSpec) -> ClusterSpec:
     """Return the settings, changed if necessary so that anonymous health checks succeed.
 
     Raises:
@@ -39,15 +40,17 @@ def allow(spec: ClusterSpec) -> ClusterSpec:
     config_path = find_on_node(volumes, str(flags.get(_CONFIG_FLAG, _OWN_CONFIG_FILE)))
     config = _parse(spec.imported.contents.get(config_path, ""))
 
-    is_off_by_flag = str(flags.get(_ANONYMOUS_FLAG)).lower() in ("false", "f", "0")
+    is_off_by_flag = str(flags.get(_ANONYMOUS_FLAG)).lower() in _SPELLINGS_OF_FALSE
     anonymous = {"enabled": False} if is_off_by_flag else config.get("anonymous")
     if not isinstance(anonymous, dict):
         return spec  # anonymous requests are not restricted
-    allowed = list(anonymous.get("conditions") or ()) if anonymous.get("enabled") else []
+    allowed_paths = list(anonymous.get("conditions") or ()) if anonymous.get("enabled") else []
     # `enabled: true` without conditions allows all paths.
-    allows_everything = anonymous.get("enabled") and not allowed
-    missing = [{"path": path} for path in _HEALTH_PATHS if {"path": path} not in allowed]
-    if allows_everything or not missing:
+    allows_everything = anonymous.get("enabled") and not allowed_paths
+    missing_paths = [
+        {"path": path} for path in _HEALTH_PATHS if {"path": path} not in allowed_paths
+    ]
+    if allows_everything or not missing_paths:
         return spec
 
     _require_editable_config(flags, config)
@@ -58,19 +61,23 @@ def allow(spec: ClusterSpec) -> ClusterSpec:
         volumes = (*volumes, _make_config_volume())
     # The API server does not accept this flag together with `anonymous` in the file.
     flags.pop(_ANONYMOUS_FLAG, None)
-    config["anonymous"] = {"enabled": True, "conditions": allowed + missing}
+    config["anonymous"] = {"enabled": True, "conditions": allowed_paths + missing_paths}
 
-    paths = ", ".join(condition["path"] for condition in missing)
-    change = (
-        f"anonymous requests may read {paths}: "
-        "the kubelet and the load balancer check health that way"
-    )
+    change = _describe_change(missing_paths)
     update = {
         "extra_args": {**spec.extra_args, "apiserver": flags},
         "extra_volumes": {**spec.extra_volumes, "apiserver": volumes},
         "imported": spec.imported.with_files({config_path: yaml.safe_dump(config)}, [change]),
     }
     return spec.model_copy(update=update)
+
+
+def _describe_change(conditions: list[dict[str, str]]) -> str:
+    paths = ", ".join(condition["path"] for condition in conditions)
+    return (
+        f"anonymous requests may read {paths}: "
+        "the kubelet and the load balancer check health that way"
+    )
 
 
 def _require_editable_config(flags: dict[str, Any], config: dict[str, Any]) -> None:

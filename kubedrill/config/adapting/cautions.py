@@ -9,23 +9,23 @@ from __future__ import annotations
 from kubedrill.config.quantities import parse_duration
 from kubedrill.config.spec import ClusterSpec
 
-_SHUTDOWN = "shutdownGracePeriod"
+_GRACE_PERIOD_FIELD = "shutdownGracePeriod"
 # The package unattended-upgrades limits systemd-logind's shutdown delay to this value, and its
 # configuration file overrides the kubelet's. With a longer grace period, the kubelet then takes no
 # inhibitor lock at all, and pods get no graceful shutdown (kubernetes/kubernetes issue 102818).
 _LOGIND_SECONDS = 30
 _SHUTDOWN_WARNING = (
-    f"warning: {_SHUTDOWN} above {_LOGIND_SECONDS} s does nothing on a server with "
+    f"warning: {_GRACE_PERIOD_FIELD} above {_LOGIND_SECONDS} s does nothing on a server with "
     "unattended-upgrades; see whether `systemd-inhibit --list` names the kubelet on yours"
 )
 
 
 def add_warnings(spec: ClusterSpec) -> ClusterSpec:
     """Return the settings with any warning added to `imported.changes`, which the user sees."""
-    periods = [spec.extra_args.get("kubeletConfig", {}).get(_SHUTDOWN)]
+    periods = [spec.extra_args.get("kubeletConfig", {}).get(_GRACE_PERIOD_FIELD)]
     # In a copy of a real cluster, `imported.edits` has the settings of individual nodes.
     for edits in spec.imported.edits.values():
-        periods += [edit.value for edit in edits if edit.name == _SHUTDOWN]
+        periods += [edit.value for edit in edits if edit.name == _GRACE_PERIOD_FIELD]
     is_too_long = any(parse_duration(str(period)) > _LOGIND_SECONDS for period in periods)
     if not is_too_long or _SHUTDOWN_WARNING in spec.imported.changes:
         return spec

@@ -17,7 +17,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 
 
-def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> ClusterSpec:
+def load_referenced_files(spec: ClusterSpec, file: ConfigFile, directory: Path) -> ClusterSpec:
     """Return the settings with the content of their files, and with flags and volumes adapted.
 
     Args:
@@ -27,18 +27,15 @@ def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> Cluster
     Raises:
         InvalidSpec: a file is missing or unusable.
     """
-    spec = _with_lines(spec, file)
+    spec = _record_field_locations(spec, file)
     # Only a kubeadm configuration, extraVolumes or patches can refer to files.
     if not (spec.imported.is_kubeadms or spec.extra_volumes or spec.patches):
         return spec
     collector = FileCollector(spec, file, directory)
     collector.add_patches()
-    for component, flags in collector.flags.items():
-        # Iterate over a copy, because `check_flag` may delete the flag.
-        for name in list(flags):
-            collector.check_flag(component, name)
+    _check_flags(collector)
     # A twin (a copy of a running cluster) may also have settings of individual nodes.
-    imported = twin_edits.check(spec, collector)
+    imported = twin_edits.select_usable_edits(spec, collector)
     volumes = {}
     for component in spec.extra_volumes:
         volumes[component] = tuple(collector.adapt_volumes(component))
@@ -56,7 +53,15 @@ def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> Cluster
     return spec.model_copy(update=update)
 
 
-def _with_lines(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
+def _check_flags(collector: FileCollector) -> None:
+    """Collect the files that flags name, and remove the flags that are unsafe."""
+    for component, flags in collector.flags.items():
+        # Iterate over a copy, because `check_flag` may delete the flag.
+        for name in list(flags):
+            collector.check_flag(component, name)
+
+
+def _record_field_locations(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
     """Record the file and line of each kubelet and kube-proxy field, for later error messages.
 
     Only kubeadm can validate these fields, and it does so when the first node is running.

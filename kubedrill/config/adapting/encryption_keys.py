@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 
-def replace_all(text: str) -> tuple[str, set[str]]:
+def replace_keys(text: str) -> tuple[str, set[str]]:
     """Return the YAML text with dummy keys, and the set of these dummy keys.
 
     A text that is no EncryptionConfiguration is returned unchanged, with an empty set. Each dummy
@@ -36,6 +36,7 @@ def _list_keys(document: dict[str, Any]) -> list[dict[str, Any]]:
     keys = []
     for resource in document["resources"]:
         for provider in resource["providers"]:
+            # A provider has one entry, such as {"aescbc": {"keys": [...]}}.
             for settings in provider.values():
                 keys += (settings or {}).get("keys", ())
     return keys

@@ -23,7 +23,7 @@ import yaml
 from kubedrill.config import file_kinds, node_paths, production
 from kubedrill.config.adapting import encryption_keys, patches
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
-from kubedrill.config.config_file import ConfigFile, decoded
+from kubedrill.config.config_file import ConfigFile, decode_text
 from kubedrill.config.node_paths import PATCHES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.twins import twin_directory
@@ -31,13 +31,15 @@ from kubedrill.config.twins import twin_directory
 _MAX_FILE_BYTES = 2**20
 _MOST_PATCHES = 100
 # Flags whose value is a file that the component reads.
-_READS_FILE = re.compile(r"(.*-)?(file|config)")
-_TARGETS = (
+_FILE_FLAG_NAME = re.compile(r"(.*-)?(file|config)")
+_PATCH_TARGETS = (
     "etcd|kube-apiserver|kube-controller-manager|kube-scheduler"
     "|kubeletconfiguration|corednsdeployment"
 )
 # kubeadm's names of patches: TARGET[SUFFIX][+TYPE].EXTENSION
-_PATCH = re.compile(rf"({_TARGETS})([^.+]*)(\+(?:strategic|merge|json))?(\.(?:yaml|json))")
+_PATCH_NAME = re.compile(
+    rf"({_PATCH_TARGETS})([^.+]*)(\+(?:strategic|merge|json))?(\.(?:yaml|json))"
+)
 
 
 class FileCollector:
@@ -56,33 +58,39 @@ class FileCollector:
         self._directory = directory
         # The key path of the setting that is being processed. Messages get their line number from
         # it.
-        self._origin: tuple[object, ...] = ("patches",)
+        self._current_setting: tuple[object, ...] = ("patches",)
         self.flags = {component: dict(flags) for component, flags in spec.extra_args.items()}
         self.contents: dict[str, str] = {}
         self.changes: list[str] = []
         self.problems: list[str] = []
         # {local file: the node path for which it was chosen}, to detect one file matching two
         # paths.
-        self._uses: dict[Path, str] = {}
+        self._node_paths_by_file: dict[Path, str] = {}
 
     def note_change(self, change: str) -> None:
         """Add a message about a change, prefixed with the file and line of the current setting."""
-        self.changes.append(self._file.remark(self._origin, change))
+        self.changes.append(self._file.remark(self._current_setting, change))
 
     def _note_problem(self, problem: str) -> None:
-        self.problems.append(self._file.remark(self._origin, problem))
+        self.problems.append(self._file.remark(self._current_setting, problem))
 
     def add_patches(self) -> None:
         """Copy the user's kubeadm patches, renamed so that they apply after kubedrill's own."""
         if not self._spec.patches:
             return
-        directory = self._find(self._spec.patches)
+        directory = self._find_local_file(self._spec.patches)
         if not directory:
             self._note_problem(f"{self._spec.patches} is missing")
             return
         names = sorted(path.name for path in directory.iterdir()) if directory.is_dir() else []
-        patch_names = [match for name in names if (match := _PATCH.fullmatch(name))]
-        other_names = [name for name in names if not _PATCH.fullmatch(name)]
+        patch_names = []
+        other_names = []
+        for name in names:
+            match = _PATCH_NAME.fullmatch(name)
+            if match:
+                patch_names.append(match)
+            else:
+                other_names.append(name)
         if not 0 < len(patch_names) <= _MOST_PATCHES:
             needs = (
                 f"needs 1 to {_MOST_PATCHES} patches with names such as kube-apiserver+merge.yaml"
@@ -97,13 +105,15 @@ class FileCollector:
     def _add_patch(self, directory: Path, patch_name: re.Match[str]) -> None:
         name = patch_name[0]
         target, suffix, patch_type, extension = patch_name.groups(default="")
-        text = self._read(directory / name)
+        text = self._read_local_file(directory / name)
         if target == "kubeletconfiguration":
             self._add_kubelet_patch(name, text)
-        elif clean_text := self._clean_patch(name, target, text):
+            return
+        clean_text = self._clean_patch(name, target, text)
+        if clean_text:
             self.contents[f"{PATCHES}/{target}-user{suffix}{patch_type}{extension}"] = clean_text
         else:
-            self.note_change(f"left out {name}: {production.SERVERS}")
+            self.note_change(f"left out {name}: {production.WHY_NO_SERVERS}")
 
     def _clean_patch(self, name: str, target: str, text: str) -> str | None:
         """Return a patch without its unsafe parts; None if nothing usable is left."""
@@ -114,7 +124,7 @@ class FileCollector:
         if patch.turns_anonymous_off:
             self.flags.setdefault("apiserver", {})["anonymous-auth"] = "false"
             self.note_change(f"moved anonymous-auth from {name} to the API server's extraArgs")
-        return self._prune(name, patch.text, production.points_outside)
+        return self._prune_and_report(name, patch.text, production.points_outside)
 
     def _add_kubelet_patch(self, name: str, text: str) -> None:
         """Merge a kubelet patch into the KubeletConfiguration, since workers get no patches."""
@@ -131,21 +141,22 @@ class FileCollector:
             # The configured fields are stored as YAML text.
             earlier = yaml.safe_load(str(configured.get(field, "")))
             value = json.dumps(patches.merge_fields(earlier, fields[field]), default=str)
-            if reason := production.why_left_out("kubeletConfig", field, value):
+            reason = production.why_left_out("kubeletConfig", field, value)
+            if reason:
                 self.note_change(f"left out {field} of {name}: {reason}")
             else:
                 configured[field] = value
 
     def check_flag(self, component: str, name: str) -> None:
         """Copy the file that a flag names. Remove the flag if it must not reach the component."""
-        self._origin = ("extraArgs", component, name)
+        self._current_setting = ("extraArgs", component, name)
         value = self.flags[component][name]
         texts = [value] if isinstance(value, str) else list(value)
         is_production = self._spec.imported.is_kubeadms  # a kubeadm file is from a real cluster
         reason = self._check_production_flag(component, name, texts) if is_production else ""
         if not reason:
             volumes = self._spec.extra_volumes.get(component, ())
-            reason = self.copy_file_of(component, name, texts, volumes)
+            reason = self.copy_flag_file(component, name, texts, volumes)
         if reason:
             del self.flags[component][name]
             self.note_change(f"left out {name} of {component}: {reason}")
@@ -161,10 +172,13 @@ class FileCollector:
             InvalidSpec: the value has a template placeholder, such as {{ x }}.
         """
         for text in texts:
-            if reason := production.why_left_out(component, name, text):
+            reason = production.why_left_out(component, name, text)
+            if reason:
                 return reason
         if any(file_kinds.has_placeholder(text) for text in texts):
-            raise file_kinds.refuse_template(self._file.name, self._file.line(self._origin) or 1)
+            raise file_kinds.template_error(
+                self._file.name, self._file.line(self._current_setting) or 1
+            )
         return ""
 
     def drop_unwanted_items(self, component: str, name: str, texts: Sequence[str]) -> list[str]:
@@ -179,7 +193,7 @@ class FileCollector:
             kept_texts.append(",".join(kept_items))
         return kept_texts
 
-    def copy_file_of(
+    def copy_flag_file(
         self, component: str, name: str, texts: Sequence[str], volumes: Sequence[ExtraVolume]
     ) -> str:
         """Copy the file that the flag `name` refers to, if it refers to one.
@@ -192,13 +206,13 @@ class FileCollector:
             The reason why the flag must be removed; '' if it can stay.
         """
         path = ",".join(texts)
-        if not (path.startswith("/") and _READS_FILE.fullmatch(name)):
+        if not (path.startswith("/") and _FILE_FLAG_NAME.fullmatch(name)):
             return ""
         if component in ("etcd", "kubelet"):
             return f"{component} gets no files" if self._spec.imported.is_kubeadms else ""
-        return self._copy(path, volumes)
+        return self._copy_file(path, volumes)
 
-    def _copy(self, path: str, volumes: Sequence[ExtraVolume]) -> str:
+    def _copy_file(self, path: str, volumes: Sequence[ExtraVolume]) -> str:
         """Copy the file that a component reads at a path, and the files that this file names.
 
         Return why the file is not usable; '' if it is.
@@ -210,42 +224,58 @@ class FileCollector:
             or node_path in self.contents
         ):
             return ""
-        source = self._find(node_path)
+        source = self._find_local_file(node_path)
         # A twin was read through the API, which cannot deliver files. So this is not an error.
-        if not source and self._file.is_twins:
+        if not source and self._file.is_from_twin:
             return f"the API cannot give {node_path}; put that file into a saved twin"
         # Reserving the path first also ends the recursion if files refer to each other.
-        self._reserve(node_path)
+        self._reserve_path(node_path)
         if not source:
             self._note_problem(f"{node_path} is missing")
             return ""
-        text, new_keys = encryption_keys.replace_all(self._read(source))
-        if new_keys:
-            self.note_change(f"replaced the keys in {source.name}: {production.CERTIFICATES}")
+        return self._store_safe_content(source, path, node_path, volumes)
+
+    def _store_safe_content(
+        self, source: Path, path: str, node_path: str, volumes: Sequence[ExtraVolume]
+    ) -> str:
+        """Store a local file in `contents`, without the real cluster's keys and servers.
+
+        Args:
+            path: where the component reads the file, inside its container.
+
+        Returns:
+            Why the file is not usable; '' if it is.
+        """
+        text, dummy_keys = encryption_keys.replace_keys(self._read_local_file(source))
+        if dummy_keys:
+            self.note_change(
+                f"replaced the keys in {source.name}: {production.WHY_NO_CERTIFICATES}"
+            )
 
         def is_unwanted(key: str, value: str) -> bool:
             # A `path` in the file names another configuration file. Copy that one, too.
             if key == "path" and value.endswith((".yaml", ".yml", ".json")):
                 named_file = posixpath.join(posixpath.dirname(path), value)
-                reason = self._copy(named_file, volumes)
-                if reason and self._file.is_twins:
+                reason = self._copy_file(named_file, volumes)
+                if reason and self._file.is_from_twin:
                     self.note_change(f"left out {value}: {reason}")
                 return bool(reason)
             # The dummy encryption keys look like secrets, but must stay.
-            return value not in new_keys and production.points_outside(key, value)
+            return value not in dummy_keys and production.points_outside(key, value)
 
-        pruned = self._prune(source.name, text, is_unwanted)
+        pruned = self._prune_and_report(source.name, text, is_unwanted)
         if pruned is None:
             del self.contents[node_path]
-            return f"its file: {production.SERVERS}"
+            return f"its file: {production.WHY_NO_SERVERS}"
         self.contents[node_path] = pruned
         return ""
 
     def adapt_volumes(self, component: str) -> Iterator[ExtraVolume]:
         """Yield the volumes of a component, each with a pathType that works in a new node."""
         for number, volume in enumerate(self._spec.extra_volumes[component]):
-            self._origin = ("extraVolumes", component, number)
-            if adapted := self.adapt_volume(volume, self.flags.get(component, {})):
+            self._current_setting = ("extraVolumes", component, number)
+            adapted = self.adapt_volume(volume, self.flags.get(component, {}))
+            if adapted:
                 yield adapted
             else:
                 reason = f"no flag of {component} reads it"
@@ -253,10 +283,10 @@ class FileCollector:
 
     def adapt_volume(self, volume: ExtraVolume, flags: Mapping[str, Any]) -> ExtraVolume | None:
         """Return a volume that a new node can mount; None if the node lacks its file."""
-        path = node_paths.normal(volume.host_path)
+        path = node_paths.normalize(volume.host_path)
         # If the volume is the audit log itself, the node needs an empty file there.
         if flags.get("audit-log-path") == volume.mount_path and not self._is_mounted(path):
-            self._reserve(path)
+            self._reserve_path(path)
         is_file = path in self.contents or production.is_created_by_kubeadm(path)
         if is_file and "Directory" in volume.path_type:
             self.note_change(f"changed the type of the volume {volume.name} to File: {path} is one")
@@ -272,10 +302,10 @@ class FileCollector:
         # Without a type, containerd mounts whatever the node has at the path, or a new directory.
         return volume if volume.path_type in ("", "DirectoryOrCreate") else None
 
-    def _reserve(self, path: str) -> None:
+    def _reserve_path(self, path: str) -> None:
         """Plan an empty file at a path in the node. Note a problem if the node needs that path."""
         is_kernel_path = node_paths.is_within(path, "/sys") or node_paths.is_within(path, "/dev")
-        if is_kernel_path or node_paths.clash(path):
+        if is_kernel_path or node_paths.explain_forbidden_mount(path):
             self._note_problem(
                 f"{path} belongs to the node itself; choose a path in /etc/kubernetes"
             )
@@ -286,18 +316,18 @@ class FileCollector:
         mounts = self._spec.settings("control-plane-1").mounts
         return any(node_paths.is_within(path, mount.node_path) for mount in mounts)
 
-    def _find(self, path: str) -> Path | None:
+    def _find_local_file(self, path: str) -> Path | None:
         """Return the local file for a node's path, or None.
 
         For /a/b/c, try a/b/c, b/c and c in the configuration's directory. The host's own /a/b/c is
         never read.
         """
-        parts = PurePosixPath(node_paths.normal(path)).parts[1:]
+        _root, *parts = PurePosixPath(node_paths.normalize(path)).parts
         for first in range(len(parts)):
             candidate = self._directory.joinpath(*parts[first:])
             if not candidate.exists() or self._is_configuration(candidate):
                 continue
-            first_use = self._uses.setdefault(candidate, path)
+            first_use = self._node_paths_by_file.setdefault(candidate, path)
             if first_use != path:
                 advice = "give each its directory"
                 self._note_problem(f"{candidate} fits both {first_use} and {path}; {advice}")
@@ -306,20 +336,22 @@ class FileCollector:
 
     def _is_configuration(self, path: Path) -> bool:
         """Return whether a file is the configuration itself, which holds tokens and addresses."""
-        if self._file.is_twins:
+        if self._file.is_from_twin:
             return path.parent == self._directory and path.name in twin_directory.FILES
         return path.resolve() == Path(self._file.name).expanduser().resolve()
 
-    def _read(self, path: Path) -> str:
+    def _read_local_file(self, path: Path) -> str:
         try:
             if path.is_file() and path.stat().st_size <= _MAX_FILE_BYTES:
-                return decoded(path.read_bytes(), str(path))
+                return decode_text(path.read_bytes(), str(path))
             self._note_problem(f"{path} is no file of at most 1 MiB")
         except OSError as error:
             self._note_problem(f"{path}: {error.strerror}")
         return ""
 
-    def _prune(self, name: str, text: str, is_unwanted: production.IsUnwanted) -> str | None:
+    def _prune_and_report(
+        self, name: str, text: str, is_unwanted: production.IsUnwanted
+    ) -> str | None:
         """Remove unwanted values from a file's text, and report each. None if nothing is left."""
         pruned, removed = production.prune(text, is_unwanted)
         for place in removed:

@@ -22,7 +22,7 @@ _ANONYMOUS_OFF = re.compile(r"--anonymous-auth=(false|f|0)", re.IGNORECASE)
 # Sentinel that the cleaning methods return for a value to delete. None is a valid YAML value.
 _REMOVED: Any = object()
 # The keys and list indexes that lead to a value, such as ("spec", "containers", "0").
-_Place = tuple[str, ...]
+_KeyPath = tuple[str, ...]
 
 
 @dataclass
@@ -48,7 +48,7 @@ class CleanPatch:
             return
         kept = [self._clean_document(document) for document in documents if document is not None]
         if self.removed or self.turns_anonymous_off:
-            is_json = self.text.lstrip()[0] in "[{" and len(kept) == 1
+            is_json = self.text.lstrip().startswith(("[", "{")) and len(kept) == 1
             self.text = json.dumps(kept[0], default=str) if is_json else yaml.safe_dump_all(kept)
 
     def _clean_document(self, document: Any) -> Any:
@@ -61,20 +61,22 @@ class CleanPatch:
         """Clean one operation of a JSON patch, as if its value stood at its path."""
         if not isinstance(operation, dict) or "value" not in operation:
             return operation
-        place = tuple(str(operation.get("path")).strip("/").split("/"))
+        key_path = tuple(str(operation.get("path")).strip("/").split("/"))
         # Look for a path that leads into an item of a list: LIST/INDEX/FIELD.
-        for list_name, index, _ in zip(place, place[1:], place[2:], strict=False):
+        for position in range(len(key_path) - 2):
+            list_name = key_path[position]
+            index = key_path[position + 1]
             if list_name == "env":  # the operation does not say which variable it changes
                 return self._remove("a variable", _WHY_NO_VARIABLES)
             if list_name == "initContainers" or (list_name == "containers" and index != "0"):
                 return self._remove("a change of a further container", _WHY_NO_CONTAINERS)
-        value = self._clean(operation["value"], place)
+        value = self._clean(operation["value"], key_path)
         return _REMOVED if value is _REMOVED else {**operation, "value": value}
 
-    def _clean(self, value: Any, place: _Place) -> Any:
+    def _clean(self, value: Any, key_path: _KeyPath) -> Any:
         """Return a value without its unwanted parts, or _REMOVED if all of it must go."""
-        # For an item of a list, `place` ends with the list's name and the item's index.
-        parent = place[-2] if len(place) > 1 else ""
+        # For an item of a list, `key_path` ends with the list's name and the item's index.
+        parent = key_path[-2] if len(key_path) > 1 else ""
         name = str(value.get("name")) if isinstance(value, dict) else ""
         if parent == "env" and not redaction.is_harmless_variable(name):
             return self._remove(f"the variable {name}", _WHY_NO_VARIABLES)
@@ -86,12 +88,14 @@ class CleanPatch:
             self.turns_anonymous_off = True
             return _REMOVED
         if isinstance(value, list):
-            items = [self._clean(item, (*place, str(number))) for number, item in enumerate(value)]
+            items = [
+                self._clean(item, (*key_path, str(number))) for number, item in enumerate(value)
+            ]
             kept = [item for item in items if item is not _REMOVED]
             # In a merge patch, an empty list would delete kubeadm's own items.
             return _REMOVED if value and not kept else kept
         if isinstance(value, dict):
-            fields = {key: self._clean(item, (*place, str(key))) for key, item in value.items()}
+            fields = {key: self._clean(item, (*key_path, str(key))) for key, item in value.items()}
             return {key: item for key, item in fields.items() if item is not _REMOVED}
         return value
 

@@ -19,11 +19,11 @@ from kubedrill.config.component_settings import ExtraVolume, Imported
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
 
-_HAND_EDIT = "hand edit"
+_HAND_EDIT_TITLE = "hand edit"
 _NEEDS_LOGIN = "the kubelet's probes have no login; kubedrill allows for that only in kubeadm.yaml"
 
 
-def check(spec: ClusterSpec, collector: FileCollector) -> Imported:
+def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported:
     """Return `spec.imported` with only the edits that the twin can have.
 
     Files that the edits refer to, and messages about rejected edits, are added to `collector`.
@@ -42,23 +42,37 @@ def check(spec: ClusterSpec, collector: FileCollector) -> Imported:
                 edits_by_node = left_out.setdefault(reason, {})
                 edits_by_node.setdefault(node, []).append(edit)
 
-    # Rejected edits that an upgrade would drop. The twin cannot test the effect of losing them.
-    untried = []
-    for reason, edits_by_node in left_out.items():
-        for line in edits.describe_all(edits_by_node, spec.node_keys()):
-            collector.note_change(f"left out the hand edit {line}: {reason}")
-        fragile = {
-            node: _list_lost_in_upgrade(node_edits) for node, node_edits in edits_by_node.items()
-        }
-        untried += edits.describe_all(fragile, spec.node_keys())
+    untried = _report_rejected_edits(left_out, spec.node_keys(), collector)
     return spec.imported.model_copy(update={"edits": kept, "untried": tuple(untried)})
 
 
-def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, Any]]) -> Imported:
+def _report_rejected_edits(
+    left_out: Mapping[str, Mapping[str, list[Edit]]], nodes: Sequence[str], collector: FileCollector
+) -> list[str]:
+    """Note a change for each rejected edit. `left_out` is {reason: {node key: edits}}.
+
+    Returns:
+        Descriptions of the rejected edits that an upgrade would drop. The twin cannot test the
+        effect of losing them.
+    """
+    untried = []
+    for reason, edits_by_node in left_out.items():
+        for line in edits.describe_all(edits_by_node, nodes):
+            collector.note_change(f"left out the hand edit {line}: {reason}")
+        lost_in_upgrade = {
+            node: _list_lost_in_upgrade(node_edits) for node, node_edits in edits_by_node.items()
+        }
+        untried += edits.describe_all(lost_in_upgrade, nodes)
+    return untried
+
+
+def remove_overridden_edits(
+    imported: Imported, extra_args: Mapping[str, Mapping[str, Any]]
+) -> Imported:
     """Remove the hand edits that would override flags or fields given in `extra_args`."""
 
     def is_overridden(edit: Edit) -> bool:
-        names = extra_args.get(edits.ARGUMENT_KEYS[edit.component], {})
+        names = extra_args.get(edits.EXTRA_ARGS_KEYS[edit.component], {})
         return edit.name in names or (edit.type == "field" and edit.name.partition(".")[0] in names)
 
     kept = {}
@@ -75,42 +89,47 @@ def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, A
     return imported.model_copy(update=update)
 
 
-def describe(imported: Imported, nodes: Sequence[str]) -> list[str]:
+def describe_edits(imported: Imported, nodes: Sequence[str]) -> list[str]:
     """Return lines that list the twin's hand edits, and how its control planes differ."""
     # {title: {node key: edits}}
     groups: dict[str, dict[str, list[Edit]]] = {}
     for key, node_edits in imported.edits.items():
         for edit in node_edits:
-            groups.setdefault(_classify(edit), {}).setdefault(key, []).append(edit)
+            group = groups.setdefault(_classify(edit), {})
+            group.setdefault(key, []).append(edit)
     lines = []
     for title in sorted(groups):
         lines += [f"{title}: {edit}" for edit in edits.describe_all(groups[title], nodes)]
-    if uneven := _list_uneven_settings(imported, nodes):
-        lines.append(f"the control planes differ in: {', '.join(uneven)}")
-    if _HAND_EDIT in groups:
-        lines.append(f"an upgrade drops hand edits; {edits.LIKE_A_PATCH}")
+    differing = _list_differing_settings(imported, nodes)
+    if differing:
+        lines.append(f"the control planes differ in: {', '.join(differing)}")
+    if _HAND_EDIT_TITLE in groups:
+        lines.append(f"an upgrade drops hand edits; {edits.PATCH_CAVEAT}")
     return lines
 
 
 def _classify(edit: Edit) -> str:
     if edit.survives:
         return "survives an upgrade"
-    return "lags behind the ConfigMaps" if edit.is_default else _HAND_EDIT
+    return "lags behind the ConfigMaps" if edit.is_default else _HAND_EDIT_TITLE
 
 
-def _list_uneven_settings(imported: Imported, nodes: Sequence[str]) -> list[str]:
+def _list_differing_settings(imported: Imported, nodes: Sequence[str]) -> list[str]:
     """Name the settings in which the control planes differ from each other."""
     values_by_node = []
     for node in nodes:
         if node.startswith("control-plane"):
             values_by_node.append({edit.key: edit.value for edit in imported.edits.get(node, ())})
-    uneven = []
-    for key in sorted(set().union(*values_by_node)):
+    differing = []
+    all_keys = set().union(*values_by_node)
+    for key in sorted(all_keys):
         first_value = values_by_node[0].get(key)
-        is_even = all(key in values and values[key] == first_value for values in values_by_node)
-        if not is_even:
-            uneven.append(f"{key.name} of {key.component}")
-    return uneven
+        is_same_everywhere = all(
+            key in values and values[key] == first_value for values in values_by_node
+        )
+        if not is_same_everywhere:
+            differing.append(f"{key.name} of {key.component}")
+    return differing
 
 
 def _list_lost_in_upgrade(node_edits: Sequence[Edit]) -> list[Edit]:
@@ -125,28 +144,45 @@ def _adapt(
     reason = edit.why_left_out()
     if reason or edit.value is None or edit.type in ("resource", "field"):
         return edit, reason
-    component = edits.ARGUMENT_KEYS[edit.component]
-    # The other accepted edits of this component: a flag may need one's volume, and vice versa.
-    siblings = [sibling for sibling in node_edits if sibling.component == edit.component]
-    siblings = [
-        sibling for sibling in siblings if sibling.value is not None and not sibling.why_left_out()
+    siblings = _list_usable_edits(edit.component, node_edits)
+    if edit.type == "volume":
+        return _adapt_volume(edit, siblings, collector)
+    return _adapt_flag(edit, siblings, spec, collector)
+
+
+def _list_usable_edits(component: str, node_edits: Sequence[Edit]) -> list[Edit]:
+    """Return a component's safe edits with a value. A flag and a volume may need each other."""
+    return [
+        edit
+        for edit in node_edits
+        if edit.component == component and edit.value is not None and not edit.why_left_out()
     ]
 
-    if edit.type == "volume":
-        edited_flags = {sibling.name: sibling.value for sibling in siblings}
-        flags = collector.flags.get(component, {}) | edited_flags
-        volume = collector.adapt_volume(_as_volume(edit), flags)
-        if volume is None:
-            return edit, f"no flag of {component} reads it"
-        return edit.model_copy(update={"value": {**edit.value, "pathType": volume.path_type}}), ""
 
-    # The edit is a flag.
+def _adapt_volume(
+    edit: Edit, siblings: Sequence[Edit], collector: FileCollector
+) -> tuple[Edit, str]:
+    """Give an edited volume a pathType that works in a new node, or reject it."""
+    component = edits.EXTRA_ARGS_KEYS[edit.component]
+    edited_flags = {sibling.name: sibling.value for sibling in siblings}
+    flags = collector.flags.get(component, {}) | edited_flags
+    volume = collector.adapt_volume(_as_volume(edit), flags)
+    if volume is None:
+        return edit, f"no flag of {component} reads it"
+    return edit.model_copy(update={"value": {**edit.value, "pathType": volume.path_type}}), ""
+
+
+def _adapt_flag(
+    edit: Edit, siblings: Sequence[Edit], spec: ClusterSpec, collector: FileCollector
+) -> tuple[Edit, str]:
+    """Collect the file of an edited flag and remove its unsafe list items, or reject it."""
+    component = edits.EXTRA_ARGS_KEYS[edit.component]
     texts = edit.list_texts()
     if edit.name == "anonymous-auth" and texts[-1].lower() in ("false", "f", "0"):
         return edit, _NEEDS_LOGIN
     volumes = [_as_volume(sibling) for sibling in siblings if sibling.type == "volume"]
     volumes += spec.extra_volumes.get(component, ())
-    reason = collector.copy_file_of(component, edit.name, texts, volumes)
+    reason = collector.copy_flag_file(component, edit.name, texts, volumes)
     kept_texts = collector.drop_unwanted_items(component, edit.name, texts)
     value = kept_texts if len(kept_texts) > 1 else kept_texts[0]
     return edit.model_copy(update={"value": value}), reason

@@ -1,7 +1,7 @@
 """Translate configuration files of kubeadm, kind, k3d and minikube into kubedrill's settings.
 
-`invoke up --config FILE` accepts the files of these tools. `translated` detects the tool, and calls
-the module of the same name.
+`invoke up --config FILE` accepts the files of these tools. `translate_file` detects the tool, and
+calls the module of the same name.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from kubedrill.config.config_file import ConfigFile
 from kubedrill.errors import InvalidSpec
 
 # Keys that identify a minikube file: one from a profile, and several from `minikube config set`.
-_MINIKUBE = {
+_TYPICAL_MINIKUBE_KEYS = {
     "KubernetesConfig",
     "kubernetes-version",
     "container-runtime",
@@ -25,7 +25,7 @@ _MINIKUBE = {
 }
 # Further keys of `minikube config set`. They could also be mistakes in a kubedrill file, so they
 # identify minikube only if the file has no other keys.
-_MINIKUBE_SETTINGS = _MINIKUBE | {
+_ALL_MINIKUBE_KEYS = _TYPICAL_MINIKUBE_KEYS | {
     "driver",
     "memory",
     "profile",
@@ -33,21 +33,26 @@ _MINIKUBE_SETTINGS = _MINIKUBE | {
     "insecure-registry",
     "rootless",
 }
-_K3D = re.compile(r"""^\W*apiVersion["']?\s*:\s*["']?k3d\.io/""", re.MULTILINE)
-_VARIABLE = re.compile(r"\$(?:\{(\w+)\}|([A-Za-z_]\w*))")
+_K3D_API_VERSION = re.compile(r"""^\W*apiVersion["']?\s*:\s*["']?k3d\.io/""", re.MULTILINE)
+# ${NAME} or $NAME.
+_VARIABLE = re.compile(r"\$(?:\{(?P<in_braces>\w+)\}|(?P<bare>[A-Za-z_]\w*))")
 
 
-def expanded(text: str) -> str:
+def expand_k3d_variables(text: str) -> str:
     """Expand $VAR and ${VAR} in a k3d file, as k3d does. Other files are returned unchanged.
 
     An unset variable expands to nothing.
     """
-    if not _K3D.search(text):
+    if not _K3D_API_VERSION.search(text):
         return text
-    return _VARIABLE.sub(lambda variable: os.environ.get(variable[1] or variable[2], ""), text)
+    return _VARIABLE.sub(_read_variable, text)
 
 
-def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
+def _read_variable(variable: re.Match[str]) -> str:
+    return os.environ.get(variable["in_braces"] or variable["bare"], "")
+
+
+def translate_file(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     """Return the file's content in kubedrill's keys. A kubedrill file is returned unchanged.
 
     Args:
@@ -60,7 +65,7 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     from kubedrill.config.foreign import k3d, kind, kubeadm, minikube
     from kubedrill.config.foreign.translation import Translation
 
-    if not file.is_twins:  # kubedrill generated that file itself, from a running cluster
+    if not file.is_from_twin:  # kubedrill generated that file itself, from a running cluster
         say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
     translators = {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}
@@ -83,12 +88,21 @@ def _detect_tool(file: ConfigFile) -> str:
         raise InvalidSpec(
             f"{file.name} is not a file of kubedrill, kubeadm, kind, k3d or minikube",
             evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
-            todo=["docs/coming-from-kind.md says what such a file contains", file_kinds.USE_LIKE],
+            todo=[
+                "docs/coming-from-kind.md says what such a file contains",
+                file_kinds.LIKE_FLAG_ADVICE,
+            ],
         )
     # Without an apiVersion, decide by the keys. These three exist only in kubedrill's files.
     if {"controlPlanes", "control_planes", "workers"} & content.keys():
         return ""
-    if _MINIKUBE & content.keys() or (content and content.keys() <= _MINIKUBE_SETTINGS):
+    has_only_minikube_keys = bool(content) and content.keys() <= _ALL_MINIKUBE_KEYS
+    if _TYPICAL_MINIKUBE_KEYS & content.keys() or has_only_minikube_keys:
         return "minikube"
     # `nodes` is a list in kind's files, and a mapping in kubedrill's.
     return "kind" if isinstance(content.get("nodes"), list) else ""
+
+
+# Aliases under the names that earlier releases used.
+expanded = expand_k3d_variables
+translated = translate_file

@@ -1,10 +1,11 @@
 """Translate a k3d configuration file into kubedrill's settings, for `invoke up --config`.
 
-A `Part` is one mapping of the k3d file. Reading a key (`take`, `text`, `part`, `parts`) removes it
-from `Part.remaining`, so that untranslated keys can be reported at the end. The `Translation`
-collects the result: `put(path, value, origin)` sets a kubedrill setting, `leave_out` reports an
-unsupported one, and `tell` reports any other difference. An origin is the key's path in the k3d
-file.
+A `Part` is one mapping of the k3d file. Its methods `take` and `take_*` return a key's value and
+remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
+
+The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
+`leave_out(origin, why)` reports an unsupported one. An origin is a key's path in the
+original file.
 
 k3d's servers and agents become nodes with keys such as 'control-plane-1' and 'worker-1'.
 https://k3d.io/stable/usage/configfile/
@@ -18,10 +19,10 @@ from collections.abc import Sequence
 from kubedrill._renamed import old_parameters
 from kubedrill.config.foreign import mounts
 from kubedrill.config.foreign.translation import Part, Translation
-from kubedrill.config.node_settings import may_set
+from kubedrill.config.node_settings import may_kubelet_set
 
 # Messages for k3d keys that kubedrill does not support.
-_REASONS = {
+_UNSUPPORTED_REASONS = {
     "env": "nodes get no environment variables",
     "kubeAPI": "kubedrill chooses the address and port of the API",
     "registries": "set up registries with: invoke registry",
@@ -40,12 +41,13 @@ _DEFAULT_SUBNETS = {"podSubnet": "10.42.0.0/16", "serviceSubnet": "10.43.0.0/16"
 # Options of k3d that say how it works, not what the cluster is like.
 _IGNORED_OPTIONS = ("k3d", "kubeconfig")
 # Matches a nodeFilter: all, server:*, agent:0,2, agent:1-3, or agent[0:2] in old files.
-_FILTER = re.compile(
+_NODE_FILTER = re.compile(
     r"(?P<group>all|server|agent)s?"
     r"(?:[:\[](?:\*|(?P<first>[0-9]*)[-:](?P<last>[0-9]*)|(?P<list>[0-9,]+))\]?)?"
     r"(?::.*)?"
 )
-_PORT = re.compile(
+# [ADDRESS:]HOSTPORT:NODEPORT[/PROTOCOL]
+_PORT_MAPPING = re.compile(
     r"(?:(?P<address>[0-9.]+):)?(?P<host>[0-9]+):(?P<node>[0-9]+)(?:/(?P<protocol>\w+))?"
 )
 
@@ -57,49 +59,55 @@ def translate(translation: Translation) -> None:
     top = translation.top
     for key in ("kind", "apiVersion", "token", "network"):
         top.take(key)  # dropped without a message
-    metadata = top.part("metadata")
-    if name := metadata.text("name") or top.text("name"):
-        origin = ("metadata", "name") if "metadata" in translation.file.content else ("name",)
-        translation.put(("name",), name, origin)
+    _translate_name(translation, top)
     nodes = _translate_node_counts(translation, top)
-    if image := top.text("image"):
+    image = top.take_text("image")
+    if image:
         translation.put_version(image, ("image",))
 
-    options = top.part("options")
+    options = top.take_part("options")
     for key in _IGNORED_OPTIONS:
         options.take(key)
-    runtime = options.part("runtime")
+    runtime = options.take_part("runtime")
     for role, key in (("control-plane", "serversMemory"), ("worker", "agentsMemory")):
-        translation.put_size(role, "memory", runtime.text(key), (*runtime.path, key))
+        translation.put_size(role, "memory", runtime.take_text(key), (*runtime.path, key))
 
-    k3s = options.part("k3s")
-    for label in k3s.parts("nodeLabels"):
-        _translate_label(
-            translation, label.text("label"), label, _select_nodes(translation, label, nodes)
-        )
-    arguments = _drop_needless_arguments(k3s.parts("extraArgs"))
+    k3s = options.take_part("k3s")
+    for label in k3s.take_parts("nodeLabels"):
+        text = label.take_text("label")
+        _translate_label(translation, text, label, _select_nodes(translation, label, nodes))
+    arguments = _drop_needless_arguments(k3s.take_parts("extraArgs"))
     storage = _list_storage_directories(arguments)
     for argument in arguments:
         _translate_argument(translation, argument, nodes)
     for setting, subnet in _DEFAULT_SUBNETS.items():
         translation.put_default(setting, subnet, ("apiVersion",))
 
-    for port in top.parts("ports"):
+    for port in top.take_parts("ports"):
         _translate_port(translation, port, nodes)
-    for volume in top.parts("volumes"):
+    for volume in top.take_parts("volumes"):
         _translate_volume(translation, volume, nodes, storage)
     for part in (k3s, runtime, options, top):
-        translation.leave_out_rest(part, _REASONS, usual={})
+        translation.leave_out_rest(part, _UNSUPPORTED_REASONS, usual={})
+
+
+def _translate_name(translation: Translation, top: Part) -> None:
+    """Set the cluster's name, which is either in `metadata` or at the top level."""
+    metadata = top.take_part("metadata")
+    name = metadata.take_text("name") or top.take_text("name")
+    if name:
+        origin = ("metadata", "name") if "metadata" in translation.file.content else ("name",)
+        translation.put(("name",), name, origin)
 
 
 def _translate_node_counts(translation: Translation, top: Part) -> list[str]:
     """Set the numbers of nodes, and return the keys of all nodes."""
-    servers = top.text("servers", "1")
-    agents = top.text("agents", "0")
+    servers = top.take_text("servers", "1")
+    agents = top.take_text("agents", "0")
     translation.put(("controlPlanes",), servers, ("servers",))
     translation.put(("workers",), agents, ("agents",))
     # k3s runs ordinary pods on its servers, so remove the control plane taint.
-    translation.open_control_planes(("servers",))
+    translation.untaint_control_planes(("servers",))
     nodes = []
     for role, count in (("control-plane", servers), ("worker", agents)):
         if count.isdecimal():
@@ -139,7 +147,7 @@ def _select_nodes(translation: Translation, part: Part, nodes: Sequence[str]) ->
     filters = part.take("nodeFilters", ["all"])
     if not isinstance(filters, list):
         filters = [filters]
-    matches = [_FILTER.fullmatch(str(node_filter)) for node_filter in filters]
+    matches = [_NODE_FILTER.fullmatch(str(node_filter)) for node_filter in filters]
     valid_filters = [match for match in matches if match]
     selected = []
     for key in nodes:
@@ -158,14 +166,17 @@ def _matches_node(node_filter: re.Match[str], key: str) -> bool:
     index = int(number) - 1  # k3d counts nodes from 0
     if node_filter["list"]:
         return str(index) in node_filter["list"].split(",")
-    return int(node_filter["first"] or 0) <= index <= int(node_filter["last"] or index)
+    # A range may be open at either end.
+    first = int(node_filter["first"] or 0)
+    last = int(node_filter["last"] or index)
+    return first <= index <= last
 
 
 def _translate_volume(
     translation: Translation, part: Part, nodes: Sequence[str], storage: Sequence[str]
 ) -> None:
     # The format is HOSTPATH:NODEPATH[:MODE]. `storage` lists k3s's directories for volumes.
-    host, _, rest = part.text("volume").partition(":")
+    host, _, rest = part.take_text("volume").partition(":")
     target, _, mode = rest.partition(":")
     target = mounts.expand_k3d_shortcut(target)
     if not target or not host.startswith(("/", ".")):
@@ -174,7 +185,7 @@ def _translate_volume(
         else:
             reason = "write HOSTPATH:NODEPATH"
         if mounts.holds_volumes(target or host, storage):
-            reason += f"; {mounts.KEEP_VOLUMES}"
+            reason += f"; {mounts.VOLUME_DATA_WARNING}"
         translation.leave_out(part.path, reason)
         return
     read_only = "ro" in mode.split(",")
@@ -185,7 +196,7 @@ def _translate_volume(
 
 
 def _translate_port(translation: Translation, part: Part, nodes: Sequence[str]) -> None:
-    ports = _PORT.fullmatch(part.text("port"))
+    ports = _PORT_MAPPING.fullmatch(part.take_text("port"))
     if not ports:
         translation.leave_out(part.path, "write one pair of ports, such as 8080:80")
         return
@@ -195,7 +206,7 @@ def _translate_port(translation: Translation, part: Part, nodes: Sequence[str]) 
         # open on each of them.
         node = "control-plane-1"
         remark = f"{node} publishes port {host_port}, since Services have no load balancer"
-        translation.tell(part.path, remark)
+        translation.report_difference(part.path, remark)
     else:
         # A host port can be published only once, so choose the first selected node.
         selected = _select_nodes(translation, part, nodes)
@@ -204,7 +215,7 @@ def _translate_port(translation: Translation, part: Part, nodes: Sequence[str]) 
         node = selected[0]
         if len(selected) > 1:
             remark = f"{node} alone publishes port {host_port}, since there is no load balancer"
-            translation.tell(part.path, remark)
+            translation.report_difference(part.path, remark)
     protocol = ports["protocol"] or "tcp"
     mapping = {"nodePort": ports["node"], "hostPort": host_port, "protocol": protocol}
     translation.publish_port(node, mapping, ports["address"] or "", part.path)
@@ -212,7 +223,7 @@ def _translate_port(translation: Translation, part: Part, nodes: Sequence[str]) 
 
 def _translate_label(translation: Translation, text: str, part: Part, nodes: Sequence[str]) -> None:
     name, _, value = text.partition("=")
-    if not may_set(name):
+    if not may_kubelet_set(name):
         translation.leave_out(
             part.path,
             f"a kubelet may not set {name}; set it on the running node: kubectl label node",
@@ -224,18 +235,11 @@ def _translate_label(translation: Translation, text: str, part: Part, nodes: Seq
 
 def _translate_argument(translation: Translation, part: Part, nodes: Sequence[str]) -> None:
     """Translate one flag of k3s, such as '--kubelet-arg=max-pods=50'."""
-    written = part.text("arg")
+    written = part.take_text("arg")
     name, _, value = written.lstrip("-").partition("=")
     selected = _select_nodes(translation, part, nodes)
     if name in _COMPONENTS:
-        flag, equals, setting = value.lstrip("-").partition("=")
-        translation.add_flag(_COMPONENTS[name], flag, setting if equals else "true", part.path)
-        control_planes = [key for key in nodes if key.startswith("control-plane")]
-        affected_nodes = nodes if name == "kubelet-arg" else control_planes
-        if any(key not in selected for key in affected_nodes):
-            translation.tell(
-                part.path, f"{name} {flag} is for all nodes, whatever the nodeFilters say"
-            )
+        _translate_component_flag(translation, part, name, value, nodes, selected)
     elif name == "flannel-backend" and value == "none":
         translation.put(("network",), value, part.path)
     elif name == "flannel-backend" and value not in ("vxlan", "host-gw"):
@@ -253,3 +257,21 @@ def _translate_argument(translation: Translation, part: Part, nodes: Sequence[st
             translation.add(("nodes", key, "taints"), value, part.path)
     elif name not in ("disable", "no-deploy"):  # kubedrill installs none of k3s's add-ons
         translation.leave_out(part.path, f"{written} is a flag of k3s")
+
+
+def _translate_component_flag(
+    translation: Translation,
+    part: Part,
+    k3s_flag: str,
+    inner_flag: str,
+    nodes: Sequence[str],
+    selected: Sequence[str],
+) -> None:
+    """Pass a flag on to a component: `k3s_flag` is 'kubelet-arg', `inner_flag` 'max-pods=50'."""
+    flag, equals, value = inner_flag.lstrip("-").partition("=")
+    translation.add_flag(_COMPONENTS[k3s_flag], flag, value if equals else "true", part.path)
+    control_planes = [key for key in nodes if key.startswith("control-plane")]
+    affected_nodes = nodes if k3s_flag == "kubelet-arg" else control_planes
+    if any(key not in selected for key in affected_nodes):
+        remark = f"{k3s_flag} {flag} is for all nodes, whatever the nodeFilters say"
+        translation.report_difference(part.path, remark)

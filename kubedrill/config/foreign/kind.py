@@ -1,10 +1,13 @@
 """Translate a configuration file of the tool kind into kubedrill's settings, for `--config`.
 
-A `Part` is one mapping of kind's file. Reading a key (`take`, `text`, `part`, `parts`) removes it
-from `Part.remaining`, and `leave_out_rest` reports the keys that remain. The `Translation` collects
-the result: `put(path, value, origin)` sets a kubedrill setting, `leave_out` reports an unsupported
-one, and `tell` reports any other difference. An origin (type `Keys`) is the key's path in kind's
-file. Nodes get keys such as 'control-plane-1' and 'worker-1'.
+A `Part` is one mapping of kind's file. Its methods `take` and `take_*` return a key's value and
+remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
+
+The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
+`leave_out(origin, why)` reports an unsupported one. An origin (type `Keys`) is a key's path in the
+original file.
+
+Nodes get keys such as 'control-plane-1' and 'worker-1'.
 https://kind.sigs.k8s.io/docs/user/configuration/
 """
 
@@ -14,38 +17,47 @@ import json
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import PurePosixPath
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.config.foreign import mounts
 from kubedrill.config.foreign.translation import (
-    IPV4_FIRST,
+    IPV4_FIRST_REMARK,
     Keys,
     Part,
     Translation,
+    find_ipv4_subnet,
     find_version,
-    ipv4,
-    joined,
+    format_flag_value,
 )
-from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, SKEW
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, MAX_KUBELET_SKEW
 
 _FIRST_NODE = "control-plane-1"
 # kind's defaults. A key with its default value is dropped without a message.
-_USUAL = {
+_KIND_DEFAULTS = {
     "apiServerAddress": "127.0.0.1",
     "propagation": "none",
     "kubeProxyMode": "iptables",
 }
 # Messages for keys that kubedrill does not support.
-_REASONS = {
+_UNSUPPORTED_REASONS = {
     "apiServerAddress": "kubedrill chooses the address of the API",
     "apiServerPort": "the API gets a free port",
     "containerdConfigPatches": "set up registries with: invoke registry",
     "kubeProxyMode": "use iptables or nftables",
 }
-# A kubelet's flags: {name: (value, origin)}.
-Flags = dict[str, tuple[Any, Keys]]
+
+
+class KubeletFlag(NamedTuple):
+    """The value of a kubelet's flag, and where the file sets it."""
+
+    value: Any
+    origin: Keys
+
+
+# A kubelet's flags, by name.
+Flags = dict[str, KubeletFlag]
 # {section of kubeadm's ClusterConfiguration: kubedrill's name for the component}
 COMPONENTS = {
     "apiServer": "apiserver",
@@ -80,52 +92,62 @@ def translate(translation: Translation) -> None:
     top = translation.top
     top.take("kind")
     top.take("apiVersion")
-    if name := top.text("name"):
+    name = top.take_text("name")
+    if name:
         translation.put(("name",), name, ("name",))
-    _translate_networking(translation, top.part("networking"))
-    if gates := top.take("featureGates"):
+    _translate_networking(translation, top.take_part("networking"))
+    gates = top.take("featureGates")
+    if gates:
         translation.put(("featureGates",), gates, ("featureGates",))
-    if apis := top.take("runtimeConfig"):
-        # `joined` turns the mapping into the flag's form, 'a=true,b=false'.
+    apis = top.take("runtimeConfig")
+    if apis:
         translation.put(
-            ("extraArgs", "apiserver", "runtime-config"), joined(apis), ("runtimeConfig",)
+            ("extraArgs", "apiserver", "runtime-config"),
+            format_flag_value(apis),
+            ("runtimeConfig",),
         )
-    nodes = _translate_node_list(translation, top.parts("nodes"))
+    nodes = _translate_node_list(translation, top.take_parts("nodes"))
     kubelet_flags: dict[str, Flags] = {key: {} for key in nodes}
-    for patch in _select_newest(top.documents("kubeadmConfigPatches")):
+    for patch in _select_newest(top.take_documents("kubeadmConfigPatches")):
         _translate_patch(translation, patch, list(nodes), kubelet_flags)
     for key, node in nodes.items():
         _translate_node(translation, key, node)
-        for patch in _select_newest(node.documents("kubeadmConfigPatches")):
+        for patch in _select_newest(node.take_documents("kubeadmConfigPatches")):
             _translate_patch(translation, patch, [key], kubelet_flags)
-        translation.leave_out_rest(node, _REASONS, _USUAL)
+        translation.leave_out_rest(node, _UNSUPPORTED_REASONS, _KIND_DEFAULTS)
     _put_common_kubelet_flags(translation, list(kubelet_flags.values()))
-    translation.leave_out_rest(top, _REASONS, _USUAL)
+    translation.leave_out_rest(top, _UNSUPPORTED_REASONS, _KIND_DEFAULTS)
 
 
 def _translate_networking(translation: Translation, part: Part) -> None:
-    family = part.text("ipFamily", "ipv4").lower()
+    family = part.take_text("ipFamily", "ipv4").lower()
     if family != "ipv4":
         translation.put(("ipFamily",), family, (*part.path, "ipFamily"))
     for key in ("podSubnet", "serviceSubnet"):
-        written = part.text(key)  # one or two subnets; a colon indicates IPv6
-        if family == "dual" and ":" in written.partition(",")[0]:
-            translation.tell((*part.path, key), IPV4_FIRST)
-        if family == "ipv4" and ":" in written:
-            translation.tell(
-                (*part.path, key), "the IPv6 subnet is not used without ipFamily: dual"
-            )
-        subnets = ipv4(written) if family == "ipv4" else written
-        if subnets:
-            translation.put((key,), subnets, (*part.path, key))
-    has_own_plugin = part.text("disableDefaultCNI").lower() == "true"
+        _translate_subnets(translation, part, key, family)
+    has_own_plugin = part.take_text("disableDefaultCNI").lower() == "true"
     # iptables is the default anyway. Only another network plugin can do without kube-proxy.
     proxy_modes = ("nftables", "none") if has_own_plugin else ("nftables",)
     if str(part.remaining.get("kubeProxyMode", "")).lower() in proxy_modes:
         translation.put(("proxyMode",), part.take("kubeProxyMode"), (*part.path, "kubeProxyMode"))
     if has_own_plugin:
         translation.put(("network",), "none", (*part.path, "disableDefaultCNI"))
-    translation.leave_out_rest(part, _REASONS, _USUAL)
+    translation.leave_out_rest(part, _UNSUPPORTED_REASONS, _KIND_DEFAULTS)
+
+
+def _translate_subnets(translation: Translation, part: Part, key: str, family: str) -> None:
+    """Translate podSubnet or serviceSubnet, which has one subnet, or two with a comma between."""
+    written = part.take_text(key)
+    origin = (*part.path, key)
+    has_ipv6 = ":" in written
+    is_ipv6_first = ":" in written.partition(",")[0]
+    if family == "dual" and is_ipv6_first:
+        translation.report_difference(origin, IPV4_FIRST_REMARK)
+    if family == "ipv4" and has_ipv6:
+        translation.report_difference(origin, "the IPv6 subnet is not used without ipFamily: dual")
+    subnets = find_ipv4_subnet(written) if family == "ipv4" else written
+    if subnets:
+        translation.put((key,), subnets, origin)
 
 
 def _translate_node_list(translation: Translation, parts: list[Part]) -> dict[str, Part]:
@@ -133,15 +155,21 @@ def _translate_node_list(translation: Translation, parts: list[Part]) -> dict[st
     counts: Counter[str] = Counter()
     nodes = {}
     # Without nodes, kind creates one control plane. An empty `Part` stands for it.
-    for part in parts or [translation.top.part("nodes")]:
-        role = part.text("role", "control-plane").lower()
+    for part in parts or [translation.top.take_part("nodes")]:
+        role = part.take_text("role", "control-plane").lower()
         counts[role] += 1
         key = f"{role}-{counts[role]}"
         nodes[key] = part
         translation.put(("nodes", key), {}, part.path)
     translation.put(("controlPlanes",), counts["control-plane"], ("nodes",))
     translation.put(("workers",), counts["worker"], ("nodes",))
-    images = {key: node.text("image") for key, node in nodes.items()}
+    _translate_images(translation, nodes)
+    return nodes
+
+
+def _translate_images(translation: Translation, nodes: dict[str, Part]) -> None:
+    """Take the cluster's version from the first node's image, and workers' from their own."""
+    images = {key: node.take_text("image") for key, node in nodes.items()}
     first_image = images.get(_FIRST_NODE, "")
     if first_image:
         translation.put_version(first_image, (*nodes[_FIRST_NODE].path, "image"))
@@ -150,45 +178,52 @@ def _translate_node_list(translation: Translation, parts: list[Part]) -> dict[st
         if image not in ("", first_image):
             origin = (*nodes[key].path, "image")
             _translate_node_version(translation, key, find_version(image), cluster_version, origin)
-    return nodes
 
 
 def _translate_node_version(
     translation: Translation, key: str, version: str, cluster_version: str, origin: Keys
 ) -> None:
     """Give a worker the kubelet of its image's minor version, if Kubernetes allows that."""
-    # Compare minor numbers, such as 34 for 1.34.3. A kubelet may be SKEW minor versions older.
-    newest = versions.number(cluster_version or versions.newest_minor())[1]
-    oldest = max(newest - SKEW, versions.number(versions.OLDEST_MINOR)[1])
-    if key.startswith("worker") and version and oldest <= versions.number(version)[1] < newest:
+    newest = _minor_number(cluster_version or versions.newest_minor())
+    oldest = max(newest - MAX_KUBELET_SKEW, _minor_number(versions.OLDEST_MINOR))
+    if key.startswith("worker") and version and oldest <= _minor_number(version) < newest:
         translation.put(("nodes", key, "kubernetes"), versions.minor_of(version), origin)
     else:
         exception = f"only a worker may have an older minor version, from 1.{oldest} on"
         translation.leave_out(origin, f"all nodes have the version of {_FIRST_NODE}; {exception}")
 
 
+def _minor_number(version: str) -> int:
+    """Return 34 for '1.34.3'."""
+    return versions.number(version)[1]
+
+
 def _translate_node(translation: Translation, key: str, node: Part) -> None:
-    for name, value in node.pairs("labels").items():
+    for name, value in node.take_pairs("labels").items():
         translation.put(("nodes", key, "labels", name), value, (*node.path, "labels", name))
-    for mount in node.parts("extraMounts"):
-        read_only = mount.text("readOnly").lower() == "true"
-        host_path = mount.text("hostPath")
-        node_path = mount.text("containerPath")
+    for mount in node.take_parts("extraMounts"):
+        read_only = mount.take_text("readOnly").lower() == "true"
+        host_path = mount.take_text("hostPath")
+        node_path = mount.take_text("containerPath")
         mounts.translate(translation, key, host_path, node_path, mount.path, read_only=read_only)
-        translation.leave_out_rest(mount, _REASONS, _USUAL)
-    for port in node.parts("extraPortMappings"):
-        node_port = port.text("containerPort")
-        host_port = port.text("hostPort")
-        protocol = port.text("protocol", "tcp")
-        address = port.text("listenAddress")
-        if host_port in ("", "0", "-1"):  # kind would choose a random port
-            translation.leave_out(port.path, f"write a hostPort for port {node_port}")
-        elif protocol.lower() == "sctp":
-            translation.leave_out(port.path, "only TCP and UDP ports can be published")
-        else:
-            mapping = {"nodePort": node_port, "hostPort": host_port, "protocol": protocol}
-            translation.publish_port(key, mapping, address, port.path)
-        translation.leave_out_rest(port, _REASONS, _USUAL)
+        translation.leave_out_rest(mount, _UNSUPPORTED_REASONS, _KIND_DEFAULTS)
+    for port in node.take_parts("extraPortMappings"):
+        _translate_port(translation, key, port)
+
+
+def _translate_port(translation: Translation, key: str, port: Part) -> None:
+    node_port = port.take_text("containerPort")
+    host_port = port.take_text("hostPort")
+    protocol = port.take_text("protocol", "tcp")
+    address = port.take_text("listenAddress")
+    if host_port in ("", "0", "-1"):  # kind would choose a random port
+        translation.leave_out(port.path, f"write a hostPort for port {node_port}")
+    elif protocol.lower() == "sctp":
+        translation.leave_out(port.path, "only TCP and UDP ports can be published")
+    else:
+        mapping = {"nodePort": node_port, "hostPort": host_port, "protocol": protocol}
+        translation.publish_port(key, mapping, address, port.path)
+    translation.leave_out_rest(port, _UNSUPPORTED_REASONS, _KIND_DEFAULTS)
 
 
 def _select_newest(patches: list[Part]) -> list[Part]:
@@ -218,7 +253,7 @@ def _translate_patch(
     A JoinConfiguration takes effect on all nodes except the first control plane. Every other kind
     of document takes effect only there, because `kubeadm init` reads it.
     """
-    kind = patch.text("kind")
+    kind = patch.take_text("kind")
     patch.take("apiVersion")
     patch.take("metadata")
     if kind == "JoinConfiguration":
@@ -230,7 +265,7 @@ def _translate_patch(
             translation.leave_out(patch.path, f"kubeadm reads no {kind} on {nodes[0]}")
         return
     if kind in ("InitConfiguration", "JoinConfiguration"):
-        registration = patch.part("nodeRegistration")
+        registration = patch.take_part("nodeRegistration")
         translate_registration(translation, registration, patched_nodes, kubelet_flags)
         translation.leave_out_rest(registration, reasons={}, usual={})
     elif kind == "ClusterConfiguration":
@@ -239,24 +274,26 @@ def _translate_patch(
         _translate_kubelet_patch(translation, patch)
     elif kind == "KubeProxyConfiguration":
         _translate_proxy_patch(translation, patch)
-    translation.leave_out_rest(patch, reasons={"mode": _REASONS["kubeProxyMode"]}, usual={})
+    translation.leave_out_rest(
+        patch, reasons={"mode": _UNSUPPORTED_REASONS["kubeProxyMode"]}, usual={}
+    )
 
 
 def _translate_cluster_patch(translation: Translation, patch: Part) -> None:
     for key, component in COMPONENTS.items():
-        _translate_component(translation, patch.part(key), component)
-    etcd = patch.part("etcd")
-    _translate_component(translation, etcd.part("local"), "etcd")
+        _translate_component(translation, patch.take_part(key), component)
+    etcd = patch.take_part("etcd")
+    _translate_component(translation, etcd.take_part("local"), "etcd")
     translation.leave_out_rest(etcd, reasons={}, usual={})
 
 
 def _translate_kubelet_patch(translation: Translation, patch: Part) -> None:
     for field in _KUBELET_FLAGS.keys() & patch.remaining.keys():
-        value = joined(patch.take(field))
+        value = format_flag_value(patch.take(field))
         translation.put(("extraArgs", "kubelet", _KUBELET_FLAGS[field]), value, patch.path)
     for field in list(patch.remaining):
         value = json.dumps(patch.take(field))
-        is_path = value.startswith('"/')
+        is_path = value.startswith('"/')  # a JSON string that begins with a slash
         if field in _HOST_SPECIFIC_FIELDS or is_path:
             translation.leave_out(
                 (*patch.path, field), "kubedrill's nodes have their own cgroups and files"
@@ -278,10 +315,10 @@ def _translate_proxy_patch(translation: Translation, patch: Part) -> None:
 def _translate_component(translation: Translation, part: Part, component: str) -> None:
     # The extraVolumes of a kind file are not translated. A flag that names a file in one of them
     # must be dropped too, or the component would not start.
-    mount_paths = [volume.text("mountPath") for volume in part.parts("extraVolumes")]
+    mount_paths = [volume.take_text("mountPath") for volume in part.take_parts("extraVolumes")]
     if mount_paths:
         translation.leave_out((*part.path, "extraVolumes"), "kubedrill has no such setting")
-    for flag, value in part.flags("extraArgs").items():
+    for flag, value in part.take_flags("extraArgs").items():
         file = PurePosixPath(str(value))
         if any(file.is_relative_to(directory) for directory in mount_paths if directory):
             reason = "its file is in an extraVolume, which kubedrill does not mount"
@@ -295,10 +332,10 @@ def translate_registration(
     translation: Translation, part: Part, nodes: Sequence[str], kubelet_flags: dict[str, Flags]
 ) -> None:
     """Translate a nodeRegistration: set labels and taints, and add the rest to `kubelet_flags`."""
-    flags = part.flags("kubeletExtraArgs")
+    flags = part.take_flags("kubeletExtraArgs")
     labels = _split_list(flags.pop("node-labels", ""))
     taints_of_flag = _split_list(flags.pop("register-with-taints", ""))
-    taints = [_format_taint(taint) for taint in part.parts("taints")]
+    taints = [_format_taint(taint) for taint in part.take_parts("taints")]
     for key in nodes:
         for label in labels:
             name, _, value = label.partition("=")
@@ -311,7 +348,7 @@ def translate_registration(
         for taint in taints_of_flag:
             translation.add(("nodes", key, "taints"), taint, part.path)
         for flag, value in flags.items():
-            kubelet_flags[key][flag] = (value, (*part.path, "kubeletExtraArgs", flag))
+            kubelet_flags[key][flag] = KubeletFlag(value, (*part.path, "kubeletExtraArgs", flag))
 
 
 def _split_list(flag_value: object) -> list[str]:
@@ -319,9 +356,9 @@ def _split_list(flag_value: object) -> list[str]:
 
 
 def _format_taint(taint: Part) -> str:
-    key = taint.text("key")
-    value = taint.text("value")
-    effect = taint.text("effect")
+    key = taint.take_text("key")
+    value = taint.take_text("value")
+    effect = taint.take_text("effect")
     return f"{key}={value}:{effect}" if value else f"{key}:{effect}"
 
 
@@ -331,7 +368,7 @@ def _put_common_kubelet_flags(translation: Translation, flags_by_node: Sequence[
     for flags in flags_by_node:
         all_flags |= flags
     for flag, (value, origin) in all_flags.items():
-        values = [flags[flag][0] for flags in flags_by_node if flag in flags]
+        values = [flags[flag].value for flags in flags_by_node if flag in flags]
         is_on_all_nodes = len(values) == len(flags_by_node)
         if is_on_all_nodes and all(node_value == value for node_value in values):
             translation.put(("extraArgs", "kubelet", flag), value, origin)

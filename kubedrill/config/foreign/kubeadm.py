@@ -1,9 +1,11 @@
 """Translate a kubeadm configuration file into kubedrill's settings, for `invoke up --config`.
 
-A `Part` is one mapping of the file. Reading a key (`take`, `text`, `part`) removes it from
-`Part.remaining`, so that untranslated keys can be reported at the end. The `Translation` collects
-the result: `put(path, value, origin)` sets a kubedrill setting, `leave_out` reports an unsupported
-one, and `tell` reports any other difference. An origin (type `Keys`) is the key's path in the file.
+A `Part` is one mapping of the file. Its methods `take` and `take_*` return a key's value and
+remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
+
+The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
+`leave_out(origin, why)` reports an unsupported one. An origin (type `Keys`) is a key's path in the
+original file.
 
 Flags are passed on unfiltered; `file_collector.py` removes the unsafe ones later. The imported
 module `kind` is the translator for the tool kind, whose files embed kubeadm documents.
@@ -19,15 +21,22 @@ from typing import Any
 
 from kubedrill.config import file_kinds, production, versions
 from kubedrill.config.foreign import kind
-from kubedrill.config.foreign.translation import Keys, Part, Translation, dotted, ipv4
-from kubedrill.config.value_types import nearest
+from kubedrill.config.foreign.translation import (
+    Keys,
+    Part,
+    Translation,
+    find_ipv4_subnet,
+    format_key_path,
+)
+from kubedrill.config.value_types import did_you_mean
 from kubedrill.errors import InvalidSpec
 
-_VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
+_V1BETA3 = "kubeadm.k8s.io/v1beta3"
+_SUPPORTED_API_VERSIONS = (_V1BETA3, "kubeadm.k8s.io/v1beta4")
 # The first kubeadm that refuses v1beta3 (cmd/kubeadm/app/util/config/common.go).
-_WITHOUT_V1BETA3 = (1, 37)
+_FIRST_WITHOUT_V1BETA3 = (1, 37)
 # The valid kinds of each API group.
-_KINDS = {
+_KINDS_BY_GROUP = {
     "kubeadm.k8s.io": (
         "ClusterConfiguration",
         "InitConfiguration",
@@ -40,50 +49,50 @@ _KINDS = {
 }
 # {(setting, IP version): usable prefix lengths}. They must pass the validation in spec.py, and
 # leave room for the five nodes that kubedrill's failure tests use.
-_PREFIXES = {
+_USABLE_PREFIXES = {
     ("podSubnet", 4): range(8, 22),
     ("podSubnet", 6): range(48, 62),
     ("serviceSubnet", 4): range(12, 23),
     ("serviceSubnet", 6): range(108, 121),
 }
-_OWN_WAY = "kubedrill installs and joins nodes its own way"
-_ADD_ONS = "the cluster gets kube-proxy, CoreDNS and flannel"
+_WHY_NO_JOIN_SETTINGS = "kubedrill installs and joins nodes its own way"
+_WHY_NO_ADD_ON_SETTINGS = "the cluster gets kube-proxy, CoreDNS and flannel"
 # Valid kubeadm fields that kubedrill ignores, each with the reason that the user is shown.
-_REASONS = {
-    "controlPlaneEndpoint": production.ADDRESSES,
-    "certSANs": production.ADDRESSES,
-    "serverCertSANs": production.ADDRESSES,
-    "peerCertSANs": production.ADDRESSES,
-    "localAPIEndpoint": production.ADDRESSES,
+_UNSUPPORTED_REASONS = {
+    "controlPlaneEndpoint": production.WHY_NO_ADDRESSES,
+    "certSANs": production.WHY_NO_ADDRESSES,
+    "serverCertSANs": production.WHY_NO_ADDRESSES,
+    "peerCertSANs": production.WHY_NO_ADDRESSES,
+    "localAPIEndpoint": production.WHY_NO_ADDRESSES,
     "name": "kubedrill names the nodes",
-    "imageRepository": production.IMAGES,
-    "imageTag": production.IMAGES,
-    "imagePullPolicy": production.IMAGES,
-    "imagePullSerial": production.IMAGES,
-    "certificatesDir": production.CERTIFICATES,
-    "encryptionAlgorithm": production.CERTIFICATES,
-    "certificateValidityPeriod": production.CERTIFICATES,
-    "caCertificateValidityPeriod": production.CERTIFICATES,
-    "caCertPath": production.CERTIFICATES,
-    "bootstrapTokens": production.CERTIFICATES,
-    "certificateKey": production.CERTIFICATES,
-    "discovery": production.CERTIFICATES,
-    "timeouts": _OWN_WAY,
-    "timeoutForControlPlane": _OWN_WAY,
-    "ignorePreflightErrors": _OWN_WAY,
-    "dryRun": _OWN_WAY,
-    "featureGates": _OWN_WAY,
-    "controlPlane": _OWN_WAY,
-    "skipPhases": _ADD_ONS,
-    "disabled": _ADD_ONS,
+    "imageRepository": production.WHY_NO_IMAGES,
+    "imageTag": production.WHY_NO_IMAGES,
+    "imagePullPolicy": production.WHY_NO_IMAGES,
+    "imagePullSerial": production.WHY_NO_IMAGES,
+    "certificatesDir": production.WHY_NO_CERTIFICATES,
+    "encryptionAlgorithm": production.WHY_NO_CERTIFICATES,
+    "certificateValidityPeriod": production.WHY_NO_CERTIFICATES,
+    "caCertificateValidityPeriod": production.WHY_NO_CERTIFICATES,
+    "caCertPath": production.WHY_NO_CERTIFICATES,
+    "bootstrapTokens": production.WHY_NO_CERTIFICATES,
+    "certificateKey": production.WHY_NO_CERTIFICATES,
+    "discovery": production.WHY_NO_CERTIFICATES,
+    "timeouts": _WHY_NO_JOIN_SETTINGS,
+    "timeoutForControlPlane": _WHY_NO_JOIN_SETTINGS,
+    "ignorePreflightErrors": _WHY_NO_JOIN_SETTINGS,
+    "dryRun": _WHY_NO_JOIN_SETTINGS,
+    "featureGates": _WHY_NO_JOIN_SETTINGS,
+    "controlPlane": _WHY_NO_JOIN_SETTINGS,
+    "skipPhases": _WHY_NO_ADD_ON_SETTINGS,
+    "disabled": _WHY_NO_ADD_ON_SETTINGS,
     "criSocket": "nodes run containerd",
-    "dataDir": production.USUAL_PATHS,
+    "dataDir": production.WHY_NO_PATHS,
     "extraEnvs": "variables may hold proxies and credentials",
     "clusterName": "--name names the cluster",
 }
 # All field names, for suggestions after a typo.
 _KNOWN_FIELDS = [
-    *_REASONS,
+    *_UNSUPPORTED_REASONS,
     *kind.COMPONENTS,
     "networking",
     "podSubnet",
@@ -99,7 +108,7 @@ _KNOWN_FIELDS = [
     "kubeletExtraArgs",
 ]
 # kubeadm's defaults, in lower case. A field with its default value is dropped without a message.
-USUAL = {
+KUBEADM_DEFAULTS = {
     "caCertificateValidityPeriod": "87600h0m0s",
     "certificateValidityPeriod": "8760h0m0s",
     "encryptionAlgorithm": "rsa-2048",
@@ -113,10 +122,10 @@ USUAL = {
 
 def translate(translation: Translation) -> None:
     """Translate all documents of the file, whose content is the mapping {kind: document}."""
-    documents = {name: translation.top.part(name) for name in list(translation.top.remaining)}
+    documents = {name: translation.top.take_part(name) for name in list(translation.top.remaining)}
     for document in documents.values():
         _require_version(translation, document)
-    empty = translation.top.part("")  # stands in for a missing document
+    empty = translation.top.take_part("")  # stands in for a missing document
     # kubedrill has one set of kubelet flags for all nodes, so merge those of both roles.
     kubelet_flags = _translate_node(
         translation, documents.pop("InitConfiguration", empty), "control-plane"
@@ -135,24 +144,24 @@ def translate(translation: Translation) -> None:
 
 def _require_version(translation: Translation, document: Part) -> None:
     """Raise unless kubedrill reads the document's apiVersion, and that version has its kind."""
-    version = document.text("apiVersion")
-    name = document.text("kind")
+    version = document.take_text("apiVersion")
+    name = document.take_text("kind")
     document.take("metadata")
     origin = (*document.path, "apiVersion")
-    if version.startswith("kubeadm.k8s.io/") and version not in _VERSIONS:
+    if version.startswith("kubeadm.k8s.io/") and version not in _SUPPORTED_API_VERSIONS:
         raise InvalidSpec(
             f"{translation.file.name} is a file of kubeadm, "
             "but kubedrill reads only v1beta3 and v1beta4",
             evidence=[f"line {translation.file.line(origin)}: apiVersion: {version}"],
-            todo=["convert it: kubeadm config migrate", file_kinds.USE_LIKE],
+            todo=["convert it: kubeadm config migrate", file_kinds.LIKE_FLAG_ADVICE],
         )
-    valid_kinds = _KINDS.get(version.partition("/")[0])
+    valid_kinds = _KINDS_BY_GROUP.get(version.partition("/")[0])
     if valid_kinds and name not in valid_kinds:
         place = translation.file.locate(origin)
-        for group, kinds in _KINDS.items():
+        for group, kinds in _KINDS_BY_GROUP.items():
             if name in kinds:
                 raise InvalidSpec(f"{place}: {name} belongs to {group}, not to {version}")
-        raise InvalidSpec(f"{place}: {version} has no kind {name}{nearest(name, valid_kinds)}")
+        raise InvalidSpec(f"{place}: {version} has no kind {name}{did_you_mean(name, valid_kinds)}")
     _check_form_of_flags(translation, document.remaining, document.path, version)
 
 
@@ -165,7 +174,7 @@ def _check_form_of_flags(
         form = "map" if isinstance(value, dict) else "list"
         if key in ("extraArgs", "kubeletExtraArgs") and value and form != valid_form:
             remark = f"kubeadm itself would refuse this: in {version}, {key} is a {valid_form}"
-            translation.tell((*path, key), remark)
+            translation.report_difference((*path, key), remark)
         elif isinstance(value, dict):
             _check_form_of_flags(translation, value, (*path, key), version)
 
@@ -173,8 +182,8 @@ def _check_form_of_flags(
 def _translate_node(translation: Translation, document: Part, role: str) -> kind.Flags:
     """Translate an InitConfiguration or a JoinConfiguration, and return the kubelet's flags."""
     role = "control-plane" if document.has("controlPlane") else role
-    registration = document.part("nodeRegistration")
-    patches = document.part("patches")
+    registration = document.take_part("nodeRegistration")
+    patches = document.take_part("patches")
     flags: dict[str, kind.Flags] = {role: {}}
     kind.translate_registration(translation, registration, [role], flags)
     _translate_patches(translation, patches)
@@ -184,7 +193,7 @@ def _translate_node(translation: Translation, document: Part, role: str) -> kind
 
 def _translate_patches(translation: Translation, patches: Part) -> None:
     """Take the patches of the first control plane, or else those of joining nodes."""
-    directory = patches.text("directory")
+    directory = patches.take_text("directory")
     earlier = translation.get("patches")
     if directory and not earlier:
         translation.put(("patches",), directory, patches.path)
@@ -196,62 +205,67 @@ def _translate_patches(translation: Translation, patches: Part) -> None:
 
 def _translate_cluster(translation: Translation, cluster: Part) -> None:
     _translate_version(
-        translation, cluster.text("kubernetesVersion"), (*cluster.path, "kubernetesVersion")
+        translation, cluster.take_text("kubernetesVersion"), (*cluster.path, "kubernetesVersion")
     )
-    networking = cluster.part("networking")
-    etcd = cluster.part("etcd")
+    networking = cluster.take_part("networking")
+    etcd = cluster.take_part("etcd")
     _translate_networking(translation, networking)
     if etcd.take("external"):
         origin = (*etcd.path, "external")
         translation.put(("etcd",), "external", origin)
-        translation.tell(origin, "three new nodes of this cluster replace the external etcd")
-    components = {component: cluster.part(key) for key, component in kind.COMPONENTS.items()}
-    components["etcd"] = etcd.part("local")
+        translation.report_difference(
+            origin, "three new nodes of this cluster replace the external etcd"
+        )
+    components = {component: cluster.take_part(key) for key, component in kind.COMPONENTS.items()}
+    components["etcd"] = etcd.take_part("local")
     for component, part in components.items():
         _translate_component(translation, part, component)
-    add_ons = (cluster.part("dns"), cluster.part("proxy"))
+    add_ons = (cluster.take_part("dns"), cluster.take_part("proxy"))
     _report_remaining_fields(translation, networking, etcd, *components.values(), *add_ons, cluster)
 
 
 def _translate_networking(translation: Translation, networking: Part) -> None:
     for key in ("podSubnet", "serviceSubnet"):
-        if subnets := networking.text(key):
+        subnets = networking.take_text(key)
+        if subnets:
             _translate_subnets(translation, key, subnets, (*networking.path, key))
-    if domain := networking.text("dnsDomain"):
+    domain = networking.take_text("dnsDomain")
+    if domain:
         setting = ("extraArgs", "kubeletConfig", "clusterDomain")
         translation.put(setting, json.dumps(domain), (*networking.path, "dnsDomain"))
 
 
 def _translate_component(translation: Translation, part: Part, component: str) -> None:
-    for flag, value in part.flags("extraArgs").items():
+    for flag, value in part.take_flags("extraArgs").items():
         origin = (*part.path, "extraArgs", flag)
         translation.put(("extraArgs", component, flag), "" if value is None else value, origin)
     if component == "etcd":  # kubeadm has no extraVolumes for etcd
         return
-    if volumes := part.take("extraVolumes"):
+    volumes = part.take("extraVolumes")
+    if volumes:
         translation.put(("extraVolumes", component), volumes, (*part.path, "extraVolumes"))
 
 
 def _translate_subnets(translation: Translation, key: str, subnets: str, origin: Keys) -> None:
-    if _is_usable(key, subnets):
+    if _has_usable_size(key, subnets):
         translation.put_subnets(key, subnets, origin)
-    elif _is_usable(key, ipv4(subnets)):
-        translation.put_subnets(key, ipv4(subnets), origin)
-        translation.tell(
+    elif _has_usable_size(key, find_ipv4_subnet(subnets)):
+        translation.put_subnets(key, find_ipv4_subnet(subnets), origin)
+        translation.report_difference(
             origin,
-            f"of {key}, only {ipv4(subnets)} stays: "
+            f"of {key}, only {find_ipv4_subnet(subnets)} stays: "
             "kubedrill's nodes need another size of IPv6 subnet",
         )
     else:
         translation.leave_out(origin, f"{subnets} is no subnet with room for all nodes")
 
 
-def _is_usable(key: str, subnets: str) -> bool:
+def _has_usable_size(key: str, subnets: str) -> bool:
     try:
         networks = [ipaddress.ip_network(subnet.strip()) for subnet in subnets.split(",")]
     except ValueError:
         return False
-    return all(network.prefixlen in _PREFIXES[key, network.version] for network in networks)
+    return all(network.prefixlen in _USABLE_PREFIXES[key, network.version] for network in networks)
 
 
 def _translate_version(translation: Translation, written: str, origin: Keys) -> None:
@@ -265,14 +279,14 @@ def _translate_version(translation: Translation, written: str, origin: Keys) -> 
     translation.put(("imported", "kubernetes"), version, origin)
     if versions.number(version) < versions.number(versions.OLDEST_MINOR):
         translation.put(("kubernetes",), versions.OLDEST_MINOR, origin)
-        translation.tell(
+        translation.report_difference(
             origin,
             f"kubedrill cannot run Kubernetes {version}; "
             f"the nearest version is {versions.OLDEST_MINOR}",
         )
     else:
         translation.put_version(version, origin)
-    if versions.number(version) >= _WITHOUT_V1BETA3:
+    if versions.number(version) >= _FIRST_WITHOUT_V1BETA3:
         _warn_of_v1beta3(translation, version)
 
 
@@ -282,12 +296,12 @@ def _warn_of_v1beta3(translation: Translation, version: str) -> None:
         "kubeadm config migrate"
     )
     for name, document in translation.file.content.items():
-        if document.get("apiVersion") == _VERSIONS[0]:
-            translation.tell((name, "apiVersion"), remark)
+        if document.get("apiVersion") == _V1BETA3:
+            translation.report_difference((name, "apiVersion"), remark)
 
 
 def _translate_proxy(translation: Translation, proxy: Part) -> None:
-    mode = proxy.text("mode")
+    mode = proxy.take_text("mode")
     origin = (*proxy.path, "mode")
     if mode in ("iptables", "nftables"):
         translation.put(("proxyMode",), mode, origin)
@@ -311,23 +325,27 @@ def _translate_fields(translation: Translation, document: Part, component: str) 
 def _report_remaining_fields(translation: Translation, *parts: Part) -> None:
     """Report the fields without a counterpart, and refuse those that kubeadm does not have."""
     for part in parts:
-        # Any field that is neither translated nor in _REASONS is unknown. Raise for the first.
-        for field in part.remaining.keys() - _REASONS.keys():
-            origin = (*part.path, field)
-            raise InvalidSpec(
-                f"invalid cluster configuration ({translation.file.name})",
-                evidence=[
-                    f"line {translation.file.line(origin)}: "
-                    f"kubeadm has no field {dotted(origin)}{_suggest(field)}"
-                ],
-                todo=["nothing was created; correct the file and run the command again"],
-            )
-        translation.leave_out_rest(part, _REASONS, USUAL)
+        unknown_fields = part.remaining.keys() - _UNSUPPORTED_REASONS.keys()
+        if unknown_fields:
+            raise _unknown_field_error(translation, part, next(iter(unknown_fields)))
+        translation.leave_out_rest(part, _UNSUPPORTED_REASONS, KUBEADM_DEFAULTS)
 
 
-def _suggest(field: str) -> str:
+def _unknown_field_error(translation: Translation, part: Part, field: str) -> InvalidSpec:
+    origin = (*part.path, field)
+    return InvalidSpec(
+        f"invalid cluster configuration ({translation.file.name})",
+        evidence=[
+            f"line {translation.file.line(origin)}: "
+            f"kubeadm has no field {format_key_path(origin)}{_suggest_field(field)}"
+        ],
+        todo=["nothing was created; correct the file and run the command again"],
+    )
+
+
+def _suggest_field(field: str) -> str:
     if field in _KNOWN_FIELDS:
         return "; it belongs at another place"
-    hint = nearest(field, _KNOWN_FIELDS)
+    hint = did_you_mean(field, _KNOWN_FIELDS)
     # Keep "did you mean ...?", but not the alternative, a list of all known fields.
     return hint if hint.endswith("?") else ""

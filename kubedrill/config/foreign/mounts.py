@@ -4,8 +4,8 @@ Most mounts carry over unchanged. But some paths are special in the other tool's
 directory for PersistentVolumes, and mean nothing in kubedrill's. Those mounts are redirected, or
 dropped with an explanation.
 
-Throughout, `host` is the path on the user's machine, and `target` the path in the node. VOLUMES is
-the directory in which kubedrill's nodes keep PersistentVolumes.
+Throughout, `host` is the path on the user's machine, and `target` the path in the node.
+VOLUME_DIRECTORY is the directory in which kubedrill's nodes keep PersistentVolumes.
 """
 
 from __future__ import annotations
@@ -15,47 +15,51 @@ from collections.abc import Collection
 
 from kubedrill.config import node_paths
 from kubedrill.config.foreign.translation import Keys, Translation
-from kubedrill.config.node_paths import VOLUMES
+from kubedrill.config.node_paths import VOLUME_DIRECTORY
 
-_K3S = "/var/lib/rancher/k3s"
+_K3S_DATA = "/var/lib/rancher/k3s"
 # Where kind, k3s, local-path-provisioner's own manifest and minikube keep the data of
 # PersistentVolumes.
-_STORAGE = (
+_STORAGE_DIRECTORIES = (
     "/var/local-path-provisioner",
-    f"{_K3S}/storage",
+    f"{_K3S_DATA}/storage",
     "/opt/local-path-provisioner",
     "/tmp/hostpath-provisioner",
     "/var/hostpath-provisioner",
 )
 # A warning for users whose mount was meant to preserve the data of volumes.
-KEEP_VOLUMES = (
+VOLUME_DATA_WARNING = (
     "`invoke down` deletes the data of PersistentVolumes, "
-    f"unless a directory is mounted at {VOLUMES}"
+    f"unless a directory is mounted at {VOLUME_DIRECTORY}"
 )
-_REGISTRIES = "set up registries with: invoke registry"
+_REGISTRY_ADVICE = "set up registries with: invoke registry"
 # Paths that k3s reads and kubedrill's nodes do not, each with advice on what to do instead.
 _READ_BY_K3S = {
-    f"{_K3S}/server/manifests": (
+    f"{_K3S_DATA}/server/manifests": (
         "nodes apply no manifests; when the cluster is up: kubectl apply -f {host}"
     ),
-    f"{_K3S}/agent/images": "nodes import no images; load each archive with: invoke load FILE",
-    f"{_K3S}/agent/etc/containerd": f"containerd has kubedrill's configuration; {_REGISTRIES}",
-    f"{_K3S}/agent/containerd": (
+    f"{_K3S_DATA}/agent/images": (
+        "nodes import no images; load each archive with: invoke load FILE"
+    ),
+    f"{_K3S_DATA}/agent/etc/containerd": (
+        f"containerd has kubedrill's configuration; {_REGISTRY_ADVICE}"
+    ),
+    f"{_K3S_DATA}/agent/containerd": (
         "containerd keeps images on the node's own disk; for a cache: invoke registry"
     ),
-    "/etc/rancher/k3s/registries.yaml": _REGISTRIES,
+    "/etc/rancher/k3s/registries.yaml": _REGISTRY_ADVICE,
     "/etc/rancher/k3s/config.yaml": "nodes do not run k3s",
 }
 # Directories that only the other tools use. A mount there is kept, because a flag or a pod may name
 # a file in it.
-_UNKNOWN_HERE = ("/var/lib/rancher", "/etc/rancher", "/kind")
+_OTHER_TOOLS_DIRECTORIES = ("/var/lib/rancher", "/etc/rancher", "/kind")
 # k3d's names for paths: K3sPathShortcuts in its pkg/types/k3s/paths.go.
 _K3D_SHORTCUTS = {
-    "k3s-storage": f"{_K3S}/storage",
-    "k3s-manifests": f"{_K3S}/server/manifests",
-    "k3s-manifests-custom": f"{_K3S}/server/manifests/custom",
-    "k3s-containerd": f"{_K3S}/agent/etc/containerd/config.toml",
-    "k3s-containerd-tmpl": f"{_K3S}/agent/etc/containerd/config.toml.tmpl",
+    "k3s-storage": f"{_K3S_DATA}/storage",
+    "k3s-manifests": f"{_K3S_DATA}/server/manifests",
+    "k3s-manifests-custom": f"{_K3S_DATA}/server/manifests/custom",
+    "k3s-containerd": f"{_K3S_DATA}/agent/etc/containerd/config.toml",
+    "k3s-containerd-tmpl": f"{_K3S_DATA}/agent/etc/containerd/config.toml.tmpl",
     "k3s-registry-config": "/etc/rancher/k3s/registries.yaml",
 }
 
@@ -68,7 +72,7 @@ def expand_k3d_shortcut(target: str) -> str:
 
 def holds_volumes(target: str, storage: Collection[str] = ()) -> bool:
     """Return whether the other tool's PersistentVolumes are at a path, or below it."""
-    return any(node_paths.is_within(path, target) for path in (*_STORAGE, *storage))
+    return any(node_paths.is_within(path, target) for path in (*_STORAGE_DIRECTORIES, *storage))
 
 
 def translate(
@@ -92,37 +96,47 @@ def translate(
     if not target.startswith("/"):  # pass it on; the validation of the settings reports it
         translation.mount(node, host, target, origin, read_only=read_only)
         return
-    if reason := _explain_refusal(host, target, flannel=translation.has_flannel()):
+    reason = _explain_refusal(host, target, flannel=translation.has_flannel())
+    if reason:
         if holds_volumes(target, storage):
-            reason += f"; {KEEP_VOLUMES}"
+            reason += f"; {VOLUME_DATA_WARNING}"
         translation.leave_out(origin, reason)
         return
-    node_path = node_paths.normal(target)
+    node_path = node_paths.normalize(target)
     if translation.is_mounted(node, node_path, host):  # an earlier mount was redirected here
         return
     # Always keep the original target, because the user's manifests may name it in a hostPath.
     translation.mount(node, host, target, origin, read_only=read_only)
 
-    is_storage = node_path in map(node_paths.normal, (*_STORAGE, *storage))
-    if is_storage and translation.is_mounted(node, VOLUMES):
+    is_storage = node_path in map(node_paths.normalize, (*_STORAGE_DIRECTORIES, *storage))
+    if not is_storage:
+        remark = _explain_useless_mount(target, storage)
+    elif translation.is_mounted(node, VOLUME_DIRECTORY):
         remark = (
-            f"PersistentVolumes go to the directory that is mounted at {VOLUMES}, not at {target}"
+            f"PersistentVolumes go to the directory that is mounted at {VOLUME_DIRECTORY}, "
+            f"not at {target}"
         )
-    elif is_storage:
-        translation.mount(node, host, VOLUMES, origin, read_only=read_only)
-        remark = f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes"
-    # /tmp contains minikube's storage directory, but is rarely mounted for that reason.
-    elif holds_volumes(target, storage) and node_path != "/tmp":
-        remark = f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}"
-    elif any(node_paths.is_within(target, prefix) for prefix in _UNKNOWN_HERE):
-        remark = f"{target} is mounted, but has no meaning in a node of kubedrill"
     else:
-        return
-    translation.tell(origin, remark)
+        translation.mount(node, host, VOLUME_DIRECTORY, origin, read_only=read_only)
+        remark = (
+            f"{host} is also mounted at {VOLUME_DIRECTORY}, where kubedrill keeps PersistentVolumes"
+        )
+    if remark:
+        translation.report_difference(origin, remark)
+
+
+def _explain_useless_mount(target: str, storage: Collection[str]) -> str:
+    """Return a remark if only the other tool gives a path its meaning; else ''."""
+    # /tmp contains minikube's storage directory, but is rarely mounted for that reason.
+    if holds_volumes(target, storage) and node_paths.normalize(target) != "/tmp":
+        return f"{target} is mounted, but kubedrill keeps nothing there; {VOLUME_DATA_WARNING}"
+    if any(node_paths.is_within(target, prefix) for prefix in _OTHER_TOOLS_DIRECTORIES):
+        return f"{target} is mounted, but has no meaning in a node of kubedrill"
+    return ""
 
 
 def _explain_refusal(host: str, target: str, *, flannel: bool) -> str:
     for path, reason in _READ_BY_K3S.items():
         if node_paths.is_within(target, path):
             return reason.format(host=shlex.quote(host))
-    return node_paths.clash(target, flannel=flannel)
+    return node_paths.explain_forbidden_mount(target, flannel=flannel)

@@ -10,22 +10,29 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
 from kubedrill._renamed import OldName
 from kubedrill.config import node_paths
 from kubedrill.config.config_file import ConfigFile
-from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, SMALLEST
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, MINIMUM_SIZES
 from kubedrill.config.value_types import as_arguments, as_cores, as_mebibytes, as_text
 from kubedrill.config.versions import ABOUT
 from kubedrill.errors import InvalidSpec
 
 # The path of a key in a file: ("nodes", 0, "image").
 Keys = tuple[object, ...]
-_LOOPBACK = ("127.0.0.1", "localhost", "::1")
-IPV4_FIRST = "IPv4 is the primary family of a dual-stack cluster, whatever the order"
+_LOOPBACK_ADDRESSES = ("127.0.0.1", "localhost", "::1")
+IPV4_FIRST_REMARK = "IPv4 is the primary family of a dual-stack cluster, whatever the order"
+
+
+class _LocatedMessage(NamedTuple):
+    """A message for the user, and the line of the file that it is about."""
+
+    line: int
+    text: str
 
 
 class Part:
@@ -52,16 +59,16 @@ class Part:
         """Return the value of a key, and remove the key from `remaining`."""
         return self.remaining.pop(key, default)
 
-    def text(self, key: str, default: str = "") -> str:
+    def take_text(self, key: str, default: str = "") -> str:
         """Take a value as text."""
         return str(as_text(self.take(key, default)))
 
-    def pairs(self, key: str) -> dict[str, Any]:
+    def take_pairs(self, key: str) -> dict[str, Any]:
         """Take a mapping with arbitrary keys, such as labels. A missing value becomes ''."""
         mapping = self._as_mapping(self.take(key, {}), (*self.path, key))
         return {name: "" if value is None else value for name, value in mapping.items()}
 
-    def flags(self, key: str) -> dict[str, Any]:
+    def take_flags(self, key: str) -> dict[str, Any]:
         """Take a component's flags, written as a mapping or as kubeadm's list of name and value."""
         path = (*self.path, key)
         try:
@@ -69,18 +76,18 @@ class Part:
         except ValueError as error:
             raise self._make_error(path, str(error)) from None
 
-    def part(self, key: str) -> Part:
+    def take_part(self, key: str) -> Part:
         """Take a nested mapping. It is empty if the key is missing."""
         return Part(self._file, self.take(key, {}), (*self.path, key))
 
-    def parts(self, key: str) -> list[Part]:
+    def take_parts(self, key: str) -> list[Part]:
         """Take a list of mappings."""
         parts = []
         for index, item in enumerate(self._take_list(key)):
             parts.append(Part(self._file, item, (*self.path, key, index)))
         return parts
 
-    def documents(self, key: str) -> list[Part]:
+    def take_documents(self, key: str) -> list[Part]:
         """Take a list of strings that contain YAML, and return each parsed document."""
         parts = []
         for index, text in enumerate(self._take_list(key)):
@@ -106,12 +113,18 @@ class Part:
     def _make_error(self, path: Keys, reason: str) -> InvalidSpec:
         return InvalidSpec(
             f"invalid cluster configuration ({self._file.name})",
-            evidence=[f"line {self._file.line(path)}: {dotted(path)}: {reason}"],
+            evidence=[f"line {self._file.line(path)}: {format_key_path(path)}: {reason}"],
             todo=["nothing was created; correct the file and run the command again"],
         )
 
-    # Alias under the name that earlier releases used.
+    # Aliases under the names that earlier releases used.
+    documents = OldName("take_documents")
+    flags = OldName("take_flags")
     left = OldName("remaining")
+    pairs = OldName("take_pairs")
+    part = OldName("take_part")
+    parts = OldName("take_parts")
+    text = OldName("take_text")
 
 
 class Translation:
@@ -127,8 +140,8 @@ class Translation:
         self._say = say
         self._settings: dict[str, Any] = {}
         self._origins: dict[Keys, Keys] = {}
-        # {key for removing duplicates: (line, message)} for each difference from the original.
-        self._differences: dict[str, tuple[int, str]] = {}
+        # The differences from the original file. The keys only serve to remove duplicates.
+        self._differences: dict[str, _LocatedMessage] = {}
 
     def put(self, path: Sequence[str], value: object, origin: Keys) -> None:
         """Set the kubedrill setting at a key path, such as ("extraArgs", "kubelet", "v")."""
@@ -137,7 +150,9 @@ class Translation:
         # Report if the file sets one setting twice. Node settings are overwritten on purpose.
         if earlier_origin and parent[path[-1]] != value and path[0] != "nodes":
             line = self.file.line(origin)
-            self.tell(earlier_origin, f"{dotted(tuple(path))} is replaced by line {line}")
+            self.report_difference(
+                earlier_origin, f"{format_key_path(tuple(path))} is replaced by line {line}"
+            )
         parent[path[-1]] = value
         self._origins[tuple(path)] = origin
 
@@ -160,9 +175,10 @@ class Translation:
         self.put((key,), written, origin)
         if ":" not in written:  # IPv4 only
             return
-        self.put(("ipFamily",), "dual" if ipv4(written) else "ipv6", origin)
-        if ipv4(written) and ":" in written.partition(",")[0]:
-            self.tell(origin, IPV4_FIRST)
+        self.put(("ipFamily",), "dual" if find_ipv4_subnet(written) else "ipv6", origin)
+        is_ipv6_first = ":" in written.partition(",")[0]
+        if find_ipv4_subnet(written) and is_ipv6_first:
+            self.report_difference(origin, IPV4_FIRST_REMARK)
 
     def add(self, path: Sequence[str], value: object, origin: Keys) -> None:
         """Append a value to the list at a key."""
@@ -193,7 +209,9 @@ class Translation:
         """Return whether a node has a mount at a path. With `host`, only that host path counts."""
         mounts = self._settings.get("nodes", {}).get(node, {}).get("mounts", ())
         host_paths = [
-            mount["hostPath"] for mount in mounts if node_paths.normal(mount["nodePath"]) == target
+            mount["hostPath"]
+            for mount in mounts
+            if node_paths.normalize(mount["nodePath"]) == target
         ]
         if host:
             return str(Path(host).absolute()) in host_paths
@@ -207,7 +225,7 @@ class Translation:
         """Return whether the cluster gets flannel, as far as the file is translated."""
         return self._settings.get("network") != "none"
 
-    def has_ipv6_alone(self) -> bool:
+    def is_ipv6_only(self) -> bool:
         """Return whether the cluster lacks IPv4, as far as the file is translated."""
         return self._settings.get("ipFamily") == "ipv6"
 
@@ -218,7 +236,7 @@ class Translation:
         """
         if written.lower() in ("", "0", "max", "no-limit"):
             return
-        least_memory, least_cpus = SMALLEST[role]
+        least_memory, least_cpus = MINIMUM_SIZES[role]
         try:
             if key == "memory":
                 is_too_small = as_mebibytes(written) < least_memory
@@ -248,8 +266,8 @@ class Translation:
         If several nodes have the same setting, it is reported once.
         """
         # Deduplicate by the last key, so that nodes.0.image and nodes.1.image count as one.
-        key = dotted(origin) if self.file.is_kubeadms else origin[-1]
-        difference = self._locate(origin, f"left out {dotted(origin)}: {why}")
+        key = format_key_path(origin) if self.file.is_kubeadms else origin[-1]
+        difference = self._locate(origin, f"left out {format_key_path(origin)}: {why}")
         self._differences.setdefault(f"{key} {why}", difference)
 
     def leave_out_rest(
@@ -267,7 +285,7 @@ class Translation:
 
     def result(self) -> ConfigFile:
         """Return the settings as a file of kubedrill, and say how they differ from the original."""
-        differences = [message for _, message in sorted(self._differences.values())]
+        differences = [message.text for message in sorted(self._differences.values())]
         if self.file.is_kubeadms:
             # These messages are shown later, together with those about flags and files.
             self._settings.setdefault("imported", {}).update(kubeadm=True, changes=differences)
@@ -276,7 +294,7 @@ class Translation:
                 self._say(difference)
         return self.file.translated(self._settings, self._origins)
 
-    def tell(self, origin: Keys, what: str) -> None:
+    def report_difference(self, origin: Keys, what: str) -> None:
         """Report how the cluster differs from the file. The same sentence is reported once."""
         self._differences.setdefault(what, self._locate(origin, what))
 
@@ -286,8 +304,8 @@ class Translation:
         Args:
             address: the listen address in the file. The other tools read '' as all addresses.
         """
-        if address not in _LOOPBACK:
-            self.tell(
+        if address not in _LOOPBACK_ADDRESSES:
+            self.report_difference(
                 origin,
                 "if Docker runs on this machine, "
                 "other hosts do not reach published ports (127.0.0.1)",
@@ -303,27 +321,29 @@ class Translation:
             address: the listen address in the file. A loopback address is kept even if Docker runs
                 on another machine.
         """
-        if self.has_ipv6_alone():
+        if self.is_ipv6_only():
             self.leave_out(origin, "Docker forwards published ports over IPv4; use ipFamily: dual")
             return
-        listen = {"listenAddress": _LOOPBACK[0]} if address in _LOOPBACK else {}
+        listen = {"listenAddress": "127.0.0.1"} if address in _LOOPBACK_ADDRESSES else {}
         self.add(("nodes", node, "ports"), {**mapping, **listen}, origin)
         self.warn_if_public(address, origin)
 
-    def open_control_planes(self, origin: Keys) -> None:
+    def untaint_control_planes(self, origin: Keys) -> None:
         """Remove the control plane taint, so that control planes run ordinary pods."""
         self.add(("nodes", "control-plane", "taints"), f"{CONTROL_PLANE_TAINT}-", origin)
 
-    def _locate(self, origin: Keys, message: str) -> tuple[int, str]:
+    def _locate(self, origin: Keys, message: str) -> _LocatedMessage:
         """Return the line of a key, and a message that begins with its place."""
         line = self.file.line(origin) or 1
         if self.file.is_kubeadms:
-            return line, self.file.remark(origin, message)
-        return line, f"{self.file.name}, line {line}: {message}"
+            return _LocatedMessage(line, self.file.format_remark(origin, message))
+        return _LocatedMessage(line, f"{self.file.name}, line {line}: {message}")
 
     # Aliases under the names that earlier releases used.
     kubernetes = OldName("put_version")
+    open_control_planes = OldName("untaint_control_planes")
     published = OldName("warn_if_public")
+    tell = OldName("report_difference")
 
 
 def find_version(written: str) -> str:
@@ -333,12 +353,12 @@ def find_version(written: str) -> str:
     return match[1] if match else ""
 
 
-def dotted(path: Keys) -> str:
+def format_key_path(path: Keys) -> str:
     """Return a path as errors show it: nodes.1.image."""
     return ".".join(map(str, path))
 
 
-def joined(value: object) -> str:
+def format_flag_value(value: object) -> str:
     """Return a value as a flag has it: 'a=1,b=2' for keys and values, 'a,b' for a list."""
     if isinstance(value, Mapping):
         return ",".join(f"{key}={as_text(item)}" for key, item in value.items())
@@ -347,6 +367,12 @@ def joined(value: object) -> str:
     return str(as_text(value))
 
 
-def ipv4(subnets: str) -> str:
+def find_ipv4_subnet(subnets: str) -> str:
     """Return the first IPv4 subnet of a list with commas; '' if there is none."""
     return next((subnet.strip() for subnet in subnets.split(",") if ":" not in subnet), "")
+
+
+# Aliases under the names that earlier releases used.
+dotted = format_key_path
+ipv4 = find_ipv4_subnet
+joined = format_flag_value

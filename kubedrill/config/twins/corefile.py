@@ -14,7 +14,7 @@ from kubedrill.config import production
 from kubedrill.errors import InvalidSpec
 
 # These plugins need no file, name no host, and are in every build of CoreDNS.
-_HARMLESS = {
+_HARMLESS_PLUGINS = {
     "autopath",
     "bufsize",
     "cache",
@@ -33,11 +33,12 @@ _HARMLESS = {
 }
 _UNWANTED_OPTIONS = {"endpoint", "except", "kubeconfig", "tls", "tls_servername"}
 _ROOT_ZONE = re.compile(r"(dns://)?\.(:53)?")
-_UPSTREAM = ["forward", ".", "/etc/resolv.conf"]
+_FORWARD_TO_NODE = ["forward", ".", "/etc/resolv.conf"]
+# A quoted string, a comment, or any other run of characters without whitespace.
 _WORD = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S+')
 _MAX_NESTING = 8
 _HOW_TO_CORRECT = "correct that file in the directory of the twin, or remove it"
-_PRIVATE = "it may name your hosts or files"
+_WHY_OPTION_IS_DROPPED = "it may name your hosts or files"
 
 
 @dataclass
@@ -80,10 +81,10 @@ def _clean_plugin(plugin: _Directive, changes: list[str]) -> _Directive | None:
     name, *arguments = plugin.words
     # A `forward` for all names is redirected. One for a particular zone is dropped below.
     if name == "forward" and arguments[:1] == ["."]:
-        if plugin.words != _UPSTREAM:
+        if plugin.words != _FORWARD_TO_NODE:
             changes.append("CoreDNS forwards to the resolver of its node, and not to your servers")
-        return _Directive(_UPSTREAM, _clean_options(plugin, changes))
-    if name not in _HARMLESS or name == "forward":
+        return _Directive(_FORWARD_TO_NODE, _clean_options(plugin, changes))
+    if name not in _HARMLESS_PLUGINS or name == "forward":
         changes.append(
             f"left out {name} of the Corefile: it is none of the plugins known to be harmless"
         )
@@ -99,7 +100,7 @@ def _clean_options(plugin: _Directive, changes: list[str]) -> list[_Directive]:
     for option in plugin.block:
         if option.words[0] in _UNWANTED_OPTIONS or option.block or _names_host(option):
             option_name = f"{option.words[0]} of {plugin.words[0]}"
-            changes.append(f"left out {option_name} in the Corefile: {_PRIVATE}")
+            changes.append(f"left out {option_name} in the Corefile: {_WHY_OPTION_IS_DROPPED}")
         else:
             options.append(option)
     return options

@@ -21,13 +21,13 @@ from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec, KubedrillError
 
-TWIN = "twin.yaml"
-KUBEADM = "kubeadm.yaml"
+TWIN_FILE = "twin.yaml"
+KUBEADM_FILE = "kubeadm.yaml"
 COREFILE = "Corefile"
-FILES = (TWIN, KUBEADM, COREFILE)
+FILES = (TWIN_FILE, KUBEADM_FILE, COREFILE)
 # This file exists only in the temporary directory that `--like` uses without `--save`. A saved twin
 # must not contain the real cluster's addresses.
-ADDRESSES = "addresses.json"
+ADDRESSES_FILE = "addresses.json"
 # A "kind" of worker stands for all workers with the same settings.
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
@@ -90,25 +90,25 @@ def render(twin: Twin) -> str:
 
 def read(directory: Path) -> Twin:
     """Return the content of twin.yaml in a directory."""
-    if not (directory / TWIN).is_file():
+    if not (directory / TWIN_FILE).is_file():
         raise InvalidSpec(
-            f"{directory} is a directory without {TWIN}, so it is no saved twin",
+            f"{directory} is a directory without {TWIN_FILE}, so it is no saved twin",
             todo=["name a file in it", "or save a twin: invoke up --like CONTEXT --save DIRECTORY"],
         )
-    text = _read_text(directory / TWIN)
+    text = _read_text(directory / TWIN_FILE)
     try:
         return Twin.model_validate(yaml.safe_load(text))
     except (yaml.YAMLError, RecursionError) as error:
         evidence = [line.strip() for line in str(error).splitlines()]
         raise InvalidSpec(
-            f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_HOW_TO_CORRECT]
+            f"{directory / TWIN_FILE} is not YAML", evidence=evidence, todo=[_HOW_TO_CORRECT]
         ) from error
     except ValidationError as error:
         # If a list's items are invalid, pydantic also reports the list as too short. Hide that.
         problems = [problem for problem in error.errors() if problem["type"] != "too_short"]
         raise InvalidSpec(
-            f"invalid twin ({directory / TWIN})",
-            evidence=[_explain(problem) for problem in problems or error.errors()],
+            f"invalid twin ({directory / TWIN_FILE})",
+            evidence=[_explain_pydantic_error(problem) for problem in problems or error.errors()],
             todo=[_HOW_TO_CORRECT],
         ) from None
 
@@ -120,13 +120,13 @@ def read_corefile(directory: Path) -> str:
 
 def read_addresses(directory: Path) -> dict[str, str]:
     """Return the placeholder for each address of the source cluster. A saved twin has none."""
-    if not (directory / ADDRESSES).is_file():
+    if not (directory / ADDRESSES_FILE).is_file():
         return {}
     try:
-        return dict(json.loads(_read_text(directory / ADDRESSES)))
+        return dict(json.loads(_read_text(directory / ADDRESSES_FILE)))
     except (ValueError, TypeError) as error:
         raise InvalidSpec(
-            f"{directory / ADDRESSES} does not belong into a twin", todo=["remove it"]
+            f"{directory / ADDRESSES_FILE} does not belong into a twin", todo=["remove it"]
         ) from error
 
 
@@ -134,7 +134,8 @@ def require_unused(directory: Path) -> None:
     """Raise unless a twin can be saved in a directory without replacing a file."""
     if directory.exists() and not directory.is_dir():
         raise InvalidSpec(f"{directory} is no directory", todo=["give --save another name"])
-    if existing := [name for name in FILES if (directory / name).exists()]:
+    existing = [name for name in FILES if (directory / name).exists()]
+    if existing:
         raise InvalidSpec(
             f"{directory} has {', '.join(existing)} already; nothing was changed",
             todo=["save to another directory, and carry your own additions over"],
@@ -147,7 +148,7 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
     try:
         directory.mkdir(parents=True, exist_ok=True)
         # twin.yaml comes last, so that an interrupted save does not look like a twin.
-        for name in sorted(texts, key=lambda name: name == TWIN):
+        for name in sorted(texts, key=lambda name: name == TWIN_FILE):
             with (directory / name).open("x", encoding="utf-8") as file:
                 file.write(texts[name])
     except OSError as error:
@@ -161,14 +162,14 @@ def _read_text(file: Path) -> str:
     try:
         if not file.is_file() or file.stat().st_size > _MOST_BYTES:
             raise InvalidSpec(f"{file} is no file of at most 1 MiB", todo=[_HOW_TO_CORRECT])
-        return config_file.decoded(file.read_bytes(), str(file))
+        return config_file.decode_text(file.read_bytes(), str(file))
     except OSError as error:
         raise InvalidSpec(
             f"cannot read {file}", evidence=[str(error)], todo=[_HOW_TO_CORRECT]
         ) from error
 
 
-def _explain(problem: Mapping[str, object]) -> str:
+def _explain_pydantic_error(problem: Mapping[str, object]) -> str:
     location = problem["loc"]
     assert isinstance(location, tuple)
     # People count the items of a list from 1.

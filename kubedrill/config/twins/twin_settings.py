@@ -33,11 +33,11 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
             network matter.
     """
     twin = twin_directory.read(directory)
-    file = config_file.read(directory / twin_directory.KUBEADM)
+    file = config_file.read(directory / twin_directory.KUBEADM_FILE)
     if not file.is_kubeadms:
         raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
-    file.is_twins = True
-    file = foreign.translated(file, say=lambda _: None)  # from kubeadm's keys to kubedrill's
+    file.is_from_twin = True
+    file = foreign.translate_file(file, say=lambda _: None)  # from kubeadm's keys to kubedrill's
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
     file.content["imported"]["addresses"] = twin_directory.read_addresses(directory)
     return file
@@ -55,22 +55,19 @@ def _combine(
     kubeadm_settings: Mapping[str, Any], twin: Twin, corefile_text: str, flags: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the settings that the ConfigMaps gave, with the twin's nodes, edits and Corefile."""
-    counts = count_nodes(twin)
-    for key in counts.keys() & flags.keys():
-        count = as_number(flags[key])
-        # An invalid number is ignored here. The validation of the settings reports it later.
-        if isinstance(count, int) and 0 <= count <= MAX_WORKERS:
-            counts[key] = count
+    counts = _choose_node_counts(twin, flags)
     nodes = {
         **_assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"]),
         **_assign_nodes("worker", twin.workers, counts["workers"]),
     }
     clean_corefile, dns_changes = corefile.clean(corefile_text) if corefile_text else ("", [])
     network = _choose_network(twin, flags)
-    overridden = {**network, **flags}
-    has_flannel = overridden.get("network", "flannel") == "flannel"
+    effective_settings = {**network, **flags}
+    has_flannel = effective_settings.get("network", "flannel") == "flannel"
     changes = [
-        *_describe_network(twin, has_flannel=has_flannel, proxy_mode=overridden.get("proxyMode")),
+        *_describe_network(
+            twin, has_flannel=has_flannel, proxy_mode=effective_settings.get("proxyMode")
+        ),
         *_describe_endpoint(twin, counts["controlPlanes"]),
         *_describe_counts(twin, counts),
         *(f"not read: {part}" for part in twin.unread),
@@ -87,11 +84,29 @@ def _combine(
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
         "corefile": clean_corefile,
     }
-    node_settings = dict(kubeadm_settings.get("nodes", {}))
-    for key, node in nodes.items():
-        if placement := _make_placement(key, node):
-            node_settings[key] = placement
+    node_settings = _add_placements(kubeadm_settings.get("nodes", {}), nodes)
     return {**kubeadm_settings, **counts, **network, "nodes": node_settings, "imported": imported}
+
+
+def _choose_node_counts(twin: Twin, flags: Mapping[str, Any]) -> dict[str, int]:
+    """Return the numbers of control planes and workers: the user's, or else the twin's defaults."""
+    counts = count_nodes(twin)
+    for key in counts.keys() & flags.keys():
+        count = as_number(flags[key])
+        # An invalid number is ignored here. The validation of the settings reports it later.
+        if isinstance(count, int) and 0 <= count <= MAX_WORKERS:
+            counts[key] = count
+    return counts
+
+
+def _add_placements(settings: Mapping[str, Any], nodes: Mapping[str, TwinNode]) -> dict[str, Any]:
+    """Return the section `nodes` of a configuration, with the zone and taints of each node."""
+    node_settings = dict(settings)
+    for key, node in nodes.items():
+        placement = _make_placement(key, node)
+        if placement:
+            node_settings[key] = placement
+    return node_settings
 
 
 def _assign_nodes(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
@@ -145,14 +160,14 @@ def _describe_network(twin: Twin, *, has_flannel: bool, proxy_mode: str | None) 
     elif has_flannel and twin.plugin != "flannel":
         lines.append(
             f"network plugin: the twin has flannel instead of {twin.plugin}; "
-            f"{_advise_on(twin.plugin)}"
+            f"{_advise_on_plugin(twin.plugin)}"
         )
     if not twin.has_kube_proxy and proxy_mode != "none":
         lines.append("the twin has kube-proxy, but your cluster has none")
     return lines
 
 
-def _advise_on(plugin: str) -> str:
+def _advise_on_plugin(plugin: str) -> str:
     """Return advice on how to install the source's network plugin in the twin."""
     if plugin == "Calico":
         keys = {"manifests": "calico.yaml"}
