@@ -413,7 +413,7 @@ class BringUp:
         """
         admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
         state.kubeconfig = state.publish(admin_conf)
-        state.api = Kube(state.kubeconfig, timeout=self._context.limit(seconds=5))
+        state.api = Kube(state.kubeconfig, timeout=self._context.stretch_timeout(seconds=5))
         if self.existing:
             nodes = [boot.result() for boot in state.nodes.values()]
             joined_nodes = [node for node in nodes if self._context.has_joined(node)]

@@ -69,10 +69,10 @@ class FileCollector:
 
     def note_change(self, change: str) -> None:
         """Add a message about a change, prefixed with the file and line of the current setting."""
-        self.changes.append(self._file.remark(self._current_setting, change))
+        self.changes.append(self._file.format_remark(self._current_setting, change))
 
     def _note_problem(self, problem: str) -> None:
-        self.problems.append(self._file.remark(self._current_setting, problem))
+        self.problems.append(self._file.format_remark(self._current_setting, problem))
 
     def add_patches(self) -> None:
         """Copy the user's kubeadm patches, renamed so that they apply after kubedrill's own."""
