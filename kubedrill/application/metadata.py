@@ -7,7 +7,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
 
 # The annotation in which `kubectl apply` keeps the manifest.
-APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def named(item: Object) -> str:

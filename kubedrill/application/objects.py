@@ -25,7 +25,7 @@ from kubedrill.kube.objects import Object
 FieldPath = tuple[str | int, ...]
 
 # Used as the file name of objects that kubedrill adds itself.
-OF_KUBEDRILL = "the objects of kubedrill"
+KUBEDRILL_FILE_NAME = "the objects of kubedrill"
 # The reason of an omission.
 NEVER_INSTALLED = "hooks that `helm install` does not run"
 # `helm template` writes this line before each object.
@@ -83,20 +83,20 @@ class Located(dict[str, Any]):
         return "name" not in self.written.get("metadata", self["metadata"])
 
     @property
-    def is_of_chart(self) -> bool:
+    def is_from_chart(self) -> bool:
         """Whether kubedrill has rendered it from a chart."""
-        return self.file.startswith(files.OF_CHART)
+        return self.file.startswith(files.CHART_PREFIX)
 
     @property
     def has_lines(self) -> bool:
         """Whether the object was read directly from the user's file, so that line numbers apply."""
-        return not self.is_of_chart and not self.source
+        return not self.is_from_chart and not self.source
 
     @property
     def is_never_upgraded(self) -> bool:
         """Whether it is from a chart's directory crds, which Helm only installs."""
         is_crd = self["kind"] == "CustomResourceDefinition"
-        is_rendered = self.is_of_chart or bool(self.template)
+        is_rendered = self.is_from_chart or bool(self.template)
         return is_crd and is_rendered and "/templates/" not in self.template
 
     def place(self, path: FieldPath = ()) -> str:
@@ -107,7 +107,7 @@ class Located(dict[str, Any]):
         place = f"{self.file}:{self.line_of(path)}{revision}"
         return f"{place}, from {self.template}" if self.template else place
 
-    def like(self, content: Object) -> Located:
+    def copy_with(self, content: Object) -> Located:
         """Return an object with other content, and with this one's file, line and attributes."""
         other = Located(content)
         vars(other).update(vars(self))
@@ -131,7 +131,7 @@ class Located(dict[str, Any]):
     def invalid(self, why: str) -> InvalidSpec:
         """Return an InvalidSpec error that points to this object's source."""
         place = f"{self.file}, line {self.line}" if self.has_lines else self.place()
-        return InvalidSpec(f"{place}: {why}", todo=[files.CORRECT_IT])
+        return InvalidSpec(f"{place}: {why}", todo=[files.CORRECTION_ADVICE])
 
 
 class Installation(NamedTuple):
@@ -183,10 +183,10 @@ def install(
     return Installation(list(by_identity.values()), omissions, later_hooks)
 
 
-def of_kubedrill(content: Object) -> Located:
+def wrap_added_object(content: Object) -> Located:
     """Return an object that kubedrill adds to those of the user."""
     item = Located(content)
-    item.file = OF_KUBEDRILL
+    item.file = KUBEDRILL_FILE_NAME
     return item
 
 
@@ -217,7 +217,7 @@ def as_manifests(items: Sequence[Located]) -> list[ManifestFile]:
     return [ManifestFile(file, "\n".join(lines[file])) for file in lines]
 
 
-def dotted(path: FieldPath) -> str:
+def format_field_path(path: FieldPath) -> str:
     """Return the path of a field as the API's errors have it: spec.ports[0].name."""
     steps = [f"[{step}]" if isinstance(step, int) else f".{step}" for step in path]
     return "".join(steps).removeprefix(".")
@@ -274,7 +274,7 @@ def _unpack_lists(value: Any) -> Iterator[Any]:
 def _fill_object(item: Located, written: Any) -> None:
     """Put a parsed value into an empty object, and check that it has a kind and a name."""
     if not files.is_object(written):
-        raise item.invalid(files.NO_OBJECT)
+        raise item.invalid(files.NO_OBJECT_MESSAGE)
     item.written = written
     # The round trip through JSON copies values that YAML aliases share.
     item.update(json.loads(json.dumps(written)))
@@ -284,7 +284,7 @@ def _fill_object(item: Located, written: Any) -> None:
     if not isinstance(name, str):
         raise item.invalid(f"the {item['kind']} has no name")
     if _VARIABLE.search(f"{name} {namespace}"):
-        raise item.invalid(parsing.UNRENDERED)
+        raise item.invalid(parsing.UNRENDERED_MESSAGE)
     item.names_namespace = bool(namespace)
 
 

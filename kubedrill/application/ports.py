@@ -15,10 +15,10 @@ from kubedrill.application import pods
 from kubedrill.kube.objects import Object
 
 # Words in the names of ports.
-_METRICS = re.compile(r"metrics?$|prometheus|telemetry|monitoring|exporter")
-_DEBUG = re.compile(r"debug|jdwp|jmx|pprof|admin")
-_HEALTH = re.compile(r"health|ready|readiness|live|probe|status|manage|ping")
-_WEB = frozenset(("http", "web", "api", "server"))
+_METRICS_WORDS = re.compile(r"metrics?$|prometheus|telemetry|monitoring|exporter")
+_DEBUG_WORDS = re.compile(r"debug|jdwp|jmx|pprof|admin")
+_HEALTH_WORDS = re.compile(r"health|ready|readiness|live|probe|status|manage|ping")
+_WEB_WORDS = frozenset(("http", "web", "api", "server"))
 # kompose (which converts Compose files) writes this port for a program that has none.
 _KOMPOSE_PLACEHOLDER_PORT = 55555
 # The kinds of probes that connect to a port.
@@ -74,7 +74,7 @@ class Port:
             return True
         if "kube-rbac-proxy" in str(self.container.get("image")):  # it guards metrics
             return True
-        return any(_METRICS.search(word) for word in self._words)
+        return any(_METRICS_WORDS.search(word) for word in self._words)
 
     @property
     def for_clients(self) -> bool:
@@ -86,7 +86,7 @@ class Port:
     def for_operations(self) -> bool:
         """Whether the port is for metrics, debugging or health checks."""
         name = " ".join(self._words)
-        return self.for_metrics or bool(_DEBUG.search(name) or _HEALTH.search(name))
+        return self.for_metrics or bool(_DEBUG_WORDS.search(name) or _HEALTH_WORDS.search(name))
 
     def probes(self, *kinds: str) -> list[Object]:
         """Return the probes of these kinds, of any container, that connect to the port."""
@@ -104,8 +104,8 @@ class Port:
     def rank(self) -> tuple[bool, ...]:
         """A key that sorts the port which clients most likely use first."""
         words = self._words
-        for_debugging = any(_DEBUG.search(word) for word in words)
-        for_web = not _WEB.isdisjoint(words)
+        for_debugging = any(_DEBUG_WORDS.search(word) for word in words)
+        for_web = not _WEB_WORDS.isdisjoint(words)
         # False sorts before True, so each element names a drawback, the worst first.
         return (self.for_metrics, for_debugging, not self.container, not self.probed, not for_web)
 
@@ -128,7 +128,7 @@ class Port:
         return {}
 
 
-def ranked(services: Sequence[Object], pod: Object) -> list[Port]:
+def rank_ports(services: Sequence[Object], pod: Object) -> list[Port]:
     """Return the TCP ports of Services, sorted so that the most likely client port comes first.
 
     Args:
@@ -136,7 +136,7 @@ def ranked(services: Sequence[Object], pod: Object) -> list[Port]:
     """
     ports = []
     for service in services:
-        ports += [Port(service, port, pod) for port in tcp(service["spec"])]
+        ports += [Port(service, port, pod) for port in list_tcp_ports(service["spec"])]
     return sorted(ports, key=lambda port: (port.rank, is_headless(port.service)))
 
 
@@ -145,13 +145,13 @@ def is_headless(service: Object) -> bool:
     return bool(service["spec"].get("clusterIP") == "None")
 
 
-def why_not_probed(ports: Sequence[Port]) -> str:
+def explain_unsafe_probe(ports: Sequence[Port]) -> str:
     """Return why it is unsafe to suggest a readiness probe on the best port; '' if it is safe.
 
     A probe on a port where nothing listens would keep the pods unready.
 
     Args:
-        ports: the result of `ranked`.
+        ports: the result of `rank_ports`.
     """
     best = ports[0]
     target = best.target
@@ -161,9 +161,9 @@ def why_not_probed(ports: Sequence[Port]) -> str:
         return f"no container declares port {target}, so it is unknown which one serves"
     if container and container != server:
         return f"port {target} belongs to the sidecar {container['name']}, not to the application"
-    if not container and (tcp(server) or isinstance(target, str)):
+    if not container and (list_tcp_ports(server) or isinstance(target, str)):
         return f"the container {server['name']} does not declare port {target}"
-    if "name" in best.port and _DEBUG.search(best.port["name"]):
+    if "name" in best.port and _DEBUG_WORDS.search(best.port["name"]):
         return f"port {target} may be switched off"
     # Even a declared port may be disabled. If other ports rank equally, only an existing probe
     # proves that this port is open.
@@ -182,9 +182,9 @@ def port_of(probe: Object) -> int | str | None:
     return None
 
 
-def tcp(holder: Object) -> list[Object]:
+def list_tcp_ports(container_or_spec: Object) -> list[Object]:
     """Return the TCP ports of a container, or of a Service's spec."""
-    ports = holder.get("ports") or ()
+    ports = container_or_spec.get("ports") or ()
     return [port for port in ports if protocol_of(port) == "TCP"]
 
 

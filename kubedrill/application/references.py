@@ -47,14 +47,8 @@ def list_required(spec: Object, namespace: str) -> list[Reference]:
 
 def list_required_keys(spec: Object, namespace: str) -> list[tuple[Reference, list[str]]]:
     """Return the objects of `list_required`, each with the data keys that the pod needs from it."""
-    entries_with_references = list(spec.get("volumes") or ())
-    for container in pods.all_containers(spec):
-        entries_with_references += container.get("envFrom") or ()
-        entries_with_references += [
-            variable.get("valueFrom") or {} for variable in container.get("env") or ()
-        ]
     references = []
-    for holder in entries_with_references:
+    for holder in _list_reference_holders(spec):
         for key, (kind, name_key) in _REFERENCE_FIELDS.items():
             source = holder.get(key) or {}
             if source.get(name_key) and not source.get("optional"):
@@ -63,6 +57,16 @@ def list_required_keys(spec: Object, namespace: str) -> list[tuple[Reference, li
                 keys = [entry["key"] for entry in entries if entry.get("key")]
                 references.append(((kind, namespace, source[name_key]), keys))
     return references
+
+
+def _list_reference_holders(spec: Object) -> list[Object]:
+    """Return the parts of a pod spec that may refer to objects: volumes, envFrom and valueFrom."""
+    holders = list(spec.get("volumes") or ())
+    for container in pods.all_containers(spec):
+        holders += container.get("envFrom") or ()
+        for variable in container.get("env") or ():
+            holders.append(variable.get("valueFrom") or {})
+    return holders
 
 
 def list_with_account(spec: Object, namespace: str) -> list[Reference]:

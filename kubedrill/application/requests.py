@@ -17,17 +17,17 @@ from kubedrill.application.ports import Port
 from kubedrill.kube.objects import Object
 
 # The status codes that the kubelet takes for a success.
-GOOD = "200-399"
+KUBELET_SUCCESS_CODES = "200-399"
 # The URL in a probe that runs curl or wget.
 _LOCAL_HOST = r"(?:localhost|127\.0\.0\.1)"
 _LOCAL_URL = re.compile(rf"(?P<tls>https://)?{_LOCAL_HOST}:(?P<port>\d+)(?P<path>/[\w./?&=%-]*)")
 # Options of curl and wget that change the request. Such a command cannot be copied, because the
 # values are often variables of the pod.
-_OTHER_REQUEST = re.compile(
+_REQUEST_OPTIONS = re.compile(
     r"\s(-[a-zA-Z]*[HuXdEb]|--(header|(http-)?user|request|method|data|post-data|cert|cookie))"
 )
 # Characters that stay as they are in the path and query of a URL.
-_SAFE = "/?&=%:@!$'()*+,;"
+_UNQUOTED_CHARACTERS = "/?&=%:@!$'()*+,;"
 
 
 @dataclass(frozen=True)
@@ -100,10 +100,10 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
         return replace(connection, protocol="grpc", path=path, tls="-tls" in command)
     url = _LOCAL_URL.search(command)
     # `port.names` has the pod's port both as a number and as a name.
-    if url and int(url["port"]) in port.names and not _OTHER_REQUEST.search(command):
+    if url and int(url["port"]) in port.names and not _REQUEST_OPTIONS.search(command):
         return replace(connection, protocol="http", path=url["path"], tls=bool(url["tls"]))
     return connection
 
 
 def _quote_path(path: str) -> str:
-    return "/" + quote(path.removeprefix("/"), safe=_SAFE)
+    return "/" + quote(path.removeprefix("/"), safe=_UNQUOTED_CHARACTERS)

@@ -25,7 +25,7 @@ _SHAPE = {
     "rules": [{"host": str, "http": {"paths": [_PATH]}, "matches": [_MATCH]}],
 }
 # Matches the literal beginning of a path, up to the first syntax of a regular expression.
-_LITERAL = re.compile(r"(/([\w~%@:,=-]|\.(?![*+?]))*)*", re.ASCII)
+_LITERAL_PREFIX = re.compile(r"(/([\w~%@:,=-]|\.(?![*+?]))*)*", re.ASCII)
 
 
 class Backend(NamedTuple):
@@ -69,19 +69,28 @@ def find_rules(route: Object) -> Iterator[RouteRule]:
             yield RouteRule("", "/", backend)
             continue
         # The field is spec.rules[N].http.paths[M] in an Ingress, else spec.rules[N].backendRefs.
-        _, _, rule_index, *field_in_rule = backend.field
+        _spec, _rules, rule_index, *field_in_rule = backend.field
         rule = spec["rules"][rule_index]
         if route["kind"] == "Ingress":
             host = rule.get("host", "")
-            _, _, path_index, *_ = field_in_rule
+            _http, _paths, path_index, *_ = field_in_rule
             path = rule["http"]["paths"][path_index].get("path")
             has_tls = host in tls_hosts
             yield RouteRule(_example_host(host), _example_path(path), backend, has_tls)
-            continue
-        for host, match in product(spec.get("hostnames") or [""], rule.get("matches") or [{}]):
-            path = match.get("path", {}).get("value")
-            condition = "gRPC" if route["kind"] == "GRPCRoute" else _describe_condition(match)
-            yield RouteRule(_example_host(host), _example_path(path), backend, condition=condition)
+        else:
+            yield from _find_gateway_rules(route["kind"], spec, rule, backend)
+
+
+def _find_gateway_rules(
+    kind: str, spec: Object, rule: Object, backend: Backend
+) -> Iterator[RouteRule]:
+    """Yield a request for each host and each match of one rule of an HTTPRoute or GRPCRoute."""
+    hosts = spec.get("hostnames") or [""]
+    matches = rule.get("matches") or [{}]
+    for host, match in product(hosts, matches):
+        path = match.get("path", {}).get("value")
+        condition = "gRPC" if kind == "GRPCRoute" else _describe_condition(match)
+        yield RouteRule(_example_host(host), _example_path(path), backend, condition=condition)
 
 
 def count_other_rules(route: Object) -> int:
@@ -115,7 +124,7 @@ def _example_host(host: str) -> str:
 
 
 def _example_path(path: object) -> str:
-    literal = _LITERAL.match(str(path or "").removeprefix("^"))
+    literal = _LITERAL_PREFIX.match(str(path or "").removeprefix("^"))
     return (literal and literal[0]) or "/"
 
 
@@ -123,7 +132,7 @@ def find_backends(route: Object) -> Iterator[Backend]:
     """Yield the Services that an object of one of KINDS names."""
     namespace = route["metadata"]["namespace"]
     if route["kind"] != "Ingress":
-        yield from _find_references(route["spec"], namespace)
+        yield from _find_gateway_backends(route["spec"], namespace)
         return
     for backend, path in _find_ingress_backends(route["spec"]):
         if "service" not in backend:
@@ -147,7 +156,7 @@ def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool
         try:
             # In a shape, '!' marks a required key. A malformed grant grants nothing.
             spec = shapes.check_shape(item.get("spec"), {"from!": [dict], "to!": [dict]}, "spec")
-        except shapes.Misshapen:  # it grants nothing
+        except shapes.Misshapen:
             continue
         sources = [(entry.get("kind"), entry.get("namespace")) for entry in spec["from"]]
         targets = [(entry.get("kind"), entry.get("name", backend.name)) for entry in spec["to"]]
@@ -164,7 +173,7 @@ def _find_ingress_backends(spec: Object) -> Iterator[tuple[Object, FieldPath]]:
             yield path.get("backend", {}), field
 
 
-def _find_references(spec: Object, own_namespace: str) -> Iterator[Backend]:
+def _find_gateway_backends(spec: Object, own_namespace: str) -> Iterator[Backend]:
     for number, rule in enumerate(spec.get("rules", ())):
         for index, reference in enumerate(rule.get("backendRefs", ())):
             kind = (reference.get("group", ""), reference.get("kind", "Service"))

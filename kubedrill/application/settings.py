@@ -41,7 +41,7 @@ def _read_environment(container: Object, workload: Workload, inventory: Inventor
 def list_settings_and_files(workload: Workload, inventory: Inventory) -> Iterator[str]:
     """Yield a pod's settings, then the text of each file of the ConfigMaps that it mounts."""
     yield from list_settings(workload, inventory)
-    for volume in volumes.mounted(workload.template):
+    for volume in volumes.list_mounted(workload.template):
         if volume.type == "configMap":
             data = _read_config_map(str(volume.source.get("name")), workload, inventory)
             yield from map(str, data.values())

@@ -88,24 +88,24 @@ class VolumeMount:
     writable: bool
 
 
-def declared(spec: Object) -> list[PodVolume]:
+def list_declared(spec: Object) -> list[PodVolume]:
     """Return all volumes of a pod, mounted or not."""
     return [_read_volume(entry) for entry in spec.get("volumes") or ()]
 
 
-def mounted(spec: Object) -> list[PodVolume]:
+def list_mounted(spec: Object) -> list[PodVolume]:
     """Return the volumes that any container mounts, also read-only."""
     used = [mount.volume for mount in _list_mounts(spec, all_containers(spec))]
-    return [volume for volume in declared(spec) if volume in used]
+    return [volume for volume in list_declared(spec) if volume in used]
 
 
-def written(spec: Object) -> list[PodVolume]:
+def list_writable(spec: Object) -> list[PodVolume]:
     """Return the volumes that any container can write to, also an init container."""
     used = [mount.volume for mount in _list_mounts(spec, all_containers(spec)) if mount.writable]
-    return [volume for volume in declared(spec) if volume in used]
+    return [volume for volume in list_declared(spec) if volume in used]
 
 
-def written_while_running(spec: Object) -> list[VolumeMount]:
+def list_writable_mounts(spec: Object) -> list[VolumeMount]:
     """Return the mounts that the running application can write to.
 
     Init containers do not count: in a new pod they write their files again.
@@ -139,7 +139,7 @@ def _read_volume(entry: Object) -> PodVolume:
 
 
 def _list_mounts(spec: Object, containers: list[Object]) -> list[VolumeMount]:
-    by_name = {volume.name: volume for volume in declared(spec)}
+    by_name = {volume.name: volume for volume in list_declared(spec)}
     entries: list[Object] = []
     for container in containers:
         entries += container.get("volumeMounts") or ()

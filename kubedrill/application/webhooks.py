@@ -56,13 +56,13 @@ class Deadlock(NamedTuple):
         what: the problem, as a sentence.
         unknown: '' if the finding is certain. Otherwise the open question, worded to follow
             'whether'.
-        is_of_own_pods: whether the blocked objects belong to the webhook's own pods.
+        blocks_own_pods: whether the blocked objects belong to the webhook's own pods.
     """
 
     what: str
     fix: str
     unknown: str
-    is_of_own_pods: bool
+    blocks_own_pods: bool
 
 
 @dataclass(frozen=True)
@@ -107,7 +107,7 @@ class Webhook:
                 what=f"while the webhook {self.fields['name']} is down, it blocks {vital.title}",
                 fix=_describe_fix(vital),
                 unknown=self._describe_doubt(vital),
-                is_of_own_pods=is_in_own_namespace and vital.requests is not _LEASE_REQUESTS,
+                blocks_own_pods=is_in_own_namespace and vital.requests is not _LEASE_REQUESTS,
             )
 
     def _list_vital_objects(self) -> list[VitalObjects]:

@@ -90,7 +90,7 @@ class Workload:
         replicas = int(self.scaled["spec"].get("replicas", 1))
         # Unlike a HorizontalPodAutoscaler, KEDA scales up from zero.
         if not replicas and self.autoscaler and self.autoscaler["kind"] == autoscalers.KEDA:
-            return self.fewest
+            return self.min_replicas
         return replicas
 
     @property
@@ -104,7 +104,7 @@ class Workload:
         return bool(self.canary) or self.scaled["kind"] in CUSTOM_CONTROLLERS
 
     @property
-    def fewest(self) -> int:
+    def min_replicas(self) -> int:
         """The lowest number of pods: the autoscaler's minimum (at least 1), or else `replicas`."""
         if self.autoscaler is None:
             return self.replicas
@@ -116,7 +116,7 @@ class Workload:
         if self.kind != "StatefulSet":
             return range(0)
         first = self.item["spec"].get("ordinals", {}).get("start", 0)
-        return range(first, first + max(self.replicas, self.fewest))
+        return range(first, first + max(self.replicas, self.min_replicas))
 
     def claim_names(self) -> list[str]:
         """Return the names of the PersistentVolumeClaims that a StatefulSet creates."""
@@ -183,7 +183,7 @@ class Workload:
     @cached_property
     def ports(self) -> list[Port]:
         """The ports of the workload's Services, the one that clients most likely use first."""
-        return ports.ranked(self.services, self.template)
+        return ports.rank_ports(self.services, self.template)
 
     @property
     def request(self) -> Request:
@@ -212,7 +212,7 @@ class Inventory:
         workloads: all of them, including those without a Service or without pods.
         unread: the kinds that the user has no permission to read, as kubectl names them.
         skipped: the system namespaces that were left out.
-        of_files: whether the objects come from files, so that pods and nodes are unknown.
+        is_from_files: whether the objects come from files, so that pods and nodes are unknown.
         rollouts: the Argo Rollouts that refer to another workload for their pod template.
         others: the remaining built-in objects in the files, such as ConfigMaps.
         custom: the custom resources in the files from which an operator may create pods and
@@ -235,7 +235,7 @@ class Inventory:
     skipped: tuple[str, ...] = ()
     autoscalers: tuple[Object, ...] = ()
     routes: tuple[Object, ...] = ()
-    of_files: bool = False
+    is_from_files: bool = False
     rollouts: tuple[Object, ...] = ()
     others: tuple[Located, ...] = ()
     custom: tuple[Located, ...] = ()
@@ -276,7 +276,7 @@ class Inventory:
     @property
     def everything(self) -> list[Object]:
         """The `items`, and all other objects that the API may refuse."""
-        if not self.of_files:
+        if not self.is_from_files:
             return [*self.items, *(webhook.configuration for webhook in self.webhooks)]
         return [*self.items, *self.pods, *self.quotas, *self.cron_jobs, *self.others]
 
@@ -288,7 +288,7 @@ class Inventory:
     @cached_property
     def autoscalers_by_target(self) -> dict[tuple[str, ...], Object]:
         """The autoscalers by the kind, namespace and name of what they scale."""
-        return _by_target(self.autoscalers, "scaleTargetRef")
+        return _index_by_target(self.autoscalers, "scaleTargetRef")
 
     @cached_property
     def others_by_key(self) -> dict[tuple[str, ...], Object]:
@@ -337,7 +337,7 @@ class Inventory:
             entries.append(({"metadata": {**cron_job["metadata"], "labels": labels}}, cron_job))
         return LabelIndex(entries)
 
-    def other_homes(self, item: Object) -> tuple[str, ...]:
+    def list_possible_namespaces(self, item: Object) -> tuple[str, ...]:
         """Return the other namespaces that may turn out to be the object's own after installation.
 
         Charts often set the namespace on only some objects. The others appear to be in `default`
@@ -349,7 +349,7 @@ class Inventory:
             return self.mixed_namespaces
         return ("default",)
 
-    def behind(self, service: Object) -> list[Workload]:
+    def list_backends(self, service: Object) -> list[Workload]:
         """Return the workloads that serve a Service."""
         return self._workloads_by_service.get(id(service), [])
 
@@ -359,9 +359,9 @@ class Inventory:
 
     def best_port(self, service: Object) -> Port | None:
         """Return the TCP port of a Service that clients most likely use; None without pods."""
-        specs = [workload.template for workload in self.behind(service)]
+        specs = [workload.template for workload in self.list_backends(service)]
         specs += [pod["spec"] for pod in self.stray_index.selected_by(service)]
-        candidates = ports.ranked([service], specs[0]) if specs else []
+        candidates = ports.rank_ports([service], specs[0]) if specs else []
         return candidates[0] if candidates else None
 
     @cached_property
@@ -387,28 +387,28 @@ def inventory(items: Iterable[Object]) -> Inventory:
         if not _is_finished_pod(item):
             by_kind[item["kind"]].append(item)
 
-    def of_kinds(*kinds: str) -> tuple[Object, ...]:
+    def list_kinds(*kinds: str) -> tuple[Object, ...]:
         return tuple(chain.from_iterable(by_kind[kind] for kind in kinds))
 
     unrelated = Inventory(
-        services=of_kinds("Service"),
+        services=list_kinds("Service"),
         budgets=tuple(Budget(item) for item in by_kind["PodDisruptionBudget"]),
-        pods=of_kinds("Pod"),
-        quotas=of_kinds("ResourceQuota"),
-        nodes=of_kinds("Node"),
-        cron_jobs=of_kinds("CronJob"),
-        autoscalers=of_kinds(*autoscalers.FIELDS),
-        routes=of_kinds(*routes.KINDS),
+        pods=list_kinds("Pod"),
+        quotas=list_kinds("ResourceQuota"),
+        nodes=list_kinds("Node"),
+        cron_jobs=list_kinds("CronJob"),
+        autoscalers=list_kinds(*autoscalers.FIELDS),
+        routes=list_kinds(*routes.KINDS),
         rollouts=tuple(item for item in by_kind["Rollout"] if "workloadRef" in item["spec"]),
     )
-    rollouts = _by_target(unrelated.rollouts, "workloadRef")
-    canaries = _by_target(by_kind["Canary"], "targetRef")
+    rollouts = _index_by_target(unrelated.rollouts, "workloadRef")
+    canaries = _index_by_target(by_kind["Canary"], "targetRef")
     workloads = []
-    for item in of_kinds(*CONTROLLERS, *CUSTOM_CONTROLLERS):
+    for item in list_kinds(*CONTROLLERS, *CUSTOM_CONTROLLERS):
         if "template" in item["spec"]:
             key = key_of(item)
             workloads.append(Workload(item, rollout=rollouts.get(key), canary=canaries.get(key)))
-    return replace(unrelated, workloads=tuple(_relate(workloads, unrelated)))
+    return replace(unrelated, workloads=tuple(_attach_related_objects(workloads, unrelated)))
 
 
 def sends_to(service: Object, pod: Object) -> bool:
@@ -423,7 +423,7 @@ def target_key(item: Object, field: str) -> tuple[str, ...]:
     return target.get("kind", "Deployment"), item["metadata"]["namespace"], target["name"]
 
 
-def _by_target(items: Iterable[Object], field: str) -> dict[tuple[str, ...], Object]:
+def _index_by_target(items: Iterable[Object], field: str) -> dict[tuple[str, ...], Object]:
     """Index objects by the key of the workload that `spec[field]` of each refers to."""
     return {target_key(item, field): item for item in items}
 
@@ -432,13 +432,13 @@ def _index_workloads(workloads: Sequence[Workload]) -> LabelIndex[Workload]:
     return LabelIndex((workload.serving_pod, workload) for workload in workloads)
 
 
-def _relate(workloads: Sequence[Workload], others: Inventory) -> Iterator[Workload]:
+def _attach_related_objects(workloads: Sequence[Workload], others: Inventory) -> Iterator[Workload]:
     """Yield each workload with the objects that belong to it."""
     index = _index_workloads(workloads)
     # A Workload contains dictionaries and is not hashable, so `id` serves as its key.
     services = defaultdict(list)
     for service in others.services:
-        if ports.tcp(service["spec"]):
+        if ports.list_tcp_ports(service["spec"]):
             for workload in index.selected_by(service):
                 services[id(workload)].append(service)
     budgets = defaultdict(list)

@@ -61,7 +61,7 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     components = []
     for inspected_node in inspected_nodes:
         for kind in component_kinds:
-            for instance in find.on_node(kind, inspected_node, api):
+            for instance in find.find_instances(kind, inspected_node, api):
                 components.append(describe.component(instance, inspected_node, api))
     if node:
         return tuple(components)

@@ -3,8 +3,8 @@
 A *component* is a system program such as the kubelet or etcd. The scripts node.sh and api.sh have
 already collected the raw facts, as named *sections* of text such as '1234 healthz' (a PID and a
 topic). A *page* is one of a component's HTTP endpoints, such as /configz, and its section holds
-curl's output, which `parse.answer` reads. A `Source` is any place that shows the component's
-effective configuration. A *gate* is a feature gate.
+curl's output, which `parse.parse_response` reads. A `Source` is any place that shows the
+component's effective configuration. A *gate* is a feature gate.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill.inspect import files, parse
 from kubedrill.inspect.facts import ApiFacts, InspectedNode
-from kubedrill.inspect.find import Found
+from kubedrill.inspect.find import ComponentInstance
 from kubedrill.inspect.model import Check, Component, Flag, Gate, Source
 from kubedrill.system import redaction
 
@@ -36,8 +36,8 @@ _FLANNEL_LEASE_FILE = "/run/flannel/subnet.env"
 _FLAGZ_NOTE = "flags only, without the configuration file; configz has the values in effect"
 
 
-def component(found: Found, node: InspectedNode, api: ApiFacts) -> Component:
-    """Return the full description of a component that `find.on_node` has found."""
+def component(found: ComponentInstance, node: InspectedNode, api: ApiFacts) -> Component:
+    """Return the full description of a component that `find.find_instances` has found."""
     flags, flags_from = _read_flags(found)
     reader = _ComponentReader(found, node, api)
     sources = reader.read_sources()
@@ -69,7 +69,7 @@ def component(found: Found, node: InspectedNode, api: ApiFacts) -> Component:
     )
 
 
-def _read_flags(instance: Found) -> tuple[tuple[Flag, ...], str]:
+def _read_flags(instance: ComponentInstance) -> tuple[tuple[Flag, ...], str]:
     """Return the flags of a component's process, or else of its manifest, and their source."""
     if instance.process:
         return parse.flags(instance.process.argv[1:]), f"/proc/{instance.process.pid}/cmdline"
@@ -84,7 +84,7 @@ def _read_flags(instance: Found) -> tuple[tuple[Flag, ...], str]:
 class _ComponentReader:
     """Reader of one component's properties in the output of node.sh and api.sh."""
 
-    def __init__(self, instance: Found, node: InspectedNode, api: ApiFacts) -> None:
+    def __init__(self, instance: ComponentInstance, node: InspectedNode, api: ApiFacts) -> None:
         self._instance = instance
         self._kind = instance.kind
         self._node = node
@@ -105,7 +105,7 @@ class _ComponentReader:
             return ()
         checks = []
         for name in self._kind.health:
-            response = parse.answer(self._node.sections.get(f"{self._pid} {name}"))
+            response = parse.parse_response(self._node.sections.get(f"{self._pid} {name}"))
             if response is None:
                 checks.append(Check(name, "", ok=False, answer="was not checked"))
             else:
@@ -126,7 +126,7 @@ class _ComponentReader:
         """Return the component's feature gates, and where they were read."""
         if not self._pid or self._kind.name in ("containerd", "flannel", "coredns"):
             return (), ""
-        metrics = parse.answer(self._page_section("metrics"))
+        metrics = parse.parse_response(self._page_section("metrics"))
         if metrics is None:
             return (), f"metrics: {self._api.error or 'were not read'}"
         if not metrics.ok:
@@ -142,10 +142,11 @@ class _ComponentReader:
     def read_version(self, sources: tuple[Source, ...]) -> tuple[str, str]:
         """Return the version of the running program, and where it was read."""
         # Try the metrics, then statusz, then the program's own output, and last the image tag.
-        metrics = parse.answer(self._page_section("metrics"))
+        metrics = parse.parse_response(self._page_section("metrics"))
         if metrics is not None and metrics.ok:
             for metric, label in _VERSION_METRICS:
-                if version := parse.label(metrics.body, metric, label):
+                version = parse.read_metric_label(metrics.body, metric, label)
+                if version:
                     return f"v{version.removeprefix('v')}", f"metric {metric}"
 
         statusz = next((source.content for source in sources if source.name == "statusz"), None)
@@ -166,12 +167,12 @@ class _ComponentReader:
     def _read_page(self, name: str) -> Source:
         """Return one of the pages configz, flagz and statusz."""
         section = self._page_section(name)
-        response = parse.answer(section)
+        response = parse.parse_response(section)
         if response is None:
             return Source(name, "", answered=False, note=self._api.error or "was not read")
         access = _describe_access(response.url)
         # Mask the secrets anywhere in the parsed JSON.
-        content = redaction.tree(parse.data(section))
+        content = redaction.tree(parse.parse_json_response(section))
         if content is None:
             note = "responds with plain text instead of JSON" if response.ok else response.short
             return Source(name, access, answered=False, note=note)
@@ -213,7 +214,7 @@ class _ComponentReader:
         """Return one key of a ConfigMap. Without the API, use the Corefile that CoreDNS mounts."""
         origin = f"ConfigMap {namespace}/{config_map}"
         section = self._api.sections.get(f"configmap {namespace} {config_map}")
-        data = parse.data(section)
+        data = parse.parse_json_response(section)
         if isinstance(data, dict) and key in data:
             content = redaction.scrub(data[key].strip("\n"))
             return Source(key, origin, answered=True, content=content)
@@ -221,7 +222,8 @@ class _ComponentReader:
         if mounted_text:
             path = f"/proc/{self._pid}/root/etc/coredns/Corefile"
             return Source(key, path, answered=True, content=redaction.scrub(mounted_text))
-        if response := parse.answer(section):
+        response = parse.parse_response(section)
+        if response:
             return Source(key, origin, answered=False, note=response.short)
         return Source(key, origin, answered=False, note=self._api.error or "was not read")
 

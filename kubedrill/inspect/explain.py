@@ -42,7 +42,7 @@ def value(content: Any, field: str) -> str | None:
     if not isinstance(content, dict):
         return None
     if any(key.lower() == field.lower() for key in content):
-        field_value = parse.field(content, field)
+        field_value = parse.read_field(content, field)
         return field_value if isinstance(field_value, str) else json.dumps(field_value)
     for key, inner_content in content.items():
         prefix = f"{key}."

@@ -70,7 +70,7 @@ class InspectedNode:
     @cached_property
     def files(self) -> dict[str, str]:
         """{path: device:inode} of the files that exist."""
-        return parse.paths(self.sections.get("files", ""))
+        return parse.parse_inodes(self.sections.get("files", ""))
 
     @cached_property
     def containers(self) -> list[dict[str, Any]]:
@@ -101,7 +101,10 @@ class InspectedNode:
         """Return crictl's lists of pods and of containers. Both are empty if one is missing."""
         lines = [parse.as_json(line) for line in self.sections.get("containers", "").splitlines()]
         lists = [line for line in lines if isinstance(line, list)]
-        return (lists[0], lists[1]) if len(lists) == 2 else ([], [])
+        if len(lists) != 2:
+            return [], []
+        pods, containers = lists
+        return pods, containers
 
 
 @old_parameters(silent="error")
@@ -122,27 +125,29 @@ class ApiFacts:
 
     def pods(self, node: str) -> dict[str, Pod]:
         """Return {uid: pod} of a node's pods."""
-        pods = [_to_pod(item) for item in self._list("pods") if item["node"] == node]
+        pods = [_to_pod(item) for item in self._list_objects("pods") if item["node"] == node]
         return {pod.uid: pod for pod in pods}
 
     def workload(self, kind: str, name: str) -> dict[str, Any] | None:
         """Return a DaemonSet, Deployment or ReplicaSet; None if it is missing."""
-        return next((workload for workload in self._list(kind) if workload["name"] == name), None)
+        return next(
+            (workload for workload in self._list_objects(kind) if workload["name"] == name), None
+        )
 
     def with_container(self, container: str) -> tuple[str, dict[str, Any]] | None:
         """Find the DaemonSet or Deployment that has a container. Return its kind and its facts."""
         for kind in ("DaemonSet", "Deployment"):
-            for workload in self._list(kind):
+            for workload in self._list_objects(kind):
                 if container in workload["containers"]:
                     return kind, workload
         return None
 
-    def _list(self, kind: str) -> list[dict[str, Any]]:
+    def _list_objects(self, kind: str) -> list[dict[str, Any]]:
         """Return the objects of a kind, from all namespaces that api.sh has listed."""
         objects: list[dict[str, Any]] = []
         for name, section in self.sections.items():
             if name.startswith(f"list {kind} "):
-                items = parse.data(section)
+                items = parse.parse_json_response(section)
                 if isinstance(items, list):
                     objects += items
         return objects

@@ -1,7 +1,7 @@
 """List the files that a component uses, for the command `components`. No I/O.
 
-A *component* is a system program such as the kubelet or etcd, and a `Found` is one instance of it
-on a node. Candidate paths come from its unit or manifest, its flags, its configuration, and a fixed
+A *component* is a system program such as the kubelet or etcd, and a `ComponentInstance` runs it on
+a node. Candidate paths come from its unit or manifest, its flags, its configuration, and a fixed
 table. The scripts node.sh and api.sh have already recorded which files exist, in named *sections*
 of their output.
 """
@@ -13,7 +13,7 @@ from typing import Any
 
 from kubedrill.inspect import parse
 from kubedrill.inspect.facts import ApiFacts, InspectedNode
-from kubedrill.inspect.find import Found
+from kubedrill.inspect.find import ComponentInstance
 from kubedrill.inspect.model import ComponentFile, Flag, Source
 
 # Files that no flag names, each with its purpose.
@@ -54,7 +54,7 @@ _CONFIG_MAPS = {
 
 
 def files_of(
-    found: Found,
+    found: ComponentInstance,
     node: InspectedNode,
     api: ApiFacts,
     flags: tuple[Flag, ...],
@@ -68,7 +68,7 @@ def files_of(
         pid = found.process.pid if found.process else 0
         # This section lists the files as the container sees them, below /proc/PID/root.
         section = node.sections.get(f"{pid} inside", "")
-        inodes_in_container = parse.paths(section, f"/proc/{pid}/root")
+        inodes_in_container = parse.parse_inodes(section, f"/proc/{pid}/root")
     candidates = [
         *_list_start_files(found, node),
         *_list_flag_files(flags),
@@ -102,18 +102,20 @@ def _locate(
 
 def _describe_config_map(component: str, api: ApiFacts) -> ComponentFile:
     section, name = _CONFIG_MAPS[component]
-    response = parse.answer(api.sections.get(section))
+    response = parse.parse_response(api.sections.get(section))
     # Any status other than 200 or 404 leaves it unknown whether the ConfigMap exists.
     exists = response.ok if response and response.status in (200, 404) else None
     return ComponentFile(f"ConfigMap {name}", "configuration", "API", exists)
 
 
-def _list_start_files(instance: Found, node: InspectedNode) -> Iterator[tuple[str, str]]:
+def _list_start_files(
+    instance: ComponentInstance, node: InspectedNode
+) -> Iterator[tuple[str, str]]:
     if instance.started.path:
         yield instance.started.path, "unit" if instance.kind.unit else "manifest"
     if not instance.kind.unit:
         return
-    properties = parse.unit(node.sections.get(f"unit {instance.kind.unit}", ""))
+    properties = parse.parse_unit_properties(node.sections.get(f"unit {instance.kind.unit}", ""))
     for path in properties.get("DropInPaths", "").split():
         yield path, "drop-in"
     for path in parse.environment_files(properties):
@@ -141,7 +143,9 @@ def _guess_purpose(flag: str, path: str) -> str:
     return "data" if flag == "data-dir" else f"--{flag}"
 
 
-def _list_config_files(instance: Found, sources: tuple[Source, ...]) -> Iterator[tuple[str, str]]:
+def _list_config_files(
+    instance: ComponentInstance, sources: tuple[Source, ...]
+) -> Iterator[tuple[str, str]]:
     for source in sources:
         if source.name not in ("configz", "config dump"):
             continue
@@ -153,7 +157,7 @@ def _list_config_files(instance: Found, sources: tuple[Source, ...]) -> Iterator
                 yield value, purpose
 
 
-def _list_logs(instance: Found, node: InspectedNode) -> Iterator[ComponentFile]:
+def _list_logs(instance: ComponentInstance, node: InspectedNode) -> Iterator[ComponentFile]:
     kind = instance.kind
     pod = instance.pod
     if kind.unit:

@@ -23,7 +23,7 @@ _UNKNOWN_START = Start("", "")
 
 
 @dataclass(frozen=True)
-class Found:
+class ComponentInstance:
     """One instance of a component on a node, whether it is running or not.
 
     Args:
@@ -42,11 +42,13 @@ class Found:
     image: str = ""
 
 
-def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Found]:
+def find_instances(
+    kind: ComponentKind, node: InspectedNode, api: ApiFacts
+) -> list[ComponentInstance]:
     """Return all instances of a component on a node. If there is none, the only entry says why."""
     if node.error:
         state: State = "unknown" if kind.expected_on(node.role) else "absent"
-        return [Found(kind, state, _UNKNOWN_START, node.error)]
+        return [ComponentInstance(kind, state, _UNKNOWN_START, node.error)]
     if kind.unit:
         return [_find_service(kind, node)]
     pods = _merge_pods(node, api)
@@ -63,9 +65,9 @@ def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Fou
     return instances or [_describe_missing(kind, node, api)]
 
 
-def _find_service(kind: ComponentKind, node: InspectedNode) -> Found:
+def _find_service(kind: ComponentKind, node: InspectedNode) -> ComponentInstance:
     """Describe a component that systemd starts."""
-    properties = parse.unit(node.sections.get(f"unit {kind.unit}", ""))
+    properties = parse.parse_unit_properties(node.sections.get(f"unit {kind.unit}", ""))
     processes = [
         process for process in node.processes if process.program == kind.program and not process.pod
     ]
@@ -74,16 +76,18 @@ def _find_service(kind: ComponentKind, node: InspectedNode) -> Found:
     path = properties.get("FragmentPath", "") if unit == kind.unit else ""
     start = Start("systemd unit", f"{unit}.service", path, told_by=f"systemctl show {unit}")
     if process:
-        return Found(kind, "running", start, process=process)
+        return ComponentInstance(kind, "running", start, process=process)
     if properties.get("LoadState") != "loaded":
-        return Found(kind, "down", _UNKNOWN_START, f"systemd has not loaded {kind.unit}.service")
+        return ComponentInstance(
+            kind, "down", _UNKNOWN_START, f"systemd has not loaded {kind.unit}.service"
+        )
     active_state = properties.get("ActiveState", "unknown")
     sub_state = properties.get("SubState", "unknown")
     reason = f"its unit is {active_state} ({sub_state})"
     exit_status = properties.get("ExecMainStatus", "0")
     if exit_status != "0":
         reason += f", its last exit status was {exit_status}"
-    return Found(kind, "down", start, reason)
+    return ComponentInstance(kind, "down", start, reason)
 
 
 def _merge_pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
@@ -108,7 +112,7 @@ def _merge_pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
 
 def _find_running(
     kind: ComponentKind, node: InspectedNode, pods: dict[str, Pod], api: ApiFacts
-) -> list[Found]:
+) -> list[ComponentInstance]:
     """Return an instance for each process of a component, but only one for each container."""
     instances = []
     seen_containers = set()
@@ -131,7 +135,9 @@ def _find_running(
             start = _describe_process_start(process)
         image = _find_image(process, node)
         instances.append(
-            Found(kind, "running", start, process=process, pod=pod, manifest=manifest, image=image)
+            ComponentInstance(
+                kind, "running", start, process=process, pod=pod, manifest=manifest, image=image
+            )
         )
     return instances
 
@@ -169,7 +175,9 @@ def _describe_pod_start(pod: Pod, manifest_path: str, api: ApiFacts) -> Start:
     return Start(owner_kind, owner_name, told_by=pod.told_by)
 
 
-def _describe_down(kind: ComponentKind, pod: Pod, node: InspectedNode, api: ApiFacts) -> Found:
+def _describe_down(
+    kind: ComponentKind, pod: Pod, node: InspectedNode, api: ApiFacts
+) -> ComponentInstance:
     """Describe a component whose pod exists, but has no process."""
     containers = [
         container
@@ -189,38 +197,43 @@ def _describe_down(kind: ComponentKind, pod: Pod, node: InspectedNode, api: ApiF
         reason = "the container runtime does not respond"
     path, manifest = _find_manifest(pod, node)
     start = _describe_pod_start(pod, path, api)
-    return Found(kind, "down", start, reason, pod=pod, manifest=manifest, image=image)
+    return ComponentInstance(kind, "down", start, reason, pod=pod, manifest=manifest, image=image)
 
 
-def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> Found:
+def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> ComponentInstance:
     """Describe a component that a node lacks: what should start it, and why it may be missing."""
     for path, manifest in node.manifests.items():
         if kind.container in _list_container_names(manifest):
             pod_name = _static_pod_name(manifest, node)
             start = Start("static pod", pod_name, path, told_by="the manifest")
             reason = "its manifest exists, but no pod runs"
-            return Found(kind, "down", start, reason, manifest=manifest)
+            return ComponentInstance(kind, "down", start, reason, manifest=manifest)
 
     is_expected = kind.expected_on(node.role)
-    if kind_and_workload := api.with_container(kind.container):
+    kind_and_workload = api.with_container(kind.container)
+    if kind_and_workload:
         workload_kind, workload = kind_and_workload
         start = Start(workload_kind, str(workload["name"]), told_by="the API")
         readiness = f"{workload['ready']} of {workload['desired'] or 0} pods are ready"
         # Having no pod is a failure only if the component must run on this node, like kube-proxy.
         state: State = "down" if is_expected else "absent"
-        return Found(kind, state, start, f"no pod on this node; {readiness}")
+        return ComponentInstance(kind, state, start, f"no pod on this node; {readiness}")
 
     if not is_expected:
         reason = f"runs on {kind.place.replace('some node', 'any node')}"
-        return Found(kind, "absent", _UNKNOWN_START, reason)
+        return ComponentInstance(kind, "absent", _UNKNOWN_START, reason)
     # A component of the control plane must exist. One for every node, such as kube-proxy or
     # flannel, may have been left out on purpose, which only the API can tell.
     if kind.place != "every node":
-        return Found(kind, "down", _UNKNOWN_START, "no process, no manifest, no DaemonSet")
+        return ComponentInstance(
+            kind, "down", _UNKNOWN_START, "no process, no manifest, no DaemonSet"
+        )
     if api.error:
         reason = f"not running; only the API knows what starts it: {api.error}"
-        return Found(kind, "down", _UNKNOWN_START, reason)
-    return Found(kind, "absent", _UNKNOWN_START, f"no DaemonSet has a container '{kind.container}'")
+        return ComponentInstance(kind, "down", _UNKNOWN_START, reason)
+    return ComponentInstance(
+        kind, "absent", _UNKNOWN_START, f"no DaemonSet has a container '{kind.container}'"
+    )
 
 
 def _find_manifest(pod: Pod, node: InspectedNode) -> tuple[str, dict[str, Any] | None]:
@@ -239,3 +252,8 @@ def _static_pod_name(manifest: dict[str, Any], node: InspectedNode) -> str:
 def _list_container_names(manifest: dict[str, Any]) -> list[str]:
     pod_spec = manifest.get("spec") or {}
     return [str(container.get("name")) for container in pod_spec.get("containers") or []]
+
+
+# Names of earlier releases.
+Found = ComponentInstance
+on_node = find_instances

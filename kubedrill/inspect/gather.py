@@ -58,7 +58,7 @@ def _inspect_api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFa
         except KubedrillError as error:
             problem = _summarize(error)
             continue
-        pod_list = parse.answer(sections.get("list pods kube-system"))
+        pod_list = parse.parse_response(sections.get("list pods kube-system"))
         if pod_list is not None and pod_list.ok:
             return ApiFacts(sections)
         problem = f"the API does not respond ({pod_list.short if pod_list else 'no output'})"
@@ -68,14 +68,14 @@ def _inspect_api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFa
 def _run_script(node: Node, script: str, *arguments: str) -> dict[str, str]:
     """Run node.sh or api.sh, and return the sections of its output by name."""
     # The script begins each section with this random marker, which no output contains by chance.
-    mark = f"part-{secrets.token_hex(8)}"
+    marker = f"part-{secrets.token_hex(8)}"
     directory = resources.files(__package__)
     library = (directory / "lib.sh").read_text()
-    text = "\n".join([f"mark={mark}", library, (directory / script).read_text()])
+    text = "\n".join([f"mark={marker}", library, (directory / script).read_text()])
     # 'anatomy' is only the script's name ($0).
     command = ["bash", "-c", text, "anatomy", *arguments]
     result = node.run(command, check=False, timeout=_SCRIPT_SECONDS, show=False)
-    sections = parse.sections(result.stdout, mark)
+    sections = parse.sections(result.stdout, marker)
     if "end" not in sections:
         # The script prints the section 'end' last. Reject partial output, because running
         # components would seem to be down.

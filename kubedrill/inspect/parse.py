@@ -21,18 +21,18 @@ from kubedrill.system import redaction
 
 # Parts of a cgroup's path. The pod's UID has underscores under systemd, and no dashes at all if
 # the pod is static.
-_POD = re.compile(r"pod([0-9a-f]{8}[-_][0-9a-f_-]{27}|[0-9a-f]{32})")
-_CONTAINER = re.compile(r"[0-9a-f]{64}")
-_UNIT = re.compile(r"/([^/]+)\.service")
+_POD_UID = re.compile(r"pod([0-9a-f]{8}[-_][0-9a-f_-]{27}|[0-9a-f]{32})")
+_CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
+_UNIT_NAME = re.compile(r"/([^/]+)\.service")
 # A gate in the metrics: its name, its stage, and whether it is enabled.
-_GATE = re.compile(
+_GATE_METRIC = re.compile(
     r'^(?:kubernetes|etcd_server)_feature_enabled\{name="(\w+)",stage="(\w*)"\} ([01])',
     re.MULTILINE,
 )
 # A gate in --help: 'Name=true|false (BETA - default=true)'.
-_DEFAULT = re.compile(r"(?:^|[\s:])(\w+)=true\|false \(\w+ - default=(true|false)\)")
+_GATE_DEFAULT = re.compile(r"(?:^|[\s:])(\w+)=true\|false \(\w+ - default=(true|false)\)")
 # The line that the scripts make curl print last: 'STATUS URL ERROR'.
-_STATUS = re.compile(r"^(\d{3}) (https?://\S*) ?(.*)$")
+_CURL_STATUS_LINE = re.compile(r"^(\d{3}) (https?://\S*) ?(.*)$")
 
 
 @dataclass(frozen=True)
@@ -98,21 +98,21 @@ def sections(text: str, mark: str) -> dict[str, str]:
     return texts
 
 
-def answer(section: str | None) -> UrlResponse | None:
+def parse_response(section: str | None) -> UrlResponse | None:
     """Parse the output of curl, whose last line holds the status; None for a missing section."""
     if section is None:
         return None
     body, _, last_line = section.strip("\n").rpartition("\n")
-    match = _STATUS.match(last_line)
+    match = _CURL_STATUS_LINE.match(last_line)
     if not match:
         return UrlResponse(status=0, url="", body="", error="no response")
     status, url, error = match.groups()
     return UrlResponse(int(status), url, body.strip("\n"), error.strip())
 
 
-def data(section: str | None) -> Any:
+def parse_json_response(section: str | None) -> Any:
     """Return the JSON in the output of curl; None if the request failed, or gave no JSON."""
-    response = answer(section)
+    response = parse_response(section)
     return as_json(response.body) if response is not None and response.ok else None
 
 
@@ -133,9 +133,9 @@ def processes(section: str) -> tuple[Process, ...]:
             continue
         pid, program, cgroup, encoded_argv = words
         argv = base64.b64decode(encoded_argv).decode(errors="replace").split("\0")
-        pod_match = _POD.search(cgroup)
-        container_ids = _CONTAINER.findall(cgroup)
-        unit_match = None if pod_match else _UNIT.search(cgroup)
+        pod_match = _POD_UID.search(cgroup)
+        container_ids = _CONTAINER_ID.findall(cgroup)
+        unit_match = None if pod_match else _UNIT_NAME.search(cgroup)
         process = Process(
             pid=int(pid),
             program=program,
@@ -158,12 +158,13 @@ def flags(words: Sequence[str]) -> tuple[Flag, ...]:
             continue
         name, equals, value = word.lstrip("-").partition("=")
         if not equals:
-            value = remaining.pop(0) if remaining and not remaining[0].startswith("-") else "true"
+            has_separate_value = remaining and not remaining[0].startswith("-")
+            value = remaining.pop(0) if has_separate_value else "true"
         parsed.append(Flag(name, redaction.value(name, value)))
     return tuple(parsed)
 
 
-def unit(section: str) -> dict[str, str]:
+def parse_unit_properties(section: str) -> dict[str, str]:
     """Parse the output of `systemctl show`.
 
     If a property occurs twice, its value has a line for each.
@@ -183,7 +184,7 @@ def environment_files(properties: Mapping[str, str]) -> tuple[str, ...]:
     return tuple(line.partition(" (")[0] for line in lines if line)
 
 
-def paths(section: str, prefix: str = "") -> dict[str, str]:
+def parse_inodes(section: str, prefix: str = "") -> dict[str, str]:
     """Return {path: device:inode} of the files that exist.
 
     Args:
@@ -211,14 +212,14 @@ def manifests(section: str) -> dict[str, dict[str, Any]]:
 def gate_defaults(section: str) -> dict[str, bool]:
     """Return {gate: default} from the output of a program's --help."""
     defaults: dict[str, bool] = {}
-    for name, default in _DEFAULT.findall(section):
+    for name, default in _GATE_DEFAULT.findall(section):
         # A line may also give the default under another --min-compatibility-version. The first
         # default applies.
         defaults.setdefault(name, default == "true")
     return defaults
 
 
-def field(content: Mapping[str, Any], name: str) -> Any:
+def read_field(content: Mapping[str, Any], name: str) -> Any:
     """Return a field of a configuration, ignoring case; None if it is missing.
 
     Until 1.34, kube-proxy uses Go's names for its fields: FeatureGates instead of featureGates.
@@ -237,13 +238,14 @@ def gates_set(found: Iterable[Flag], config: Any) -> dict[str, str]:
     """
     set_by = {}
     if isinstance(config, dict):
-        for gate in field(config, "featureGates") or {}:
+        for gate in read_field(config, "featureGates") or {}:
             set_by[gate] = "featureGates of its configuration"
     for flag in found:
         if flag.name != "feature-gates":
             continue
         for pair in flag.value.split(","):  # such as kube:Gate=true
-            gate = pair.partition("=")[0].rpartition(":")[2].strip()
+            qualified_name, _, _ = pair.partition("=")
+            gate = qualified_name.rpartition(":")[2].strip()
             if gate:
                 set_by[gate] = "--feature-gates"
     return set_by
@@ -259,15 +261,21 @@ def gates(metrics: str, defaults: Mapping[str, bool], named: Mapping[str, str]) 
     """
     return tuple(
         Gate(name, stage, on == "1", defaults.get(name), named.get(name, ""))
-        for name, stage, on in sorted(_GATE.findall(metrics))
+        for name, stage, on in sorted(_GATE_METRIC.findall(metrics))
     )
 
 
-def label(metrics: str, metric: str, name: str) -> str:
+def read_metric_label(metrics: str, metric: str, name: str) -> str:
     """Return the value of a metric's label; '' if there is none."""
     match = re.search(rf'^{metric}\{{[^}}]*\b{name}="([^"]*)"', metrics, re.MULTILINE)
     return match.group(1) if match else ""
 
 
-# Name of earlier releases.
+# Names of earlier releases.
 Answer = UrlResponse
+answer = parse_response
+data = parse_json_response
+label = read_metric_label
+unit = parse_unit_properties
+paths = parse_inodes
+field = read_field

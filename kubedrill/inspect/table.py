@@ -13,6 +13,7 @@ from dataclasses import asdict, dataclass
 from itertools import groupby
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.inspect import explain
 from kubedrill.inspect.model import Check, Component, ComponentFile, Gate, Source
 
@@ -52,12 +53,13 @@ def blocks(components: Sequence[Component], *, detailed: bool, explained: bool) 
         yield from details(component, explained=explained)
 
 
-def as_data(one: Component, *, explained: bool) -> dict[str, Any]:
+@old_parameters(one="component")
+def as_data(component: Component, *, explained: bool) -> dict[str, Any]:
     """Return a component as data for JSON. With `explained`, each flag has its explanation."""
-    data = asdict(one)
+    data = asdict(component)
     if explained:
         for flag in data["flags"]:
-            flag["explanation"] = explain.flag(one.name, flag["name"])
+            flag["explanation"] = explain.flag(component.name, flag["name"])
     return data
 
 
@@ -79,23 +81,26 @@ def overview(components: Sequence[Component]) -> Iterator[Block]:
         yield Block(node, COLUMNS, rows, reasons)
 
 
-def details(one: Component, *, explained: bool) -> Iterator[Block]:
+@old_parameters(one="component")
+def details(component: Component, *, explained: bool) -> Iterator[Block]:
     """Yield blocks with all about one component. With `explained`, explain flags and fields."""
-    yield _tabulate_summary(one)
-    if one.checks:
-        yield _tabulate_checks(one.checks)
-    if one.files:
-        yield _tabulate_files(one.files)
+    yield _tabulate_summary(component)
+    if component.checks:
+        yield _tabulate_checks(component.checks)
+    if component.files:
+        yield _tabulate_files(component.files)
     flags = [
-        (f"--{flag.name}", flag.value, explain.flag(one.name, flag.name)) for flag in one.flags
+        (f"--{flag.name}", flag.value, explain.flag(component.name, flag.name))
+        for flag in component.flags
     ]
-    yield from _show_values("flag", one.flags_from, flags, explained=explained)
-    if gates := _select_notable_gates(one):
+    yield from _show_values("flag", component.flags_from, flags, explained=explained)
+    gates = _select_notable_gates(component)
+    if gates:
         yield _tabulate_gates(gates)
-    if one.sources:
-        yield _tabulate_sources(one.sources)
-    for source in one.sources:
-        yield from _show_content(one, source, explained=explained)
+    if component.sources:
+        yield _tabulate_sources(component.sources)
+    for source in component.sources:
+        yield from _show_content(component, source, explained=explained)
 
 
 def _build_overview_row(component: Component) -> tuple[str, ...]:

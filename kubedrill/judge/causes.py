@@ -35,7 +35,7 @@ def explain(
         if probe.name == node.replace("control-plane", "cp"):
             downtimes = history.list_node_downtimes(node)
             explanations += [Explanation(*time, f"{node} was down") for time in downtimes]
-    if failures.is_of_control_plane(probe):
+    if failures.calls_api(probe):
         explanations += quorum.list_losses(history, outages)
     return explanations
 
@@ -49,7 +49,9 @@ def list_times_without_pod(probe: str, history: ClusterHistory) -> list[Window]:
         downtimes = history.list_node_downtimes(pod.node)
         on_dead_node += [(start, end) for start, end in downtimes if _is_on_its_node(pod, start)]
         # A pod may serve while it is ready or terminating, unless its node is down.
-        active = [*pod.ready, *([pod.stopping] if pod.stopping else [])]
+        active = list(pod.ready)
+        if pod.stopping:
+            active.append(pod.stopping)
         may_serve += windows.subtract(active, downtimes)
     unknown = [window for window in history.pods_unknown if _may_hide_change(window, pods, history)]
     return windows.subtract(on_dead_node, [*may_serve, *unknown])
@@ -70,11 +72,11 @@ def _may_hide_change(
     """
     start, end = interruption
     end += _CATCH_UP_SECONDS
-    recorded_until = max((node[-1].end for node in history.nodes.values() if node), default=0)
+    recorded_until = max((spans[-1].end for spans in history.nodes.values() if spans), default=0)
     if end >= recorded_until:
         return True
     for pod in pods:
-        changes = [moment for ready_period in pod.ready for moment in ready_period]
-        if any(start <= moment <= end for moment in changes):
-            return True
+        for ready_since, ready_until in pod.ready:
+            if start <= ready_since <= end or start <= ready_until <= end:
+                return True
     return False

@@ -59,7 +59,7 @@ def kind_of(sample: Sample) -> str:
     """
     if sample.failure:
         return sample.failure
-    if status := re.fullmatch(r"returned (\d+)", stored_words.current(sample.detail)):
+    if status := re.fullmatch(r"returned (\d+)", stored_words.modernize(sample.detail)):
         return status[1]
     if status := re.fullmatch(r"gRPC status (\d+)", sample.detail):
         return f"grpc-{status[1]}"
@@ -69,7 +69,7 @@ def kind_of(sample: Sample) -> str:
     return CUT_OFF if sample.outcome == "unknown" else WRONG
 
 
-def is_of_control_plane(probe: ProbeInfo) -> bool:
+def calls_api(probe: ProbeInfo) -> bool:
     """Return whether a probe calls the Kubernetes API."""
     return probe.kind in ("read", "write", "watch")
 
@@ -83,7 +83,7 @@ def is_timeout(probe: ProbeInfo, sample: Sample) -> bool:
     kind = kind_of(sample)
     if probe.kind == "watch":
         return kind != REFUSED
-    return kind == TIMEOUT or (is_of_control_plane(probe) and kind in (CUT_OFF, "504"))
+    return kind == TIMEOUT or (calls_api(probe) and kind in (CUT_OFF, "504"))
 
 
 def is_misrouted(probe: ProbeInfo, sample: Sample) -> bool:

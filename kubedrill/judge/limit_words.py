@@ -16,7 +16,7 @@ from kubedrill.judge.limits import (
     DOWNTIME,
     FAILURES,
     LATENCY,
-    NEVER,
+    NO_RECOVERY_NEEDED,
     RECOVERY,
     RECOVERY_TIME,
     Doubt,
@@ -100,7 +100,7 @@ def milliseconds(seconds: float) -> str:
 
 
 def _describe_limit(kind: str, at_most: float) -> str:
-    if at_most == NEVER:
+    if at_most == NO_RECOVERY_NEEDED:
         return "it need not recover, as in the baseline"
     if kind == LATENCY:
         return f"p99 of latency is at most {milliseconds(at_most)}"

@@ -22,9 +22,9 @@ from itertools import groupby
 from kubedrill.judge import failures, outages, recoveries
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.measurement import Measurement, State
-from kubedrill.judge.outages import UNSEEN, count_failed, is_within
+from kubedrill.judge.outages import MAX_PAUSE_SECONDS, count_failed, is_within
 from kubedrill.judge.quorum import Explanation
-from kubedrill.judge.recoveries import CALM, Period
+from kubedrill.judge.recoveries import SUCCESSES_NEEDED, Period
 from kubedrill.results.run import Cause, Gap, ProbeInfo, Sample, Window
 
 # The kinds of limits.
@@ -35,14 +35,14 @@ RECOVERY_TIME = "recovery-time"  # the seconds from a fault until requests stop 
 # The seconds in which a series of good requests must begin. Requests may fail again later.
 RECOVERY = "recovery"
 # A value for `RequestLimit.at_most` that means: the requests need not recover at all.
-NEVER = 1e9
+NO_RECOVERY_NEEDED = 1e9
 
 # If some pods of a Service are dead, single requests fail at random. Only this many failures in a
 # row then prove an outage.
 IN_A_ROW = 50
 # The minimum number of requests to judge an outage, and to judge a percentage or a percentile.
-FEWEST = 5
-FEWEST_FOR_SHARE = 20
+MIN_REQUESTS = 5
+MIN_REQUESTS_FOR_SHARE = 20
 # Seconds at the end of a crash in which requests must succeed, however late a recovery may be.
 _LAST_SECONDS = 1.0
 # After an API stall, kube-proxy may route to terminated pods for this many seconds on an idle host,
@@ -50,7 +50,7 @@ _LAST_SECONDS = 1.0
 # lease.
 _CATCHING_UP_SECONDS = 5.0
 _BACK_OFF_FACTOR = 2
-_API_READS = ProbeInfo("api-read", "", 0, "read", "new")
+_API_READS = ProbeInfo(name="api-read", title="", interval=0, kind="read", connection="new")
 
 
 class Doubt(StrEnum):
@@ -113,7 +113,7 @@ class Sampling:
     probe: ProbeInfo
     until: float
     first_fault: float = math.inf
-    unseen: float = UNSEEN
+    unseen: float = MAX_PAUSE_SECONDS
     load: HostLoad = field(default_factory=HostLoad)
     explained: Sequence[Explanation] = ()
     api_stalls: Sequence[Window] = ()
@@ -135,7 +135,7 @@ class LimitResult:
     Args:
         figure: in the limit's unit. If no outage is allowed, its bounds count failed requests.
         sent: the requests that count. `failed` of them failed.
-        unseen: seconds that the doubt is about: those without a request, or of an earlier outage.
+        unseen: the seconds without a request or, for Doubt.EARLIER, those of the earlier outage.
         explanation: the state of the cluster that explains a missed limit.
     """
 
@@ -152,7 +152,7 @@ class LimitResult:
     @property
     def state(self) -> State:
         """Whether the limit is met."""
-        if self.limit.at_most == NEVER:
+        if self.limit.at_most == NO_RECOVERY_NEEDED:
             return "met"
         return self.figure.judge(0 if self.limit.kind == RECOVERY else self.limit.at_most)
 
@@ -179,28 +179,41 @@ class Observed:
 
 def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> LimitResult:
     """Return whether the requests of a probe kept a limit."""
-    observed = _observe(limit, samples, sampling)
+    observed = _observe_window(limit, samples, sampling)
     result = judge_observed(limit, observed, sampling)
-    if result.state == "not met" and (excuse := sampling.load.excuse_slow_nodes()):
-        return excuse_result(result, 0, excuse)
-    # The limit may be missed. Judge it again as if the host had been idle.
-    if result.figure.at_least > 0 or result.state == "undecided":
-        observed_on_free_cores = _observe(limit, without_waits(samples, sampling), sampling)
-        on_free_cores = judge_observed(limit, observed_on_free_cores, sampling)
-        at_least = min(result.figure.at_least, on_free_cores.figure.at_least)
-        if on_free_cores.state not in (result.state, "not met"):
+    if result.state == "not met":
+        slow_nodes_excuse = sampling.load.excuse_slow_nodes()
+        if slow_nodes_excuse:
+            return excuse_result(result, 0, slow_nodes_excuse)
+    may_be_missed = result.figure.at_least > 0 or result.state == "undecided"
+    if may_be_missed:
+        idle_result = _judge_as_on_idle_host(limit, samples, sampling)
+        at_least = min(result.figure.at_least, idle_result.figure.at_least)
+        if idle_result.state not in (result.state, "not met"):
             # The host's load changed the result, so report it as undecided.
-            excused_samples = [sample for sample in observed.sent if is_excused(sample, sampling)]
-            windows = [(sample.start, sample.end) for sample in excused_samples or observed.sent]
-            return excuse_result(result, at_least, sampling.load.blame(windows))
+            return excuse_result(result, at_least, _blame_load(observed.sent, sampling))
         result = replace(result, figure=replace(result.figure, at_least=at_least))
     if result.state == "not met":
-        return replace(result, explanation=_explain(observed.sent, sampling))
+        return replace(result, explanation=_find_main_explanation(observed.sent, sampling))
     return result
 
 
+def _judge_as_on_idle_host(
+    limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling
+) -> LimitResult:
+    observed = _observe_window(limit, simulate_idle_host(samples, sampling), sampling)
+    return judge_observed(limit, observed, sampling)
+
+
+def _blame_load(sent: Sequence[Sample], sampling: Sampling) -> Excuse:
+    """Name what used the CPUs during the excused requests, or else during all requests."""
+    excused_samples = [sample for sample in sent if is_excused(sample, sampling)]
+    windows = [(sample.start, sample.end) for sample in excused_samples or sent]
+    return sampling.load.blame(windows)
+
+
 def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:
-    """Return a result with the lower bound that an excuse leaves."""
+    """Return a copy of a result with an excuse, and with its lower bound reduced to `at_least`."""
     doubt = Doubt.BUSY if excuse.cause == "busy" else Doubt.SLOW_NODES
     figure = replace(result.figure, at_least=at_least)
     return replace(result, figure=figure, doubt=doubt, cause=excuse.cause, excuse=excuse)
@@ -208,7 +221,7 @@ def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> Limit
 
 def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     """Judge a limit without regard to excuses. If it is undecided, also record why."""
-    result = _MEASURES[limit.kind](limit, observed, sampling)
+    result = _MEASURE_BY_KIND[limit.kind](limit, observed, sampling)
     if result.state != "undecided":
         return replace(result, doubt=None, unseen=0)
     # These doubts are the fault of a busy host if requests were sparse, late or skipped.
@@ -226,14 +239,14 @@ def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) 
 def is_excused(sample: Sample, sampling: Sampling) -> bool:
     """Return whether an overloaded host may have made a request fail."""
     # A failure that the cluster's state explains is never excused.
-    if sample.outcome == "ok" or _list_reasons(sample, sampling):
+    if sample.outcome == "ok" or _list_explanations(sample, sampling):
         return False
     if failures.is_timeout(sampling.probe, sample):
         start = sample.start
         # The timeout may have been that of another component, such as the load balancer, and may
-        # have begun before the request. Look back at least UNSEEN seconds.
-        if failures.is_of_control_plane(sampling.probe):
-            start = min(start, sample.end - UNSEEN)
+        # have begun before the request. Look back at least MAX_PAUSE_SECONDS seconds.
+        if failures.calls_api(sampling.probe):
+            start = min(start, sample.end - MAX_PAUSE_SECONDS)
         if sampling.load.explains((start, sample.end)):
             return True
     # A server that exits too early also refuses requests. So blame outdated kube-proxy rules only
@@ -263,25 +276,25 @@ def list_api_stalls(samples: Mapping[str, Sequence[Sample]], load: HostLoad) -> 
     sampling = Sampling(_API_READS, math.inf, load=load)
     reads = samples.get(_API_READS.name, ())
     # Keep only the failures that the load may have caused.
-    by_load = [
+    overload_failures = [
         read if is_excused(read, sampling) else replace(read, outcome="ok") for read in reads
     ]
     run_end = max((read.end for read in reads), default=0)
-    return list(outages.downtime(by_load, run_end))
+    return list(outages.list_outage_windows(overload_failures, run_end))
 
 
-def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]:
+def simulate_idle_host(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]:
     """Return the requests as they might have been on an idle host.
 
     Excused failures become successes, and the time spent waiting for a CPU is subtracted.
     """
-    quicker = []
+    idle_samples = []
     for sample in samples:
         if sample.outcome == "ok" or is_excused(sample, sampling):
             waited = sampling.load.measure_wait((sample.start, sample.end))
             sample = Sample(sample.start, sample.end - waited, "ok")
-        quicker.append(sample)
-    return quicker
+        idle_samples.append(sample)
+    return idle_samples
 
 
 def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
@@ -301,25 +314,27 @@ def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
     for sample in samples:
         is_covered = sample.outcome != "ok" and is_within(sample.start, successes)
         adjusted.append(Sample(sample.start, sample.start, "ok") if is_covered else sample)
-    return outages.gaps(adjusted, sampling.probe.interval, sampling.until, sampling.first_fault)
+    return outages.list_gaps(
+        adjusted, sampling.probe.interval, sampling.until, sampling.first_fault
+    )
 
 
-def _list_reasons(sample: Sample, sampling: Sampling) -> list[str]:
+def _list_explanations(sample: Sample, sampling: Sampling) -> list[str]:
     """Return the states of the cluster that explain why a request failed."""
     return [item.reason for item in sampling.explained if item.start <= sample.start < item.end]
 
 
-def _explain(sent: Sequence[Sample], sampling: Sampling) -> str:
+def _find_main_explanation(sent: Sequence[Sample], sampling: Sampling) -> str:
     """Return the state of the cluster that made the most requests fail; '' if none did."""
     reasons = []
     for sample in outages.select_failed(sent):
-        reasons += _list_reasons(sample, sampling)[:1]
+        reasons += _list_explanations(sample, sampling)[:1]
     return max(dict.fromkeys(reasons), key=reasons.count, default="")
 
 
-def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Observed:
+def _observe_window(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Observed:
     """Collect the requests, gaps and pauses that fall into a limit's window."""
-    ordered = outages.in_order(samples)
+    ordered = outages.sort_by_start(samples)
     start, end = limit.window or (-math.inf, math.inf)
     first_due = min(sampling.first_fault, ordered[0].start) if ordered else sampling.first_fault
     window = (max(start, first_due), min(end, sampling.until))
@@ -327,7 +342,7 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     if limit.kind == DOWNTIME:
         # If no outage is allowed, a success on another connection makes up for no failure.
         gap_sampling = sampling if limit.at_most else replace(sampling, others=())
-        gaps = outages.in_part(find_gaps(ordered, gap_sampling), limit.window)
+        gaps = outages.select_gaps(find_gaps(ordered, gap_sampling), limit.window)
     if sampling.is_slow:
         return Observed(window, ordered, len(ordered), gaps, (), (), has_died=False)
 
@@ -336,18 +351,24 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     allowed_pause = (sampling.patience or interval) + sampling.unseen
     pauses = outages.list_pauses(sent, window, allowed_pause)
     skipped = outages.list_skipped(sent, window, interval, sampling.until)
-    # For such probes, and for a limit of 0, a skipped request matters only within a long pause.
+    # If the probe may wait for results (`patience`), or the limit is 0, a skipped request matters
+    # only within a long pause.
     if sampling.patience or not limit.at_most:
         skipped = [moment for moment in skipped if is_within(moment, pauses)]
-    has_died = False
-    if pauses:
-        # A busy machine delays requests, but only a probe that died stops them for good.
-        middle_of_last_pause = sum(pauses[-1]) / 2
-        has_died = not any(sample.start > middle_of_last_pause for sample in ordered)
+    has_died = _has_probe_died(ordered, pauses)
     return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
 
 
-def _conclude(
+def _has_probe_died(samples: Sequence[Sample], pauses: Sequence[Window]) -> bool:
+    """Return whether no request followed the last pause. A busy host only delays requests."""
+    if not pauses:
+        return False
+    pause_start, pause_end = pauses[-1]
+    middle_of_pause = (pause_start + pause_end) / 2
+    return not any(sample.start > middle_of_pause for sample in samples)
+
+
+def _build_result(
     limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: Doubt
 ) -> LimitResult:
     """Return the result for a figure. With too few requests, the figure has no bounds."""
@@ -360,22 +381,26 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
     """Measure the longest outage. For a limit of 0, the bounds count failed requests instead."""
     gaps = observed.gaps
     figure = outages.measure_longest(gaps)
-    failed = sum(gap.bad for gap in gaps)
+    failed_count = sum(gap.bad for gap in gaps)
     if limit.at_most:
-        proven = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
-        figure = replace(figure, at_least=max(proven, default=0))
-        doubt, unseen = _doubt_outage(limit.at_most, gaps)
+        proven_lengths = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
+        figure = replace(figure, at_least=max(proven_lengths, default=0))
+        doubt, unseen_seconds = _choose_outage_doubt(limit.at_most, gaps)
     else:
         # An outage that began before the window does not count against it, provided it ends soon.
-        unseen = max((gap.longest - gap.silent for gap in gaps), default=0.0)
-        doubt = Doubt.EARLIER if unseen > sampling.unseen and not failed else Doubt.LATE
+        unseen_seconds = max((gap.longest - gap.silent for gap in gaps), default=0.0)
+        doubt = (
+            Doubt.EARLIER if unseen_seconds > sampling.unseen and not failed_count else Doubt.LATE
+        )
         may_hide_failures = bool(observed.pauses) or doubt is Doubt.EARLIER
-        figure = Measurement(figure.value, failed, math.inf if may_hide_failures else failed)
-    fewest = 1 if sampling.patience else FEWEST
-    if observed.in_all < fewest or observed.window[0] >= sampling.until:
+        figure = Measurement(
+            figure.value, failed_count, math.inf if may_hide_failures else failed_count
+        )
+    min_requests = 1 if sampling.patience else MIN_REQUESTS
+    if observed.in_all < min_requests or observed.window[0] >= sampling.until:
         figure = replace(figure, at_most=math.inf)
         doubt = Doubt.FEW
-    return LimitResult(limit, figure, len(observed.sent), failed, doubt, unseen)
+    return LimitResult(limit, figure, len(observed.sent), failed_count, doubt, unseen_seconds)
 
 
 def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
@@ -384,7 +409,7 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
     return is_inside and gap.bad < sampling.in_a_row
 
 
-def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
+def _choose_outage_doubt(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
     """Return why an outage would be undecided, and by how many seconds requests were late.
 
     The seconds are 0 if punctual requests would not have decided it either.
@@ -401,18 +426,20 @@ def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
     return Doubt.CLOSE, max((gap.silent for gap in too_long), default=0)
 
 
-def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+def _measure_failed_percentage(
+    limit: RequestLimit, observed: Observed, sampling: Sampling
+) -> LimitResult:
     """Measure the percentage of failed requests. Skipped requests could have gone either way."""
     sent = observed.sent
-    failed = count_failed(sent)
-    skipped = len(observed.skipped)
-    due = max(len(sent) + skipped, 1)
+    failed_count = count_failed(sent)
+    skipped_count = len(observed.skipped)
+    due_count = max(len(sent) + skipped_count, 1)
     figure = Measurement(
-        value=100 * failed / max(len(sent), 1),
-        at_least=100 * failed / due,
-        at_most=100 * (failed + skipped) / due,
+        value=100 * failed_count / max(len(sent), 1),
+        at_least=100 * failed_count / due_count,
+        at_most=100 * (failed_count + skipped_count) / due_count,
     )
-    return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
+    return _build_result(limit, sent, figure, _choose_share_doubt(sent, sampling))
 
 
 def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
@@ -428,16 +455,16 @@ def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling
         at_least=outages.percentile(latencies + skipped * [0.0], 99),
         at_most=outages.percentile(latencies + skipped * [math.inf], 99),
     )
-    return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
+    return _build_result(limit, sent, figure, _choose_share_doubt(sent, sampling))
 
 
 def _has_failed_at_once(sample: Sample) -> bool:
     return sample.outcome == "failed" and failures.kind_of(sample) != failures.TIMEOUT
 
 
-def _doubt_share(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
-    fewest = 1 if sampling.is_slow else FEWEST_FOR_SHARE
-    return Doubt.FEW if len(sent) < fewest else Doubt.CLOSE
+def _choose_share_doubt(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
+    min_requests = 1 if sampling.is_slow else MIN_REQUESTS_FOR_SHARE
+    return Doubt.FEW if len(sent) < min_requests else Doubt.CLOSE
 
 
 def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
@@ -445,7 +472,7 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     sent = observed.sent
     start, end = observed.window
     if not sent:
-        return _conclude(limit, sent, Measurement.exact(0), Doubt.FEW)
+        return _build_result(limit, sent, Measurement.exact(0), Doubt.FEW)
     period = Period(start, end, in_place=start, after="failure", is_settled=sampling.is_settled)
     if limit.fault_in_place is not None:
         period = replace(period, in_place=limit.fault_in_place, after="fault")
@@ -455,7 +482,7 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     if longest and longest.after == "failure":
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
     doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
-    return _conclude(limit, sent, figure, doubt)
+    return _build_result(limit, sent, figure, doubt)
 
 
 def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
@@ -466,7 +493,7 @@ def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling)
     has_series = _has_good_series(sent, deadline)
     if sent and sampling.is_secondary and not has_series:
         # Requests over kept connections alone are often too few for a series.
-        has_series = _has_good_series(outages.in_order([*sent, *sampling.others]), deadline)
+        has_series = _has_good_series(outages.sort_by_start([*sent, *sampling.others]), deadline)
     fails_late = any(sample.start >= deadline for sample in outages.select_failed(sent))
     succeeds_late = any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
     is_missing = not has_series and fails_late
@@ -483,14 +510,14 @@ def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
     """Return whether a long enough series of good requests began by the deadline."""
     for is_good, group in groupby(requests, lambda sample: sample.outcome == "ok"):
         series = list(group)
-        if is_good and series[0].start <= deadline and len(series) >= CALM:
+        if is_good and series[0].start <= deadline and len(series) >= SUCCESSES_NEEDED:
             return True
     return False
 
 
-_MEASURES = {
+_MEASURE_BY_KIND = {
     DOWNTIME: _measure_outage,
-    FAILURES: _measure_share,
+    FAILURES: _measure_failed_percentage,
     LATENCY: _measure_latency,
     RECOVERY_TIME: _measure_recovery,
     RECOVERY: _measure_series,

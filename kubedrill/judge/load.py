@@ -79,26 +79,28 @@ class HostLoad:
         # Three cumulative counters: time stolen by the hypervisor, time taken by the hypervisor or
         # by other programs, and time with all cores busy.
         self._stolen = list(origin)
-        self._others = list(origin)
+        self._taken_by_others = list(origin)
         saturated = list(origin)
         for (start, before), (end, after) in pairwise(self.log.cpu):
             busy, stolen = cpu.shares(before, after) or (0, 0)
             others = (after.others - before.others) / max(after.total - before.total, 1)
             seconds = end - start
-            _extend(self._stolen, end, stolen * seconds)
+            _append_reading(self._stolen, end, stolen * seconds)
             # Idle time counts too: if nodes wait while cores seem idle, niced programs are using
             # them.
-            _extend(self._others, end, max(stolen + others, 1 - busy) * seconds)
-            _extend(saturated, end, seconds if busy >= cpu.SATURATED else 0)
+            _append_reading(self._taken_by_others, end, max(stolen + others, 1 - busy) * seconds)
+            _append_reading(saturated, end, seconds if busy >= cpu.SATURATED else 0)
         # Without figures from the kernel, assume that nodes waited whenever all cores were busy.
         self._waits = self.log.waits or saturated
 
     def measure_wait(self, window: Window) -> float:
         """Return for how many seconds of a window a node waited for a core."""
         start, end = window
-        waited = max(_add_up(self._waits, window), _add_up(self.log.throttled, window))
+        waited = max(
+            _measure_growth(self._waits, window), _measure_growth(self.log.throttled, window)
+        )
         # The kernel's figures do not include the time that the hypervisor stole.
-        return min(waited + _add_up(self._stolen, window), end - start)
+        return min(waited + _measure_growth(self._stolen, window), end - start)
 
     def explains(self, window: Window) -> bool:
         """Return whether the nodes waited for so long that something may have timed out."""
@@ -111,8 +113,9 @@ class HostLoad:
         Args:
             late_by: the seconds by which the state came late; None if it never came.
         """
-        if excuse := self.excuse_slow_nodes():
-            return excuse
+        slow_nodes_excuse = self.excuse_slow_nodes()
+        if slow_nodes_excuse:
+            return slow_nodes_excuse
         explains_delay = late_by is not None and self.measure_wait(window) >= late_by > 0
         return self.blame([window]) if explains_delay or self.explains(window) else None
 
@@ -127,19 +130,21 @@ class HostLoad:
         """Return an excuse that names what used the cores during these windows."""
         overload: Overload = "nodes"
         seconds = sum(end - start for start, end in windows)
-        if sum(_add_up(self.log.throttled, window) for window in windows) > _BLAMED_SHARE * seconds:
+        throttled_seconds = sum(_measure_growth(self.log.throttled, window) for window in windows)
+        taken_seconds = sum(_measure_growth(self._taken_by_others, window) for window in windows)
+        if throttled_seconds > _BLAMED_SHARE * seconds:
             overload = "limit"
-        elif sum(_add_up(self._others, window) for window in windows) > _BLAMED_SHARE * seconds:
+        elif taken_seconds > _BLAMED_SHARE * seconds:
             overload = "others"
         return Excuse(f"{_OVERLOAD_WORDS[overload]}: {cpu.TOO_BUSY}", "busy", overload)
 
 
-def _extend(totals: list[tuple[float, float]], time: float, seconds: float) -> None:
+def _append_reading(totals: list[tuple[float, float]], time: float, seconds: float) -> None:
     _, total = totals[-1]
     totals.append((time, total + seconds))
 
 
-def _add_up(totals: Totals, window: Window) -> float:
+def _measure_growth(totals: Totals, window: Window) -> float:
     """Return by how much a running total grew in a window."""
     if not totals:
         return 0.0

@@ -38,22 +38,23 @@ _NO_ADDRESS = "no such host"
 SHORTEST_LIMIT = 1.0
 # The longest pause between requests, in seconds, that is tolerated if no request may fail. Drills
 # that allow any outage allow at least this much.
-UNSEEN = 2.0
+MAX_PAUSE_SECONDS = 2.0
 # If two requests are more than this many intervals apart, one between them was skipped. A shorter
 # pause only means that the second request was late.
 _SKIP_FACTOR = 1.9
 # The longest description of the first failed request.
-_MOST_CHARACTERS = 120
+_MAX_DETAIL_CHARACTERS = 120
 
 
-def in_order(samples: Iterable[Sample]) -> list[Sample]:
+def sort_by_start(samples: Iterable[Sample]) -> list[Sample]:
     """Return requests in the order in which they were sent."""
     return sorted(samples, key=lambda sample: sample.start)
 
 
 def select(samples: Iterable[Sample], window: Window) -> list[Sample]:
     """Return the requests that were sent in a window, in order."""
-    return in_order(sample for sample in samples if window[0] <= sample.start < window[1])
+    start, end = window
+    return sort_by_start(sample for sample in samples if start <= sample.start < end)
 
 
 def select_failed(samples: Iterable[Sample]) -> list[Sample]:
@@ -84,7 +85,7 @@ def percentile(values: Sequence[float], percent: float) -> float:
 
 
 @old_parameters(lane="probe_info")
-def figures(
+def compute_figures(
     probe_info: ProbeInfo,
     samples: Iterable[Sample],
     faults: Sequence[Window],
@@ -100,8 +101,8 @@ def figures(
         overhead: the share of one core that the probe used; it is only stored.
     """
     run_end = run_end if probe_info.ended is None else probe_info.ended
-    ordered = in_order(samples)
-    windows = downtime(ordered, run_end)
+    ordered = sort_by_start(samples)
+    windows = list_outage_windows(ordered, run_end)
     failed = select_failed(ordered)
     first_fault = min((start for start, _ in faults), default=math.inf)
     send_times = [sample.start for sample in ordered]
@@ -119,11 +120,11 @@ def figures(
         latency=_measure_latency(ordered, faults, first_fault),
         stalled=max([0.0, *delays]),
         overhead=overhead,
-        refused=refused(ordered),
-        gaps=gaps(ordered, probe_info.interval, run_end, first_fault),
+        refused=list_refusal_windows(ordered),
+        gaps=list_gaps(ordered, probe_info.interval, run_end, first_fault),
         until=run_end,
         interval=probe_info.interval,
-        first_bad=first_failure[:_MOST_CHARACTERS].rstrip(": "),
+        first_bad=first_failure[:_MAX_DETAIL_CHARACTERS].rstrip(": "),
     )
 
 
@@ -151,7 +152,7 @@ def _measure_latency(
     return percentiles
 
 
-def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
+def list_refusal_windows(samples: Iterable[Sample]) -> tuple[Window, ...]:
     """Return the periods in which nothing listened: from the first to the last refusal in a row.
 
     The kernel refuses a connection immediately, so a timeout neither begins nor ends such a period.
@@ -171,7 +172,7 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
     return tuple(windows)
 
 
-def together(one: Sequence[Window], other: Sequence[Window]) -> float:
+def measure_longest_overlap(one: Sequence[Window], other: Sequence[Window]) -> float:
     """Return the longest overlap in seconds between a window of `one` and a window of `other`."""
     longest = 0.0
     for (start, end), (other_start, other_end) in product(one, other):
@@ -180,15 +181,15 @@ def together(one: Sequence[Window], other: Sequence[Window]) -> float:
     return longest
 
 
-def downtime(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
+def list_outage_windows(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
     """Return the outages without their bounds, in order."""
-    ordered = in_order(samples)
+    ordered = sort_by_start(samples)
     find_response = _index_responses(ordered)
     windows: list[Window] = []
     for sample in select_failed(ordered):
         start = sample.start
         end = find_response(start)
-        if end == math.inf:
+        if end == math.inf:  # no request succeeded again
             end = max(start, run_end)
         if windows:
             previous_start, previous_end = windows[-1]
@@ -213,7 +214,7 @@ def _index_responses(ordered: Sequence[Sample]) -> Callable[[float], float]:
     return lambda moment: first_responses[bisect_right(starts, moment)]
 
 
-def gaps(
+def list_gaps(
     samples: Iterable[Sample], interval: float, run_end: float, began: float = math.inf
 ) -> tuple[Gap, ...]:
     """Return all gaps of a probe, in chronological order.
@@ -221,11 +222,13 @@ def gaps(
     Args:
         began: when requests were first due, if that is earlier than the first request.
     """
-    ordered = in_order(samples)
+    ordered = sort_by_start(samples)
     if not ordered:
         return ()
     finder = _GapFinder(ordered, interval, run_end, began)
-    outages = [finder.bound_outage(start, end) for start, end in downtime(ordered, run_end)]
+    outages = [
+        finder.bound_outage(start, end) for start, end in list_outage_windows(ordered, run_end)
+    ]
     unseen = finder.list_unseen(outages)
     return tuple(sorted([*outages, *unseen], key=lambda gap: gap.since))
 
@@ -242,73 +245,80 @@ class _GapFinder:
         self._find_response = _index_responses(ordered)
         self._send_times = [sample.start for sample in ordered]
         self._good_send_times = [sample.start for sample in ordered if sample.outcome == "ok"]
-        self._began = min(began, self._send_times[0])
+        self._first_due = min(began, self._send_times[0])
         pauses = [later - earlier for earlier, later in pairwise(self._send_times)]
         # For each request, the seconds that were covered by sampling up to it. Each request covers
         # at most one interval.
-        self._watched = [0.0, *accumulate(min(pause, interval) for pause in pauses)]
+        self._covered_seconds = [0.0, *accumulate(min(pause, interval) for pause in pauses)]
         # The indexes of the requests that follow a skipped one.
-        self._after_skip = [
+        self._indexes_after_skip = [
             index for index, pause in enumerate(pauses, 1) if pause > _SKIP_FACTOR * interval
         ]
 
     def bound_outage(self, start: float, end: float) -> Gap:
         """Return an outage with its bounds."""
         failed_requests = [sample for sample in self._failed if start <= sample.start <= end]
-        has_ended = self._find_response(failed_requests[-1].start) != math.inf
-        first = bisect_left(self._send_times, start)
+        last_failure_at = failed_requests[-1].start
+        has_ended = self._find_response(last_failure_at) != math.inf
+        first_index = bisect_left(self._send_times, start)
         # If the outage has ended, the last request before its end may be the one that succeeded, so
         # only the request before that one proves the outage.
-        last_waiting = bisect_left(self._send_times, end) - (2 if has_ended else 1)
-        last = max(last_waiting, bisect_left(self._send_times, failed_requests[-1].start))
-        shortest = self._measure_longest_unskipped(first, last)
-        since = self._send_times[first - 1] if first else self._began
-        silent = self._measure_silence(since, end)
+        last_waiting_index = bisect_left(self._send_times, end) - (2 if has_ended else 1)
+        last_index = max(last_waiting_index, bisect_left(self._send_times, last_failure_at))
+        earliest_start = self._send_times[first_index - 1] if first_index else self._first_due
         return Gap(
-            since, start, failed_requests[0].end, end, shortest, silent, len(failed_requests)
+            since=earliest_start,
+            start=start,
+            begun=failed_requests[0].end,
+            end=end,
+            shortest=self._measure_longest_unskipped(first_index, last_index),
+            silent=self._measure_silence(earliest_start, end),
+            bad=len(failed_requests),
         )
 
     def list_unseen(self, outages: Sequence[Gap]) -> list[Gap]:
         """Return the times outside these outages in which a further one may have gone unseen."""
-        before_skip = {self._send_times[index - 1] for index in self._after_skip}
-        if self._send_times[0] - self._began > self._interval:
-            before_skip.add(self._began)
+        before_skip = {self._send_times[index - 1] for index in self._indexes_after_skip}
+        if self._send_times[0] - self._first_due > self._interval:
+            before_skip.add(self._first_due)
         starts = list(self._good_send_times)
-        if self._began < self._send_times[0]:
-            starts.insert(0, self._began)
+        if self._first_due < self._send_times[0]:
+            starts.insert(0, self._first_due)
         unseen = []
         for since in starts:
             end = min(self._find_response(since), max(self._run_end, since))
             is_gap = end - since >= SHORTEST_LIMIT or since in before_skip
             if is_gap and not any(gap.since <= since and end <= gap.end for gap in outages):
-                unseen.append(Gap(since, end, end, end, 0.0, self._measure_silence(since, end)))
+                unseen.append(_build_unseen_gap(since, end, self._measure_silence(since, end)))
         return unseen
 
     def _measure_longest_unskipped(self, first: int, last: int) -> float:
         """Return the longest time without a skipped request, between two indexes of requests."""
-        skips = [index for index in self._after_skip if first < index <= last]
+        skips = [index for index in self._indexes_after_skip if first < index <= last]
         pieces = pairwise([first, *skips, last + 1])
-        return max(self._watched[end - 1] - self._watched[start] for start, end in pieces)
+        return max(
+            self._covered_seconds[end - 1] - self._covered_seconds[start] for start, end in pieces
+        )
 
     def _measure_silence(self, since: float, until: float) -> float:
         """Return the seconds of a time in which requests were due, and none was sent."""
         first = bisect_left(self._send_times, since)
         last = max(bisect_left(self._send_times, until) - 1, 0)
         after_last = min(until - self._send_times[last], self._interval)
-        watched = self._watched[last] - self._watched[first] + after_last
+        watched = self._covered_seconds[last] - self._covered_seconds[first] + after_last
         return max(0.0, until - since - watched)
 
 
-def counted(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
-    """Return the gaps of a probe that count for the period `between`; see `in_part`.
+def list_gaps_in_period(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
+    """Return the gaps of a probe that count for the period `between`; see `select_gaps`.
 
     Reports of older versions have no gaps, so these are derived from the plain outage windows.
     """
     windows = [Gap(start, start, start, end, end - start, bad=1) for start, end in figures.windows]
-    return in_part(figures.gaps or windows, between)
+    return select_gaps(figures.gaps or windows, between)
 
 
-def in_part(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
+def select_gaps(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
     """Return the gaps that count for the period `between`; None means the whole run.
 
     An outage counts in full if its first failed request was in flight during the period. Any other
@@ -317,19 +327,25 @@ def in_part(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
     if between is None:
         return tuple(all_gaps)
     start, end = between
-    counting = []
+    selected = []
     for gap in all_gaps:
         overlap_start = max(gap.since, start)
         overlap_end = min(gap.end, end)
+        # `gap.bad` counts the failed requests. The first was open from `gap.start` to `gap.begun`.
         if gap.bad and gap.start < end and gap.begun >= start:
-            counting.append(gap)
+            selected.append(gap)
             continue
         overlap = overlap_end - overlap_start
         has_only_skips = gap.silent > 0 and not gap.bad
         if overlap >= SHORTEST_LIMIT or (overlap > 0 and has_only_skips):
             silent = min(gap.silent, overlap)
-            counting.append(Gap(overlap_start, overlap_end, overlap_end, overlap_end, 0.0, silent))
-    return tuple(counting)
+            selected.append(_build_unseen_gap(overlap_start, overlap_end, silent))
+    return tuple(selected)
+
+
+def _build_unseen_gap(start: float, end: float, silent_seconds: float) -> Gap:
+    """Return a gap without a failed request: a period in which an outage may have gone unseen."""
+    return Gap(since=start, start=end, begun=end, end=end, shortest=0.0, silent=silent_seconds)
 
 
 def measure_longest(all_gaps: Iterable[Gap], fault: int = 0) -> Measurement:
@@ -340,7 +356,9 @@ def measure_longest(all_gaps: Iterable[Gap], fault: int = 0) -> Measurement:
 
 def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> list[Window]:
     """Return the times of a window in which no request was sent for more than `longer` seconds."""
-    moments = [window[0], *(sample.start for sample in select(samples, window)), window[1]]
+    start, end = window
+    send_times = [sample.start for sample in select(samples, window)]
+    moments = [start, *send_times, end]
     return [(earlier, later) for earlier, later in pairwise(moments) if later - earlier > longer]
 
 
@@ -354,8 +372,18 @@ def list_skipped(
     """
     skipped: list[float] = []
     for earlier, later in list_pauses(samples, window, _SKIP_FACTOR * interval):
-        if later < math.inf and (later < until or later - earlier > UNSEEN):
+        if later < math.inf and (later < until or later - earlier > MAX_PAUSE_SECONDS):
             # One request per interval is missing, with the same tolerance for lateness as above.
             count = math.floor((later - earlier) / interval + 2 - _SKIP_FACTOR) - 1
             skipped += [earlier + number * interval for number in range(1, count + 1)]
     return skipped
+
+
+# Names of earlier releases.
+counted = list_gaps_in_period
+UNSEEN = MAX_PAUSE_SECONDS
+together = measure_longest_overlap
+downtime = list_outage_windows
+refused = list_refusal_windows
+gaps = list_gaps
+figures = compute_figures

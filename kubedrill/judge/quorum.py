@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from kubedrill.judge import windows
 from kubedrill.results import observed
@@ -41,6 +42,15 @@ class MemberStop:
     not_back: tuple[str, ...] = ()
 
 
+class _Absence(NamedTuple):
+    """The downtime of a member's process. `node_back` is when the member's node was up again."""
+
+    member: str
+    start: float
+    end: float
+    node_back: float
+
+
 def list_losses(history: ClusterHistory, outages: Sequence[Window] = ()) -> list[Explanation]:
     """Return the times in which etcd was seen to lack its quorum, given the API's outages."""
     return explain_api_outages(_list_stops(history), len(history.members), outages)
@@ -49,33 +59,37 @@ def list_losses(history: ClusterHistory, outages: Sequence[Window] = ()) -> list
 def require_kept(history: ClusterHistory, outages: Sequence[Window] = ()) -> Requirement:
     """Return the requirement that most members of etcd had a process at all times."""
     text = "etcd keeps its quorum"
-    if losses := list_losses(history, outages):
-        return Requirement(text, losses[0].reason, False, proven=True)
+    losses = list_losses(history, outages)
+    if losses:
+        return Requirement(text, losses[0].reason, ok=False, proven=True)
     if _may_be_lost_unseen(history):
-        return Requirement(text, "its members could not be observed", False, undecided="other")
-    return Requirement(text, f"most of its {len(history.members)} members always ran", True)
+        return Requirement(text, "its members could not be observed", ok=False, undecided="other")
+    return Requirement(text, f"most of its {len(history.members)} members always ran", ok=True)
 
 
 def _list_stops(history: ClusterHistory) -> list[MemberStop]:
     """Return every stop of a member, in chronological order."""
-    # Tuples of the member, the start and end of its process's downtime, and when its node was up
-    # again.
     absences = []
-    for member, stretches in history.members.items():
-        for start, end in observed.select(stretches, "down"):
+    for member, spans in history.members.items():
+        for start, end in observed.list_state_windows(spans, "down"):
             downtimes = history.list_node_downtimes(member)
-            boots = [boot for _, boot in downtimes if start < boot <= end]
-            absences.append((member, start, end, max(boots, default=end)))
+            boot_times = [boot for _, boot in downtimes if start < boot <= end]
+            absences.append(_Absence(member, start, end, max(boot_times, default=end)))
     stops = []
-    for member, start, _, node_back in sorted(absences, key=lambda absence: absence[1]):
-        booting = sorted(other for other, _, end, back in absences if back <= start < end)
-        stops.append(MemberStop(member, (start, node_back), tuple(booting)))
+    for absence in sorted(absences, key=lambda absence: absence.start):
+        starting = [
+            other.member for other in absences if other.node_back <= absence.start < other.end
+        ]
+        down = (absence.start, absence.node_back)
+        stops.append(MemberStop(absence.member, down, tuple(sorted(starting))))
     return stops
 
 
 def _may_be_lost_unseen(history: ClusterHistory) -> bool:
     """Return whether a member was never seen, or one was down while too few were seen to be up."""
-    up_times = [observed.select(stretches, "up") for stretches in history.members.values()]
+    up_times = [
+        observed.list_state_windows(stretches, "up") for stretches in history.members.values()
+    ]
     if not up_times or not all(up_times):
         return True
     for stop in _list_stops(history):
@@ -102,13 +116,15 @@ def explain_api_outages(
     for stop in stops:
         start, end = stop.down
         # The stops that were in progress when this one began, including this one.
-        together = [other for other in stops if other.down[0] <= start < other.down[1]]
-        stopped = sorted({other.member for other in together})
-        overlapping = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
+        concurrent_stops = [other for other in stops if other.down[0] <= start < other.down[1]]
+        stopped = sorted({other.member for other in concurrent_stops})
+        overlapping = [
+            (since, until) for since, until in outages if since <= end and start <= until
+        ]
         # Case 1: at least half of the members were stopped at the same time.
         if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_join_with_verb(stopped)} down"
-            first_back = min(other.down[1] for other in together)
+            first_back = min(other.down[1] for other in concurrent_stops)
             explanations.append(Explanation(start, first_back, reason))
         elif 2 * len({*stopped, *stop.not_back}) < members:
             continue  # The quorum held, even without the members that were still starting.
@@ -118,16 +134,22 @@ def explain_api_outages(
             reason = f"etcd had no quorum while {_join_with_verb(absent)} down"
             explanations.append(Explanation(start, start, reason))
         else:
-            # Case 3: clients saw an outage. They see only the API servers, which return a little
-            # later than etcd, so the length is an upper bound.
-            first_outage_start, _ = overlapping[0]
-            _, outage_end = overlapping[-1]
-            outage_start = max(start, first_outage_start)
-            lasted = f"for up to {outage_end - outage_start:.0f} s"
-            cause = f"{stop.member} was shut down before {_join_with_verb(stop.not_back)} back"
-            reason = f"etcd had no quorum {lasted}: {cause}"
-            explanations.append(Explanation(start, outage_end, reason))
+            # Case 3: the quorum was lost, and clients saw an outage.
+            explanations.append(_explain_early_stop(stop, overlapping))
     return explanations
+
+
+def _explain_early_stop(stop: MemberStop, outages: Sequence[Window]) -> Explanation:
+    """Explain the outages during a stop that began before another member had started."""
+    stop_start, _ = stop.down
+    first_outage_start, _ = outages[0]
+    _, outage_end = outages[-1]
+    outage_start = max(stop_start, first_outage_start)
+    # Clients see only the API servers, which return a little later than etcd, so the length is an
+    # upper bound.
+    lasted = f"for up to {outage_end - outage_start:.0f} s"
+    cause = f"{stop.member} was shut down before {_join_with_verb(stop.not_back)} back"
+    return Explanation(stop_start, outage_end, f"etcd had no quorum {lasted}: {cause}")
 
 
 def _join_with_verb(members: Sequence[str]) -> str:

@@ -2,13 +2,13 @@
 
 A comparison runs the same drill (a planned failure) several times for each *variant* of a setup.
 Each run yields figures with lower and upper bounds, and lower is better. A variant *leads* in a
-figure if all its upper bounds are at least STEP below all lower bounds of the other variant.
+figure if all its upper bounds are at least MIN_LEAD below all lower bounds of the other variant.
 
 With few runs and many figures, a lead can be luck, so the module also computes that probability.
 Sort the runs of two variants by one figure, and *cut* the list after as many runs as the first
-variant has. A lead requires a distance of STEP at the cut, and that all runs below the cut belong
-to the first variant. If the variants are equal, the latter has a probability of 1 / C(runs, runs
-below). The probability of any false lead is at most the sum over all distinct cuts. A figure
+variant has. A lead requires a distance of MIN_LEAD at the cut, and that all runs below the cut
+belong to the first variant. If the variants are equal, the latter has a probability of 1 / C(runs,
+runs below). The probability of any false lead is at most the sum over all distinct cuts. A figure
 without such a distance adds nothing, and figures that split the runs in the same way count once.
 """
 
@@ -25,9 +25,9 @@ from kubedrill.judge.measurement import Measurement
 
 # The minimum distance between bounds for a lead. Probes cannot resolve fewer seconds, and counts
 # differ by at least 1.
-STEP = 0.5
+MIN_LEAD = 0.5
 # The share of comparisons that may name a winner although the variants do not differ.
-_FALSE_WINNERS = 0.05
+_MAX_CHANCE = 0.05
 
 
 class Quantity(NamedTuple):
@@ -96,7 +96,7 @@ class Ranking:
     @property
     def is_decided(self) -> bool:
         """Whether there are leads that chance cannot explain."""
-        return bool(self.leads) and self.chance <= _FALSE_WINNERS
+        return bool(self.leads) and self.chance <= _MAX_CHANCE
 
     def count_runs(self, variant: str) -> int:
         """Return the number of a variant's runs, with or without figures."""
@@ -105,29 +105,41 @@ class Ranking:
 
 def rank(variants: Sequence[str], attempts: Sequence[Attempt]) -> Ranking:
     """Compare each figure between each two variants."""
-    measured: dict[Quantity, dict[str, list[Measurement]]] = {}
-    for attempt in attempts:
-        for quantity, figure in attempt.figures.items():
-            measured.setdefault(quantity, {}).setdefault(attempt.variant, []).append(figure)
     figures = {}
     leads = []
     chance_by_cut = {}
-    for quantity, by_variant in measured.items():
+    for quantity, by_variant in _group_figures(attempts).items():
         figures[quantity] = {variant: _summarize(by_variant[variant]) for variant in by_variant}
         for better, worse in permutations(by_variant, 2):
-            below, above = _cut(attempts, quantity, better, worse)
+            below, above = _split_at_cut(attempts, quantity, better, worse)
             if below:
                 arrangements = math.comb(len(below | above), len(below))
                 chance_by_cut[better, worse, below, above] = 1 / arrangements
                 if all(attempts[number].variant == better for number in below):
                     leads.append(Lead(quantity, better, worse))
-    # Find the number of runs at which the chance of a false lead is small enough. There are at
-    # least two cuts, because either variant could lead.
-    runs_needed = 1
-    while max(2, len(chance_by_cut)) / math.comb(2 * runs_needed, runs_needed) > _FALSE_WINNERS:
-        runs_needed += 1
+    runs_needed = _count_runs_needed(len(chance_by_cut))
     chance = min(1.0, sum(chance_by_cut.values()))
     return Ranking(tuple(variants), tuple(attempts), figures, tuple(leads), chance, runs_needed)
+
+
+def _group_figures(attempts: Sequence[Attempt]) -> dict[Quantity, dict[str, list[Measurement]]]:
+    """Return the figures of all runs, by quantity and then by variant."""
+    grouped: dict[Quantity, dict[str, list[Measurement]]] = {}
+    for attempt in attempts:
+        for quantity, figure in attempt.figures.items():
+            by_variant = grouped.setdefault(quantity, {})
+            by_variant.setdefault(attempt.variant, []).append(figure)
+    return grouped
+
+
+def _count_runs_needed(cut_count: int) -> int:
+    """Return how many runs of each variant make the chance of a false lead small enough."""
+    # There are at least two cuts, because either variant could lead.
+    cut_count = max(2, cut_count)
+    runs = 1
+    while cut_count / math.comb(2 * runs, runs) > _MAX_CHANCE:
+        runs += 1
+    return runs
 
 
 def _summarize(figures: Sequence[Measurement]) -> Spread:
@@ -142,13 +154,13 @@ def _summarize(figures: Sequence[Measurement]) -> Spread:
     )
 
 
-def _cut(
+def _split_at_cut(
     attempts: Sequence[Attempt], quantity: Quantity, better: str, worse: str
 ) -> tuple[frozenset[int], frozenset[int]]:
     """Split the runs of two variants at the cut, and return their indexes: (below, above).
 
-    Both sets are empty if no lead is possible: the distance at the cut is less than STEP, or a run
-    of `better` lacks the figure. That run may have been the worst.
+    Both sets are empty if no lead is possible: the distance at the cut is less than MIN_LEAD, or a
+    run of `better` lacks the figure. That run may have been the worst.
     """
     runs_of_better = [attempt for attempt in attempts if attempt.variant == better]
     if all(quantity in attempt.figures for attempt in runs_of_better):
@@ -160,6 +172,6 @@ def _cut(
         below = ordered[: len(runs_of_better)]
         above = ordered[len(runs_of_better) :]
         at_least = min(figures[number].at_least for number in above)
-        if at_least - figures[below[-1]].at_most >= STEP:
+        if at_least - figures[below[-1]].at_most >= MIN_LEAD:
             return frozenset(below), frozenset(above)
     return frozenset(), frozenset()

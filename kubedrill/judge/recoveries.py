@@ -7,11 +7,11 @@ request with its result.
 
 - Injecting a fault takes a while. The fault counts from the first failed request during the
   injection, or else from the injection's end.
-- Only CALM successful requests in a row show that failures have stopped. Without them, a recovery
-  has no upper bound.
+- Only SUCCESSES_NEEDED successful requests in a row show that failures have stopped. Without them,
+  a recovery has no upper bound.
 - A fault's requests are those sent before its undo begins. The undo has its own recovery.
-- One isolated timeout is ignored: the last failure, if CALM successes precede it, a success
-  follows, and nothing else failed in the second half of the time since the fault.
+- One isolated timeout is ignored: the last failure, if SUCCESSES_NEEDED successes precede it, a
+  success follows, and nothing else failed in the second half of the time since the fault.
 - If there is no known fault, each burst of failures (an *episode*) has its own recovery.
 
 A busy host may skip requests. More failures never shorten a recovery, so its bounds come from two
@@ -42,9 +42,9 @@ from kubedrill.results.run import (
 
 # This many successes in a row show a recovery. If a third of the requests still failed, the chance
 # of such a series would be 1 in 3000.
-CALM = 20
+SUCCESSES_NEEDED = 20
 # Without a known fault, failures that are more than this many seconds apart are separate episodes.
-_EPISODES_APART = 10.0
+_EPISODE_DISTANCE_SECONDS = 10.0
 
 
 @dataclass(frozen=True)
@@ -72,36 +72,52 @@ def list_periods(
     spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]
 ) -> list[Period]:
     """Return the periods of a run in order. Faults that are undone together have one period."""
+    fault_periods = _list_fault_periods(spans, steps, phases)
+    periods = [*fault_periods, *_list_undo_periods(fault_periods)]
+    return sorted(periods, key=lambda period: period.start)
+
+
+def _list_fault_periods(
+    spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]
+) -> list[Period]:
+    """Return the periods from each group of faults to the start of their undo."""
     faults_by_undo: dict[float | None, list[tuple[int, FaultSpan]]] = {}
     for number, span in enumerate(sorted(spans, key=lambda span: span.injected), 1):
         faults_by_undo.setdefault(span.healed, []).append((number, span))
-    injections = [step.time for step in steps if step.kind == "fault"]
-    undos = [phase.start for phase in phases if phase.name == "heal"]
+    # The event log gets a 'fault' step when an injection has finished.
+    injection_ends = [step.time for step in steps if step.kind == "fault"]
+    undo_starts = [phase.start for phase in phases if phase.name == "heal"]
     periods = []
     for healed, faults in faults_by_undo.items():
         number, first_fault = faults[0]
         _, last_fault = faults[-1]
-        last_injection = last_fault.injected
-        # The event log gets a 'fault' step when an injection has finished.
-        in_place = min(
-            (time for time in injections if time >= last_injection), default=last_injection
-        )
+        later_ends = [time for time in injection_ends if time >= last_fault.injected]
+        in_place = min(later_ends, default=last_fault.injected)
         # The undo began with the last 'heal' phase. If it failed, `healed` is None, which becomes
         # infinity.
-        healed = from_stored(healed)
-        undo = max(
-            (time for time in undos if last_injection <= time <= healed < math.inf), default=healed
-        )
-        periods.append(Period(first_fault.injected, undo, in_place, "fault", number))
-    # Add a period after each undo. It lasts until the next fault or undo.
-    changes = [time for period in periods for time in (period.start, period.end)]
-    for fault in [period for period in periods if period.end < math.inf]:
-        end = min((time for time in changes if time > fault.end), default=math.inf)
-        periods.append(Period(fault.end, end, fault.end, "undo", fault.fault))
-    return sorted(periods, key=lambda period: period.start)
+        healed_at = from_stored(healed)
+        undos = [
+            time for time in undo_starts if last_fault.injected <= time <= healed_at < math.inf
+        ]
+        undo_start = max(undos, default=healed_at)
+        periods.append(Period(first_fault.injected, undo_start, in_place, "fault", number))
+    return periods
 
 
-def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
+def _list_undo_periods(fault_periods: Sequence[Period]) -> list[Period]:
+    """Return the periods from each undo to the next fault or undo."""
+    change_times = []
+    for period in fault_periods:
+        change_times += [period.start, period.end]
+    undo_periods = []
+    for period in fault_periods:
+        if period.end < math.inf:
+            end = min((time for time in change_times if time > period.end), default=math.inf)
+            undo_periods.append(Period(period.end, end, period.end, "undo", period.fault))
+    return undo_periods
+
+
+def clip_periods(periods: Sequence[Period], until: float) -> list[Period]:
     """Return the periods that began before sampling ended, cut off at that moment."""
     return [
         replace(period, end=min(period.end, until)) for period in periods if period.start < until
@@ -114,7 +130,10 @@ def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     failed_indexes = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     episode_starts = failed_indexes[:1]
     for earlier, later in pairwise(failed_indexes):
-        if later - earlier > CALM and sent[later].start - sent[earlier].start > _EPISODES_APART:
+        if (
+            later - earlier > SUCCESSES_NEEDED
+            and sent[later].start - sent[earlier].start > _EPISODE_DISTANCE_SECONDS
+        ):
             episode_starts.append(later)
     starts = [sent[index].start for index in episode_starts]
     return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
@@ -143,11 +162,11 @@ def measure(
         skipped: the moments at which a request was due, and none was sent.
     """
     histories = _list_histories(samples, skipped)
-    seen, *bounds = (_measure_history(probe, history, period) for history in histories)
+    measured, *bounds = (_measure_history(probe, history, period) for history in histories)
     if not bounds:
-        return seen
+        return measured
     best, worst = bounds
-    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
+    return replace(measured, at_least=best.at_least, at_most=worst.at_most)
 
 
 def list_recoveries(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> list[Recovery]:
@@ -169,16 +188,16 @@ def measure_longest(
     for history in _list_histories(samples, skipped):
         figures = map(as_measurement, list_recoveries(probe, history, period))
         longest_by_history.append(find_largest(figures, period.fault))
-    seen, *bounds = longest_by_history
+    measured, *bounds = longest_by_history
     if not bounds:
-        return seen
+        return measured
     best, worst = bounds
-    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
+    return replace(measured, at_least=best.at_least, at_most=worst.at_most)
 
 
 def ends_clearly(samples: Sequence[Sample]) -> bool:
     """Return whether the state is clear: the newest requests all succeeded, or all failed."""
-    newest = outages.in_order(samples)[-CALM - 1 :]
+    newest = outages.sort_by_start(samples)[-SUCCESSES_NEEDED - 1 :]
     return len({sample.outcome == "ok" for sample in newest}) < 2
 
 
@@ -207,7 +226,7 @@ def add_to_figures(
     first_sent = min(sample.start for sample in samples)
     first_due = min(first_sent, until, *(period.start for period in periods))
     skipped = outages.list_skipped(samples, (first_due, until), probe.interval, until)
-    periods = list_sampled(periods, until) or _list_episodes(samples, (0, until))
+    periods = clip_periods(periods, until) or _list_episodes(samples, (0, until))
     recoveries = tuple(measure(probe, samples, period, skipped) for period in periods)
     return replace(figures, recoveries=recoveries)
 
@@ -227,64 +246,78 @@ def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
 def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> Recovery:
     """Return the recovery in a history that lacks no request. Its bounds are an interval apart."""
     sent = outages.select(samples, (period.start, period.end))
-    # Indexes in `sent`.
-    failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
-    counted = failed[:-1] if _ends_with_lone_timeout(probe, sent, failed, period) else failed
+    failed_indexes = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
+    counted_indexes = failed_indexes
+    if _ends_with_lone_timeout(probe, sent, failed_indexes, period):
+        counted_indexes = failed_indexes[:-1]
     recovery = Recovery(
         after=period.after,
         fault=period.fault,
         start=period.start,
         end=period.end,
         samples=len(sent),
-        failed=len(failed),
-        stray=len(failed) - len(counted),
+        failed=len(failed_indexes),
+        stray=len(failed_indexes) - len(counted_indexes),
         first=0.0,
         seconds=0.0,
         at_least=0.0,
         at_most=0.0 if sent else None,
         good_in_a_row=_count_good_in_a_row(sent),
     )
-    if not counted:
+    if not counted_indexes:
         return recovery
+    return _add_durations(recovery, period, sent, counted_indexes[0], counted_indexes[-1])
 
-    first_failure = sent[counted[0]]
-    last_failure = sent[counted[-1]]
-    last_unharmed = sent[counted[0] - 1].start if counted[0] else period.start
+
+def _add_durations(
+    recovery: Recovery, period: Period, sent: Sequence[Sample], first_index: int, last_index: int
+) -> Recovery:
+    """Fill in the times of a recovery, from the indexes of its first and last failure in `sent`."""
+    first_failure = sent[first_index]
+    last_failure = sent[last_index]
+    last_good_at = sent[first_index - 1].start if first_index else period.start
     # When the fault began, with the bounds of that moment.
     began = min(period.in_place, first_failure.start)
-    began_earliest = min(period.in_place, last_unharmed)
+    began_earliest = min(period.in_place, last_good_at)
     began_latest = min(period.in_place, first_failure.end)
 
-    later = sent[counted[-1] + 1 :]
-    response = min((sample.end for sample in later if sample.outcome == "ok"), default=math.inf)
-    needed = 1 if period.is_settled else CALM
-    is_proven = len(later) >= needed
+    later_requests = sent[last_index + 1 :]
+    good_ends = [sample.end for sample in later_requests if sample.outcome == "ok"]
+    recovered_at = min(good_ends, default=math.inf)
+    successes_needed = 1 if period.is_settled else SUCCESSES_NEEDED
+    is_proven = len(later_requests) >= successes_needed
     # With fewer successes, the recovery is not proven. It is still reported if the final series of
     # successes is more than twice as long as any series between the failures.
-    earlier_good = _count_good_in_a_row(sent[counted[0] : counted[-1]])
-    is_plausible = is_proven or len(later) > 2 * earlier_good
-    fails_as_before = not later or len(later) <= earlier_good < CALM
+    longest_earlier_series = _count_good_in_a_row(sent[first_index:last_index])
+    is_plausible = is_proven or len(later_requests) > 2 * longest_earlier_series
+    fails_as_before = (
+        not later_requests or len(later_requests) <= longest_earlier_series < SUCCESSES_NEEDED
+    )
     return replace(
         recovery,
         first=first_failure.start - began,
-        seconds=to_stored(response - began if is_plausible else math.inf),
+        seconds=to_stored(recovered_at - began if is_plausible else math.inf),
         at_least=max(0.0, last_failure.start - began_latest),
-        at_most=to_stored(response - began_earliest if is_proven else math.inf),
+        at_most=to_stored(recovered_at - began_earliest if is_proven else math.inf),
         is_cut_short=not is_plausible and not fails_as_before,
     )
 
 
 def _ends_with_lone_timeout(
-    probe: ProbeInfo, sent: Sequence[Sample], failed: Sequence[int], period: Period
+    probe: ProbeInfo, sent: Sequence[Sample], failed_indexes: Sequence[int], period: Period
 ) -> bool:
-    """Return whether the last failure is an isolated timeout. `failed` has indexes into `sent`."""
-    if not failed or failed[-1] == len(sent) - 1:
+    """Return whether the last failure is an isolated timeout. The indexes refer to `sent`."""
+    if not failed_indexes or failed_indexes[-1] == len(sent) - 1:
         return False
-    last = failed[-1]
-    previous = failed[-2] if len(failed) > 1 else -1
-    halfway = (period.start + sent[last].start) / 2
-    recurs = previous >= 0 and sent[previous].start >= halfway
-    return last - previous > CALM and not recurs and failures.is_timeout(probe, sent[last])
+    last_index = failed_indexes[-1]
+    previous_index = failed_indexes[-2] if len(failed_indexes) > 1 else -1
+    halfway = (period.start + sent[last_index].start) / 2
+    recurs = previous_index >= 0 and sent[previous_index].start >= halfway
+    return (
+        last_index - previous_index > SUCCESSES_NEEDED
+        and not recurs
+        and failures.is_timeout(probe, sent[last_index])
+    )
 
 
 def _count_good_in_a_row(sent: Sequence[Sample]) -> int:

@@ -36,7 +36,7 @@ def list_recovery_limits(
         until: when sampling ended.
     """
     start, end = between or (0, math.inf)
-    sampled = recoveries.list_sampled(periods, min(end, until))
+    sampled = recoveries.clip_periods(periods, min(end, until))
     faults = [period for period in sampled if period.after == "fault" and period.start >= start]
     if not faults:
         # Without a fault, time the recovery from the start of `between`. None means: from the first

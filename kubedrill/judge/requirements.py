@@ -22,8 +22,8 @@ from kubedrill.judge import limit_words, limits, outages
 from kubedrill.judge.limits import (
     DOWNTIME,
     FAILURES,
-    FEWEST,
     LATENCY,
+    MIN_REQUESTS,
     RECOVERY_TIME,
     LimitResult,
     RequestLimit,
@@ -45,7 +45,7 @@ from kubedrill.results.run import (
 from kubedrill.terminal.console import several
 
 # Kinds of requirements on the requests of one probe.
-ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
+REQUEST_KINDS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and
 # the run cannot pass.
 AWAKE = "awake"
@@ -54,7 +54,7 @@ ANSWERED = "answered"
 WHOLE = "whole"
 # The usual interval between two requests of a probe, in seconds. It is longer only if the host
 # cannot sustain that rate.
-USUAL = 0.1
+USUAL_INTERVAL_SECONDS = 0.1
 # The excuse for a limit that was met only because the fault missed the Service.
 NOT_HIT = "the drill hit none of its pods"
 
@@ -68,12 +68,12 @@ def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any
         until,
         # At any time of the run, a request may reach a dead or a living pod at random.
         by_chance=[(-math.inf, math.inf)],
-        is_seldom=figures.interval > USUAL,
+        is_seldom=figures.interval > USUAL_INTERVAL_SECONDS,
         **conditions,
     )
 
 
-def of_requests(
+def judge_requests(
     limit: RequestLimit,
     figures: ProbeFigures,
     samples: Sequence[Sample],
@@ -81,10 +81,10 @@ def of_requests(
     when: str = "",
 ) -> Requirement:
     """Return the requirement that the requests of a probe kept a limit. `when` names its window."""
-    return of_result(limits.judge_limit(limit, samples, sampling), figures, sampling, when)
+    return convert_result(limits.judge_limit(limit, samples, sampling), figures, sampling, when)
 
 
-def of_result(
+def convert_result(
     result: LimitResult, figures: ProbeFigures, sampling: Sampling, when: str
 ) -> Requirement:
     """Return the result of a limit as a requirement, with all that `read_limit` needs."""
@@ -130,7 +130,7 @@ def read_limit(requirement: Requirement) -> RequestLimit:
 def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
     """Return clauses on the failed requests, and on a longer gap in another part of the run."""
     failed = figures.bad
-    gaps = outages.counted(figures, between)
+    gaps = outages.list_gaps_in_period(figures, between)
     # Reports of older versions do not say in which gap a request failed.
     failed_in_part = sum(gap.bad for gap in gaps) if figures.gaps else failed
     text = f"; {failed} of {figures.samples} requests failed" if failed else ""
@@ -159,7 +159,7 @@ def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -
 
 
 @old_parameters(one="requirement")
-def excused(requirement: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
+def mark_undecided(requirement: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
     """Return a requirement as undecided, since the cluster is not to blame."""
     return replace(requirement, ok=False, undecided=cause, excuse=excuse)
 
@@ -173,7 +173,7 @@ def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
         return requirement
     if excuse.overload:
         requirement = replace(requirement, found={**requirement.found, "overload": excuse.overload})
-    return excused(requirement, excuse.reason, excuse.cause)
+    return mark_undecided(requirement, excuse.reason, excuse.cause)
 
 
 def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requirement:
@@ -193,7 +193,7 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
     if state != "undecided":
         return requirement
     requirement = replace(requirement, measured=f"{took:.2f} s")
-    return excused(requirement, f"the state was read only every {every:g} s")
+    return mark_undecided(requirement, f"the state was read only every {every:g} s")
 
 
 @old_parameters(lanes="probes")
@@ -206,7 +206,7 @@ def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
     seconds = 0.0
     pair = ("", "")
     for probe, other in combinations(probes, 2):
-        if overlap := outages.together(probe.refused, other.refused):
+        if overlap := outages.measure_longest_overlap(probe.refused, other.refused):
             # Keep the pair with the longest overlap.
             seconds, pair = max((seconds, pair), (overlap, (probe.lane, other.lane)))
     unsampled = [probe.lane for probe in probes if not probe.samples]
@@ -222,7 +222,7 @@ def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
         found={"lanes": list(pair), "measured": seconds},
     )
     if len(probes) < 2:
-        return excused(replace(requirement, measured=f"only {len(probes)} to compare"), "")
+        return mark_undecided(replace(requirement, measured=f"only {len(probes)} to compare"), "")
     return requirement
 
 
@@ -261,7 +261,7 @@ def linearizable(judged: Judgement, restored: Restored | None = None) -> Require
         rule=_make_rule("linearizable", restored),
         proven=judged.result == "not linearizable",
     )
-    return excused(requirement, "") if judged.result == "unknown" else requirement
+    return mark_undecided(requirement, "") if judged.result == "unknown" else requirement
 
 
 def _make_rule(kind: str, restored: Restored | None) -> dict[str, Any]:
@@ -298,7 +298,7 @@ def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
     The keys are titles of probes.
     """
     # `samples` and `bad` are counts: enough requests were sent, and every one failed.
-    dead = [title for title, probe in probes.items() if FEWEST <= probe.samples == probe.bad]
+    dead = [title for title, probe in probes.items() if MIN_REQUESTS <= probe.samples == probe.bad]
     if not dead:
         return None
     return Requirement(
@@ -311,7 +311,7 @@ def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
     )
 
 
-def undecided(requirements: Iterable[Requirement]) -> list[str]:
+def describe_undecided(requirements: Iterable[Requirement]) -> list[str]:
     """Describe the undecided requirements. They are the reason why a run has no verdict."""
     descriptions = []
     for requirement in requirements:
@@ -322,6 +322,13 @@ def undecided(requirements: Iterable[Requirement]) -> list[str]:
 
 
 @old_parameters(one="requirement")
-def proven(requirement: Requirement) -> bool:
+def is_proven_failure(requirement: Requirement) -> bool:
     """Return whether a requirement is missed, and no busy host or late sample can explain that."""
     return not requirement.ok and requirement.proven
+
+
+# Names of earlier releases.
+USUAL = USUAL_INTERVAL_SECONDS
+excused = mark_undecided
+proven = is_proven_failure
+undecided = describe_undecided

@@ -23,7 +23,7 @@ from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import (
-    OWN,
+    USER_PROBE_PREFIX,
     Cause,
     ProbeFigures,
     ProbeInfo,
@@ -35,7 +35,7 @@ from kubedrill.results.run import (
 
 # Matches the reason that versions up to 0.1 gave for probes with few or late samples. The current
 # rules widen the bounds of outages instead.
-_LATE = re.compile(
+_OLD_SAMPLING_REASON = re.compile(
     r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)"
 )
 
@@ -63,14 +63,14 @@ class SavedEvidence:
         Return it unchanged if it does not follow from samples.
         """
         name = old.rule.get("lane", "")
-        if old.kind not in rules.ON_REQUESTS or name not in self.figures:
+        if old.kind not in rules.REQUEST_KINDS or name not in self.figures:
             return judge_history_again(old, self.figures, self.check_writes, self.check_order)
         probe = self.probes[name]
         figures = self.figures[name]
         sampling = rules.describe_sampling(
             probe,
             figures,
-            unseen=old.rule.get("unseen", outages.UNSEEN),
+            unseen=old.rule.get("unseen", outages.MAX_PAUSE_SECONDS),
             in_a_row=old.rule.get("in_a_row", 0),
             linger=old.rule.get("linger", 0),
             first_fault=self.first_fault,
@@ -80,7 +80,7 @@ class SavedEvidence:
         )
         limit = rules.read_limit(old)
         when = old.rule.get("when", "")
-        new = rules.of_requests(limit, figures, self.samples[name], sampling, when)
+        new = rules.judge_requests(limit, figures, self.samples[name], sampling, when)
         if old.kind == "no-failure":
             new = rules.as_no_failure(new, probe.title, figures)
         return keep_excuse(old, new, figures)
@@ -109,26 +109,27 @@ def judge_history_again(
 def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Requirement:
     """Return the new requirement, with the old one's excuse if that excuse still applies."""
     doubt = old.found.get("doubt", "")
-    # Older versions let a busy host excuse one of the user's Services (prefix OWN) that refused
+    # Older versions let a busy host excuse one of the user's Services that refused
     # connections. Load does not cause refusals, so drop that excuse.
     has_old_excuse = not doubt and old.undecided == "busy"
-    is_missed_by_service = new.state == "not met" and figures.lane.startswith(OWN)
+    is_missed_by_service = new.state == "not met" and figures.lane.startswith(USER_PROBE_PREFIX)
     if has_old_excuse and is_missed_by_service and _was_refused_too_long(old, figures):
         return new
     # If the old doubt was about the samples, and the new rules can decide, the doubt is obsolete.
     # NOT_HIT (the fault missed the Service) always stays.
     came_from_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
-    if old.excuse == rules.NOT_HIT or (old.excuse and not new.ok and not came_from_samples):
+    still_applies = bool(old.excuse) and not new.ok and not came_from_samples
+    if old.excuse == rules.NOT_HIT or still_applies:
         if doubt:
             new = replace(new, found={**new.found, "doubt": doubt})
-        return rules.excused(new, old.excuse, old.undecided)
+        return rules.mark_undecided(new, old.excuse, old.undecided)
     return new
 
 
 def _was_refused_too_long(requirement: Requirement, figures: ProbeFigures) -> bool:
     """Return whether connections were refused in an outage that exceeds the limit."""
     limit = rules.read_limit(requirement)
-    for gap in outages.counted(figures, limit.window):
+    for gap in outages.list_gaps_in_period(figures, limit.window):
         is_refused = any(gap.start <= end and start <= gap.end for start, end in figures.refused)
         if is_refused and gap.bad and gap.measured > limit.at_most:
             return True
@@ -147,6 +148,11 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
     # The report has a stored cause, or the run broke off (`ended` says why): nothing to parse.
     if saved.cause or saved.reason == saved.ended:
         return saved.requirements, saved.cause != "busy" or saved.reason == saved.ended
+    return _parse_old_excuses(saved)
+
+
+def _parse_old_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
+    """Do the work of `restore_excuses` for a reason such as 'TEXT: MEASURED (EXCUSE); ...'."""
     requirements = list(saved.requirements)
     other_reasons = saved.reason.split("; ")
     for number, requirement in enumerate(requirements):
@@ -155,6 +161,6 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
             other_reasons.remove(part)
             excuse = part.removeprefix(opening).removesuffix(")")
             cause: Cause = "busy" if excuse.endswith(TOO_BUSY) else "other"
-            requirements[number] = rules.excused(requirement, excuse, cause)
-    is_final = not all(_LATE.fullmatch(reason) for reason in other_reasons)
+            requirements[number] = rules.mark_undecided(requirement, excuse, cause)
+    is_final = not all(_OLD_SAMPLING_REASON.fullmatch(reason) for reason in other_reasons)
     return requirements, is_final

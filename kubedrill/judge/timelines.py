@@ -1,6 +1,6 @@
 """Turn periodic checks of a node or a process into spans of 'up', 'down' and 'unknown'.
 
-During a drill (a planned failure), kubedrill polls nodes and etcd members. Each poll is a `Look`.
+During a drill (a planned failure), kubedrill polls nodes and etcd members. Each poll is a `Poll`.
 The resulting spans cover the run without holes, and a period that no poll vouches for is 'unknown'.
 Times are seconds since the start of the run.
 """
@@ -16,7 +16,7 @@ from kubedrill.results.run import Window
 
 
 @dataclass(frozen=True)
-class Look:
+class Poll:
     """One poll. Its result was true at some moment between the times `asked` and `answered`.
 
     Args:
@@ -29,27 +29,29 @@ class Look:
     identity: str = ""
 
 
-def from_looks(looks: Sequence[Look], until: float, longest_pause: float) -> tuple[StateSpan, ...]:
+def build_spans_from_polls(
+    polls: Sequence[Poll], until: float, longest_pause: float
+) -> tuple[StateSpan, ...]:
     """Return the spans from the start of the run to `until`.
 
     A state holds between two polls that agree, if they are at most `longest_pause` seconds apart.
     If both polls saw the same process, the state holds however far apart they are.
     """
-    series: list[list[Look]] = []
-    for look in sorted(looks, key=lambda look: look.asked):
-        if series and _continues(series[-1][-1], look, longest_pause):
-            series[-1].append(look)
+    series: list[list[Poll]] = []
+    for poll in sorted(polls, key=lambda poll: poll.asked):
+        if series and _continues(series[-1][-1], poll, longest_pause):
+            series[-1].append(poll)
         else:
-            series.append([look])
+            series.append([poll])
     certain: dict[bool, list[Window]] = {True: [], False: []}
-    for agreeing_looks in series:
-        first = agreeing_looks[0]
-        last = agreeing_looks[-1]
+    for agreeing_polls in series:
+        first = agreeing_polls[0]
+        last = agreeing_polls[-1]
         certain[first.is_up].append((first.answered, last.asked))
-    return from_windows(up=certain[True], down=certain[False], until=until)
+    return build_spans_from_windows(up=certain[True], down=certain[False], until=until)
 
 
-def from_windows(
+def build_spans_from_windows(
     *,
     up: Iterable[Window],
     down: Iterable[Window],
@@ -70,7 +72,7 @@ def from_windows(
     return tuple(sorted(spans, key=lambda span: span.start))
 
 
-def _continues(earlier: Look, later: Look, longest_pause: float) -> bool:
+def _continues(earlier: Poll, later: Poll, longest_pause: float) -> bool:
     if (earlier.is_up, earlier.identity) != (later.is_up, later.identity):
         return False
     return bool(later.identity) or later.asked - earlier.answered <= longest_pause

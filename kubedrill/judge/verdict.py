@@ -16,7 +16,13 @@ from dataclasses import dataclass
 from typing import Literal
 
 from kubedrill.judge.load import Excuse
-from kubedrill.judge.requirements import ANSWERED, AWAKE, excused, proven, undecided
+from kubedrill.judge.requirements import (
+    ANSWERED,
+    AWAKE,
+    describe_undecided,
+    is_proven_failure,
+    mark_undecided,
+)
 from kubedrill.results.run import Cause, Overload, Requirement, Verdict
 from kubedrill.terminal.console import several
 
@@ -71,7 +77,7 @@ class Ending:
 
     def voids(self, requirement: Requirement) -> bool:
         """Return whether the error makes the result of a requirement unreliable."""
-        if not self.untrustworthy or proven(requirement):
+        if not self.untrustworthy or is_proven_failure(requirement):
             return False
         return self.spoils == "all" or (self.spoils == "samples" and "lane" in requirement.rule)
 
@@ -89,7 +95,7 @@ class RunDoubt:
 
     def voids(self, requirement: Requirement) -> bool:
         """Return whether this doubt makes the result of a requirement unreliable."""
-        if proven(requirement):
+        if is_proven_failure(requirement):
             return False
         if self.probes is None:
             return True
@@ -122,67 +128,83 @@ def judge(
     """
     # Flaws of the run itself: the host slept (AWAKE), or a probe never got a response (ANSWERED).
     # They come first in the reason, unless there is a proven failure.
-    run_flaws = undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
+    run_flaws = describe_undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
     all_doubts = _list_doubts(doubts)
-
-    def join(*reasons: str) -> str:
-        return "; ".join([*run_flaws, *reasons])
-
-    def fail(missed: Sequence[Requirement]) -> Judged:
-        misses = "not met: " + "; ".join(f"{item.text}: {item.measured}" for item in missed)
-        reason = "; ".join([misses, *run_flaws]) if proven(missed[0]) else join(misses)
-        return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
-
-    missed = [item for item in set_aside(ending, requirements, doubts) if item.state == "not met"]
+    missed = [
+        item for item in void_doubted(ending, requirements, doubts) if item.state == "not met"
+    ]
+    certainly_missed = [item for item in missed if is_proven_failure(item)]
     in_doubt = [item for item in requirements if item.state == "undecided"]
     has_slept = any(item.kind == AWAKE for item in requirements)
-    if certainly_missed := [item for item in missed if proven(item)]:
-        return fail(certainly_missed)
+
+    if certainly_missed:
+        return _build_failure(certainly_missed, run_flaws)
     # `missed` contains only requirements that no doubt voids, so they outweigh the doubts.
     if (all_doubts or ending.untrustworthy) and missed and not has_slept:
-        return fail(missed)
+        return _build_failure(missed, run_flaws)
     if ending.untrustworthy:
         cause = "other" if run_flaws else ending.cause
-        return Judged("inconclusive", join(ending.error), cause, overload=ending.overload)
+        reason = _join_reasons(*run_flaws, ending.error)
+        return Judged("inconclusive", reason, cause, overload=ending.overload)
     if all_doubts:
-        return Judged("inconclusive", join(*(doubt.reason for doubt in all_doubts)), "other")
+        doubt_reasons = [doubt.reason for doubt in all_doubts]
+        return Judged("inconclusive", _join_reasons(*run_flaws, *doubt_reasons), "other")
     if has_slept:
-        return Judged("inconclusive", join(), "other", by_requirements=True)
+        return Judged("inconclusive", _join_reasons(*run_flaws), "other", by_requirements=True)
     if ending.error:
-        return Judged("failed", join(ending.error))
+        return Judged("failed", _join_reasons(*run_flaws, ending.error))
     if missed:
-        return fail(missed)
+        return _build_failure(missed, run_flaws)
     if in_doubt:
-        was_only_busy = all(item.undecided == "busy" for item in in_doubt)
-        reasons = [reason for reason in undecided(in_doubt) if reason not in run_flaws]
-        return Judged(
-            "inconclusive",
-            join(*reasons),
-            cause="busy" if was_only_busy else "other",
-            probes=_list_probes(in_doubt),
-            by_requirements=True,
-            overload=find_overload(in_doubt),
-        )
+        return _build_inconclusive(in_doubt, run_flaws)
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{several(len(requirements), 'requirement')} met")
 
 
-def set_aside(
+def _build_failure(missed: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:
+    """Return the verdict of a run that has missed these requirements."""
+    misses = "not met: " + "; ".join(f"{item.text}: {item.measured}" for item in missed)
+    if is_proven_failure(missed[0]):
+        reason = _join_reasons(misses, *run_flaws)
+    else:
+        reason = _join_reasons(*run_flaws, misses)
+    return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
+
+
+def _build_inconclusive(in_doubt: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:
+    """Return the verdict of a run that has missed nothing, but has undecided requirements."""
+    was_only_busy = all(item.undecided == "busy" for item in in_doubt)
+    reasons = [reason for reason in describe_undecided(in_doubt) if reason not in run_flaws]
+    return Judged(
+        "inconclusive",
+        _join_reasons(*run_flaws, *reasons),
+        cause="busy" if was_only_busy else "other",
+        probes=_list_probes(in_doubt),
+        by_requirements=True,
+        overload=find_overload(in_doubt),
+    )
+
+
+def _join_reasons(*reasons: str) -> str:
+    return "; ".join(reasons)
+
+
+def void_doubted(
     ending: Ending,
     requirements: Sequence[Requirement],
     doubts: Sequence[RunDoubt | str],
 ) -> list[Requirement]:
     """Return the requirements, with each missed one marked undecided if a doubt voids it."""
     all_doubts = _list_doubts(doubts)
-    standing = []
+    updated = []
     for requirement in requirements:
         reasons = [ending.error] if ending.voids(requirement) else []
         reasons += [doubt.reason for doubt in all_doubts if doubt.voids(requirement)]
         if reasons and requirement.state == "not met":
-            requirement = excused(requirement, reasons[0])
-        standing.append(requirement)
-    return standing
+            requirement = mark_undecided(requirement, reasons[0])
+        updated.append(requirement)
+    return updated
 
 
 def _list_doubts(doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:

@@ -70,12 +70,10 @@ def lost_writes(
         for write in ledger.values()
         if write.outcome == "ok" and write.revision
     }
-    # Writes after the snapshot and before the restore are expected to be gone.
-    undone = set()
-    for write, revision in revisions.items():
-        if restored and revision > restored.revision and write.end <= restored.at:
-            undone.add(write.number)
-    swapped = {pair for numbers in found.values() for pair in _list_swapped(numbers, ledger)}
+    undone = _find_undone(revisions, restored) if restored else set()
+    swapped: set[tuple[int, int]] = set()
+    for numbers in found.values():
+        swapped.update(_list_swapped(numbers, ledger))
     return WritesCheck(
         acknowledged=len(by_outcome["ok"]),
         lost=tuple(sorted(by_outcome["ok"] - stored - undone)),
@@ -86,6 +84,15 @@ def lost_writes(
         unrecorded=tuple(sorted(stored - set(ledger))),
         rolled_back=tuple(sorted(undone - stored)),
     )
+
+
+def _find_undone(revisions: Mapping[Write, int], restored: Restored) -> set[int]:
+    """Return the numbers of the writes between a snapshot and its restore, which must be gone."""
+    return {
+        write.number
+        for write, revision in revisions.items()
+        if revision > restored.revision and write.end <= restored.at
+    }
 
 
 def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterator[tuple[int, int]]:
@@ -99,7 +106,8 @@ def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterat
         if number in numbers[:position]:
             yield number, number
     latest: Write | None = None
-    for write in filter(None, map(ledger.get, numbers)):
+    known_writes = [ledger[number] for number in numbers if number in ledger]
+    for write in known_writes:
         if latest and write is not latest and write.end <= latest.start:
             yield write.number, latest.number
         if latest is None or write.start > latest.start:

@@ -13,21 +13,21 @@ from typing import Any
 from urllib.parse import quote
 
 from kubedrill.probes.in_pod import ACCOUNT, PodProbe
-from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, READ, RUN_LABEL
-from kubedrill.results.probe_names import NAMES
+from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, READ_CONFIG_MAP, RUN_LABEL
+from kubedrill.results.probe_names import DISPLAY_NAMES
 from kubedrill.results.run import ProbeInfo
 
 # Names of the probes: reads over new connections, watches with HTTP/2 pings, and watches without.
-READS = "pod-api"
-PINGING = "pod-watch"
-PLAIN = "pod-watch-plain"
+READ_PROBE = "pod-api"
+PINGING_WATCH_PROBE = "pod-watch"
+PLAIN_WATCH_PROBE = "pod-watch-plain"
 # Seconds of silence after which client-go sends an HTTP/2 ping, and seconds that it waits for the
 # response (configureHTTP2 in k8s.io/apimachinery/pkg/util/net).
 PING_AFTER = 30
 PING_TIMEOUT = 15
 
 
-def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
+def build_probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
     """Return three probes: reads over new connections, and watches with and without pings.
 
     Each watch probe keeps one watch open on each API server.
@@ -40,18 +40,21 @@ def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
     selector = quote(f"{RUN_LABEL}={run}")
     plain_target = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
     pinging_target = {**plain_target, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
-    reads = ProbeInfo(READS, NAMES[READS], interval, "read", "new")
-    with_pings = ProbeInfo(PINGING, NAMES[PINGING], interval, "watch", "kept")
-    without_pings = ProbeInfo(PLAIN, NAMES[PLAIN], interval, "watch", "kept")
+    reads = ProbeInfo(READ_PROBE, DISPLAY_NAMES[READ_PROBE], interval, "read", "new")
+    with_pings = ProbeInfo(
+        PINGING_WATCH_PROBE, DISPLAY_NAMES[PINGING_WATCH_PROBE], interval, "watch", "kept"
+    )
+    without_pings = ProbeInfo(
+        PLAIN_WATCH_PROBE, DISPLAY_NAMES[PLAIN_WATCH_PROBE], interval, "watch", "kept"
+    )
     return [
-        # The second argument is the target. READ is the name of a ConfigMap that always exists.
-        PodProbe(reads, f"{CONFIG_MAPS}/{READ}"),
-        PodProbe(with_pings, json.dumps(pinging_target)),
-        PodProbe(without_pings, json.dumps(plain_target)),
+        PodProbe(reads, target=f"{CONFIG_MAPS}/{READ_CONFIG_MAP}"),
+        PodProbe(with_pings, target=json.dumps(pinging_target)),
+        PodProbe(without_pings, target=json.dumps(plain_target)),
     ]
 
 
-def permissions() -> list[dict[str, Any]]:
+def build_rbac_objects() -> list[dict[str, Any]]:
     """Return the service account of the probe pod, which may read its namespace's ConfigMaps."""
     rbac = "rbac.authorization.k8s.io"
     metadata = {"name": ACCOUNT, "namespace": NAMESPACE}

@@ -15,7 +15,7 @@ from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
 from kubedrill.results.run import Outcome, ProbeInfo
 
 # The outcome of a request, and its detail.
-Answered = tuple[Outcome, str]
+ProbeResult = tuple[Outcome, str]
 P = TypeVar("P")
 
 
@@ -24,7 +24,7 @@ class Probe(Protocol):
 
     probe_info: ProbeInfo
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Send one request.
 
         Args:
@@ -51,7 +51,9 @@ class Probe(Protocol):
         lane = OldName("probe_info")
 
 
-def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, float], Answered]:
+def repeated_after_login(
+    ask: Callable[[P, float], ProbeResult],
+) -> Callable[[P, float], ProbeResult]:
     """Decorate `Probe.ask`, so that it repeats its request after expired credentials were renewed.
 
     The repeated request gets the full timeout, because the time spent logging in is not the
@@ -59,7 +61,7 @@ def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, fl
     """
 
     @wraps(ask)
-    def ask_until_logged_in(probe: P, timeout: float) -> Answered:
+    def ask_until_logged_in(probe: P, timeout: float) -> ProbeResult:
         while True:
             try:
                 return ask(probe, timeout)
@@ -69,7 +71,7 @@ def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, fl
     return ask_until_logged_in
 
 
-def unanswered_read(error: Unanswered) -> Answered:
+def classify_unanswered_read(error: Unanswered) -> ProbeResult:
     """Return the outcome of a read that got no valid response.
 
     It is 'failed' if the request was never sent or the response was invalid, and else 'unknown'.
@@ -79,7 +81,13 @@ def unanswered_read(error: Unanswered) -> Answered:
     return "failed", error.what
 
 
-def brief(body: bytes, limit: int = 120) -> str:
+def shorten_body(body: bytes, limit: int = 120) -> str:
     """Return the beginning of an answer's body, on one line."""
     beginning = body[: 4 * limit].decode(errors="replace")  # a character has up to 4 bytes
     return " ".join(beginning.split())[:limit]
+
+
+# Names of earlier releases.
+brief = shorten_body
+unanswered_read = classify_unanswered_read
+Answered = ProbeResult

@@ -7,7 +7,7 @@ The judge uses the record to tell whether an overloaded host caused a delay. The
 from __future__ import annotations
 
 from kubedrill.host.cpu import CpuLog
-from kubedrill.probes.base import Answered, Probe
+from kubedrill.probes.base import Probe, ProbeResult
 from kubedrill.results.run import ProbeInfo
 
 
@@ -19,7 +19,7 @@ class CpuProbe(Probe):
     def __init__(self, diary: CpuLog) -> None:
         self._cpu_log = diary
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Append a reading to the log."""
         self._cpu_log.note()
         return "ok", ""

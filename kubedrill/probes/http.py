@@ -27,8 +27,9 @@ from kubedrill.probes import tunnel
 from kubedrill.system import connection_errors
 
 # The maximum number of bytes in one read from a socket, and in the headers of a response.
-MOST = 64 * 1024
-_HTTP = b"HTTP/"
+MAX_READ_BYTES = 64 * 1024
+_RESPONSE_PREFIX = b"HTTP/"
+_CRLF = b"\r\n"
 # An error quotes this many bytes of a response that is not HTTP.
 _QUOTED_BYTES = 40
 
@@ -54,17 +55,11 @@ class WrongAnswer(Unanswered):
 
 
 class LoginRenewed(Exception):
-    """The server refused a login that had ended.
-
-    A new login is there, so the request makes sense again.
-    """
+    """The server rejected expired credentials. They have been renewed, so repeat the request."""
 
 
 class Authenticator(Protocol):
-    """What a user presents in each request.
-
-    kubedrill.kube.access.credentials.Credentials is one.
-    """
+    """Supplies a user's credentials. `kube.access.credentials.Credentials` implements this."""
 
     def headers(self) -> Mapping[str, str]:
         """Return the headers of a request."""
@@ -135,18 +130,18 @@ class Link:
                 fresh_port=endpoint.is_service,
             )
         except OSError as error:
-            raise Unanswered(f"connecting: {_reason(error)}", sent=False) from error
+            raise Unanswered(f"connecting: {_describe_error(error)}", sent=False) from error
         self._socket = tcp_socket
         try:
             tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if endpoint.tls is not None:
-                tcp_socket.settimeout(tunnel.left(deadline))
+                tcp_socket.settimeout(tunnel.seconds_until(deadline))
                 self._socket = endpoint.tls.wrap_socket(
                     tcp_socket, server_hostname=endpoint.server_name or endpoint.host
                 )
         except OSError as error:
             tcp_socket.close()
-            raise Unanswered(f"TLS: {_reason(error)}", sent=False) from error
+            raise Unanswered(f"TLS: {_describe_error(error)}", sent=False) from error
 
     def ask(
         self,
@@ -212,7 +207,7 @@ class Link:
             self._socket.sendall(request)
         except OSError as error:
             self.close()
-            raise Unanswered(f"sending: {_reason(error)}", sent=True) from error
+            raise Unanswered(f"sending: {_describe_error(error)}", sent=True) from error
 
     def receive(self, deadline: float) -> bytes:
         """Return the bytes that have arrived; none once the other side has closed the connection.
@@ -221,11 +216,11 @@ class Link:
             Unanswered: nothing arrived in time, or the connection broke. It is closed.
         """
         try:
-            self._socket.settimeout(tunnel.left(deadline))
-            return self._socket.recv(MOST)
+            self._socket.settimeout(tunnel.seconds_until(deadline))
+            return self._socket.recv(MAX_READ_BYTES)
         except OSError as error:
             self.close()
-            raise Unanswered(f"no response: {_reason(error)}", sent=True) from error
+            raise Unanswered(f"no response: {_describe_error(error)}", sent=True) from error
 
     def list_names(self) -> list[str]:
         """Return the host names and addresses in the server's certificate."""
@@ -255,7 +250,10 @@ class Link:
         parser = _Parser(method)
         status = 0
         body: list[bytes] = []
-        while not isinstance(event := parser.next(), h11.EndOfMessage):
+        while True:
+            event = parser.next()
+            if isinstance(event, h11.EndOfMessage):
+                break
             if isinstance(event, h11.Response):
                 status = event.status_code
             elif isinstance(event, h11.Data):
@@ -265,7 +263,7 @@ class Link:
                 if not received:
                     self.close()
                 parser.feed(received)
-        if not parser.reusable():
+        if not parser.is_reusable():
             self.close()
         return HttpResponse(status, b"".join(body))
 
@@ -274,13 +272,13 @@ class _Parser:
     """Parser of the responses to one request: informational ones (1xx), then the final one."""
 
     def __init__(self, method: str) -> None:
-        self._connection = h11.Connection(h11.CLIENT, max_incomplete_event_size=MOST)
+        self._connection = h11.Connection(h11.CLIENT, max_incomplete_event_size=MAX_READ_BYTES)
         # h11 must see a request before it parses a response. A dummy with the same method is
         # enough: only the method matters, because a response to HEAD has no body.
-        self._connection.send(_request(method))
+        self._connection.send(_build_dummy_request(method))
         self._connection.send(h11.EndOfMessage())
-        self._start = b""
-        self._closed = False
+        self._first_bytes = b""
+        self._is_closed = False
 
     def feed(self, data: bytes) -> None:
         """Add received bytes. Empty bytes mean that the server has closed the connection.
@@ -289,11 +287,11 @@ class _Parser:
             ValueError: the response does not begin with 'HTTP/'. h11 alone would keep waiting for
                 the end of the headers.
         """
-        if len(self._start) < len(_HTTP):
-            self._start += data[:_QUOTED_BYTES]
-            if not _HTTP.startswith(self._start[: len(_HTTP)]):
-                raise ValueError(f"not HTTP: {self._start[:_QUOTED_BYTES]!r}")
-        self._closed = not data
+        if len(self._first_bytes) < len(_RESPONSE_PREFIX):
+            self._first_bytes += data[:_QUOTED_BYTES]
+            if not _RESPONSE_PREFIX.startswith(self._first_bytes[: len(_RESPONSE_PREFIX)]):
+                raise ValueError(f"not HTTP: {self._first_bytes[:_QUOTED_BYTES]!r}")
+        self._is_closed = not data
         self._connection.receive_data(data)
 
     def next(self) -> object:
@@ -301,7 +299,7 @@ class _Parser:
         try:
             return self._connection.next_event()
         except h11.RemoteProtocolError as error:
-            if self._closed:
+            if self._is_closed:
                 raise Unanswered(
                     "the connection was closed before the response was complete", sent=True
                 ) from error
@@ -310,17 +308,17 @@ class _Parser:
             # Cut the message at the colon, after which h11 quotes a line that may contain a cookie.
             raise ValueError(f"not HTTP: {str(error).partition(':')[0]}") from error
 
-    def unread(self) -> int:
+    def count_unread_bytes(self) -> int:
         """Return the number of received bytes that belong to no event yet."""
         return len(self._connection.trailing_data[0])
 
-    def reusable(self) -> bool:
+    def is_reusable(self) -> bool:
         """Return whether the connection can carry another request after this response."""
-        return self._connection.their_state is h11.DONE and not self.unread()
+        return self._connection.their_state is h11.DONE and not self.count_unread_bytes()
 
 
 @functools.cache
-def _request(method: str) -> h11.Request:
+def _build_dummy_request(method: str) -> h11.Request:
     return h11.Request(method=method, target="/", headers=[("Host", "any")])
 
 
@@ -344,7 +342,7 @@ def ask_once(
         link.close()
 
 
-def _reason(error: OSError) -> str:
+def _describe_error(error: OSError) -> str:
     if isinstance(error, TimeoutError):
         return "timed out"
     if isinstance(error, ssl.SSLCertVerificationError):
@@ -380,12 +378,13 @@ def parse_head(data: bytes) -> Head | None:
     parser = _Parser("GET")
     if data:
         parser.feed(data)
-    while isinstance(event := parser.next(), h11.InformationalResponse):
-        continue
+    event = parser.next()
+    while isinstance(event, h11.InformationalResponse):
+        event = parser.next()
     if not isinstance(event, h11.Response):
         return None
     headers = {name.decode(): value.decode("latin-1") for name, value in event.headers}
-    return Head(event.status_code, headers, len(data) - parser.unread())
+    return Head(event.status_code, headers, len(data) - parser.count_unread_bytes())
 
 
 def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
@@ -396,16 +395,20 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
     """
     parts: list[bytes] = []
     position = 0
-    # A chunk is 'SIZE[;extension] CRLF DATA CRLF', with SIZE in hex. Each 2 below is a CRLF.
-    while (line_end := data.find(b"\r\n", position)) >= 0:
-        size = int(data[position:line_end].split(b";")[0], 16)
-        chunk_end = line_end + 2 + size
-        if len(data) < chunk_end + 2:
+    # A chunk is 'SIZE[;extension] CRLF DATA CRLF', with SIZE in hex.
+    while True:
+        size_line_end = data.find(_CRLF, position)
+        if size_line_end < 0:
+            break
+        size = int(data[position:size_line_end].split(b";")[0], 16)
+        content_start = size_line_end + len(_CRLF)
+        content_end = content_start + size
+        if len(data) < content_end + len(_CRLF):
             break
         if size == 0:
             return b"".join(parts), b"", True
-        parts.append(data[line_end + 2 : chunk_end])
-        position = chunk_end + 2
+        parts.append(data[content_start:content_end])
+        position = content_end + len(_CRLF)
     return b"".join(parts), data[position:], False
 
 
@@ -413,3 +416,4 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
 Answer = HttpResponse
 Endpoint = SocketAddress
 Login = Authenticator
+MOST = MAX_READ_BYTES

@@ -33,7 +33,7 @@ from kubedrill.results import stored_words
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system.redaction import without_url
 
-LOGS = "/var/log/pods"
+POD_LOGS_DIRECTORY = "/var/log/pods"
 # The name of the Secret that holds those targets which may contain a token.
 SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
@@ -128,13 +128,13 @@ class PodSamples:
 
 
 @old_parameters(lanes="probes")
-def arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
+def build_arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
     """Return the arguments with which the program `probe` samples probes."""
     probe_arguments = [probe.argument() for probe in probes if not probe.uses_api]
     return ["-timeout", f"{timeout:g}s", *probe_arguments]
 
 
-def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
+def build_secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
     """Return the Secret with the targets of confidential probes; None if there are none."""
     data = {
         probe.variable: base64.b64encode(probe.target.encode()).decode()
@@ -147,14 +147,14 @@ def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
     return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}
 
 
-def environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
+def build_environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
     """Return the container's `envFrom` for the Secret, and its `env` with the API probes.
 
     The API probes are passed in a variable because older versions of the program do not know them.
     Those versions ignore a variable, but would exit on an unknown argument.
     """
     fields: dict[str, Any] = {}
-    if secret(probes):
+    if build_secret(probes):
         fields["envFrom"] = [{"secretRef": {"name": SECRET}}]
     api_arguments = [probe.argument() for probe in probes if probe.uses_api]
     if api_arguments:
@@ -190,8 +190,8 @@ def pod_manifest(
         "name": "probe",
         "image": image,
         "imagePullPolicy": "Never",
-        "command": ["/usr/local/bin/probe", *arguments(probes, timeout)],
-        **environment(probes),
+        "command": ["/usr/local/bin/probe", *build_arguments(probes, timeout)],
+        **build_environment(probes),
         # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
         # would be late.
         "resources": {"requests": {"cpu": f"{tuning.millicores}m"}},
@@ -244,12 +244,12 @@ def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list
 
 def tail_command(pod: str) -> list[str]:
     """Return the command that prints the newest samples of kubedrill's own probes on a node."""
-    newest = f"$(ls -t {LOGS}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
+    newest_log = f"$(ls -t {POD_LOGS_DIRECTORY}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
     # The names of the built-in probes begin with 'pod-'.
-    return ["sh", "-c", f"""tail -n 5000 "{newest}" | grep -F '":"pod-' | tail -n 150"""]
+    return ["sh", "-c", f"""tail -n 5000 "{newest_log}" | grep -F '":"pod-' | tail -n 150"""]
 
 
-def unwrap(lines: Iterable[str]) -> list[tuple[str, str]]:
+def unwrap_cri_lines(lines: Iterable[str]) -> list[tuple[str, str]]:
     """Remove the CRI log format from lines: 'TIME STREAM TAG TEXT'.
 
     The tag P marks a line that goes on in the next one.
@@ -266,14 +266,14 @@ def unwrap(lines: Iterable[str]) -> list[tuple[str, str]]:
     for line in lines:
         if not line.endswith("\n"):
             continue
+        # TIME, STREAM, TAG and, unless the line is empty, TEXT.
         parts = line.rstrip("\n").split(" ", 3)
         if len(parts) < 3 or parts[1] not in ("stdout", "stderr"):
             complete_lines.append(("", line.rstrip("\n")))
             continue
-        stream = parts[1]
-        tag = parts[2].split(":")[0]
-        fragment = parts[3] if len(parts) == 4 else ""
-        text = partial_lines.pop(stream, "") + fragment
+        _time, stream, tags, *fragment = parts
+        tag = tags.split(":")[0]
+        text = partial_lines.pop(stream, "") + "".join(fragment)
         if tag == "P":
             partial_lines[stream] = text
         else:
@@ -292,7 +292,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     # For each start of the program: the share of a core that it last reported for one probe.
     overheads: dict[float, float] = {}
     version = 0
-    for stream, text in unwrap(lines):
+    for stream, text in unwrap_cri_lines(lines):
         try:
             record = json.loads(text) if stream == "stdout" else None
             # A record with 'cpu' is not a sample, but the program's report of its own CPU time.
@@ -320,13 +320,13 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
 
 
 def _to_sample(record: Mapping[str, Any], started_wall: float) -> Sample:
-    detail = stored_words.current(without_url(record["detail"]))
+    detail = stored_words.modernize(without_url(record["detail"]))
     start = record["start"] - started_wall
     end = record["end"] - started_wall
     return Sample(start, end, record["outcome"], detail, record.get("failure", ""))
 
 
-def moments(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
+def list_log_times(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
     """Yield for each sample when the node logged it, and when it ended by the program's clock."""
     for line in lines:
         logged_at, _, text = line.partition(" stdout F ")
@@ -337,7 +337,7 @@ def moments(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
 
 
 def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
-    """Return the samples with other times.
+    """Return the samples with their times converted.
 
     Args:
         place: turns a time of the probe into seconds of the run.
@@ -355,6 +355,10 @@ def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSa
 # Names of earlier releases.
 PodLane = PodProbe
 placed = convert_times
+LOGS = POD_LOGS_DIRECTORY
+moments = list_log_times
+unwrap = unwrap_cri_lines
+arguments = build_arguments
 
 # Released names that have moved to other modules.
 _MOVED = {"log_lines": "kubedrill._compat.drills", "while_off": "kubedrill._compat.drills"}

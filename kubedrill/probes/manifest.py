@@ -13,7 +13,7 @@ NAMESPACE = "kubedrill"
 # The labels that mark an object as created by kubedrill.
 OWNER = namespaces.OWNER
 # Name of the ConfigMap that probes read.
-READ = "probe-read"
+READ_CONFIG_MAP = "probe-read"
 # The label on the ConfigMaps that a run writes. Its value is the ID of the run.
 RUN_LABEL = "kubedrill/run"
 CONFIG_MAPS = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
@@ -28,7 +28,11 @@ def manifest() -> str:
     config_map = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": READ, "namespace": NAMESPACE},
+        "metadata": {"name": READ_CONFIG_MAP, "namespace": NAMESPACE},
         "data": {"purpose": "read by kubedrill's probes, again and again"},
     }
     return to_yaml([namespace, config_map])
+
+
+# Name of earlier releases.
+READ = READ_CONFIG_MAP

@@ -12,9 +12,9 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from kubedrill.probes.base import brief
+from kubedrill.probes.base import shorten_body
 from kubedrill.probes.http import HttpResponse, WrongAnswer
-from kubedrill.results.linearizability import Operation, value
+from kubedrill.results.linearizability import Operation, summarize_numbers
 from kubedrill.results.run import Outcome
 
 # What a response says about a ConfigMap: its resourceVersion ('' if it does not exist), and its
@@ -50,8 +50,7 @@ class Operations:
         version, numbers = content
         revision = int(version) if version else None
         end = self.now()
-        # `value` condenses a list of numbers into a short string that the checker compares.
-        seen = value(numbers)
+        seen = summarize_numbers(numbers)
         self._add(Operation(key, client, "read", start, end, "ok", seen=seen, revision=revision))
 
     def write(
@@ -73,8 +72,8 @@ class Operations:
             version: the acknowledged resourceVersion; '' if it is not known.
         """
         end = self.now()
-        old = value(before)
-        new = value((*before, number))
+        old = summarize_numbers(before)
+        new = summarize_numbers((*before, number))
         revision = int(version) if version else None
         self._add(Operation(key, client, "cas", start, end, outcome, old, new, revision=revision))
 
@@ -83,13 +82,13 @@ class Operations:
             self._operations.append(operation)
 
 
-def numbers_of(config_map: Mapping[str, Any]) -> tuple[int, ...]:
+def read_numbers(config_map: Mapping[str, Any]) -> tuple[int, ...]:
     """Return the numbers in a ConfigMap that holds a list of writes, in order."""
     data = config_map.get("data") or {}
     return tuple(int(number) for number in data.get("numbers", "").split())
 
 
-def content(answer: HttpResponse) -> Content:
+def parse_content(answer: HttpResponse) -> Content:
     """Return the content of an answer with status 200, 201 or 404.
 
     Raises:
@@ -101,7 +100,12 @@ def content(answer: HttpResponse) -> Content:
             if document["kind"] == "Status" and document["reason"] == "NotFound":
                 return "", ()
         elif document["kind"] == "ConfigMap":
-            return str(int(document["metadata"]["resourceVersion"])), numbers_of(document)
+            return str(int(document["metadata"]["resourceVersion"])), read_numbers(document)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise WrongAnswer(brief(answer.body)) from error
-    raise WrongAnswer(brief(answer.body))
+        raise WrongAnswer(shorten_body(answer.body)) from error
+    raise WrongAnswer(shorten_body(answer.body))
+
+
+# Names of earlier releases.
+content = parse_content
+numbers_of = read_numbers

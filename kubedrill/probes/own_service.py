@@ -1,9 +1,10 @@
 """Describe the user's own services as targets of test requests, and call them from the host.
 
 With `--url` or `--service`, the user names a service whose downtime a drill (a planned failure)
-should measure. "Own" means the user's, as opposed to kubedrill's test services. `of_url`,
-`of_service` and `of_request` build an `OwnService`. A *probe* then repeats the request: `OwnUrl`
-calls a URL from this host, and the Go program `probe` calls a Service from a pod.
+should measure. "Own" means the user's, as opposed to kubedrill's test services. `parse_url_flag`,
+`parse_service_flag` and `build_from_request` build a `UserService`. A *probe* then repeats the
+request: `UserUrlProbe` calls a URL from this host, and the Go program `probe` calls a Service from
+a pod.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from kubedrill._renamed import OldName, old_parameters
-from kubedrill.application.requests import GOOD, Request
+from kubedrill.application.requests import KUBELET_SUCCESS_CODES, Request
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
-from kubedrill.probes.base import Answered, Probe, unanswered_read
+from kubedrill.probes.base import Probe, ProbeResult, classify_unanswered_read
 from kubedrill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
-from kubedrill.results.run import OWN, ProbeInfo
+from kubedrill.results.run import USER_PROBE_PREFIX, ProbeInfo
 from kubedrill.system import redaction
 from kubedrill.system.redaction import shorten_url
 from kubedrill.system.wait import until
@@ -44,12 +45,12 @@ _FIRST_RESPONSE_WITHIN = 10.0
 # Seconds that one of these first requests may take.
 _REQUEST_TIMEOUT = 5.0
 # Values of `OwnService.mode`: reuse connections, or send requests that each take seconds.
-KEPT = "kept"
-SLOW = "slow"
+KEPT_MODE = "kept"
+SLOW_MODE = "slow"
 
 
 @dataclass(frozen=True)
-class OwnService:
+class UserService:
     """One of the user's services, and the request that tests it.
 
     Args:
@@ -62,7 +63,8 @@ class OwnService:
         secure: whether a Service uses TLS; None to infer that from its port.
         number: distinguishes services that would have the same display name; 1 for the first.
         label: the name to show instead of `text`; '' for none.
-        mode: KEPT or SLOW; '' for quick requests, each over a new connection. Requires `inside`.
+        mode: KEPT_MODE or SLOW_MODE; '' for quick requests, each over a new connection. Requires
+            `inside`.
         method: '' for GET. Other methods, and a `body`, require `inside`.
         as_kubelet: whether to send a kubelet probe's headers, and to follow redirects as it does.
         held_port: if set, the pod keeps a request open on each terminating pod of the Service. The
@@ -105,7 +107,7 @@ class OwnService:
     @property
     def probe_name(self) -> str:
         """Name of the probe with its samples."""
-        name = OWN + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
+        name = USER_PROBE_PREFIX + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
         if len(name) <= _LONGEST_PROBE_NAME:
             return name
         digest = hashlib.sha256(name.encode()).hexdigest()
@@ -143,7 +145,7 @@ class OwnService:
             "kubelet": self.as_kubelet,
         }
         if self.held_port is not None:
-            namespace, name = place(self)
+            namespace, name = read_namespace_and_name(self)
             path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
             query = f"labelSelector=kubernetes.io/service-name%3D{name}"
             fields["endpoints"] = {"path": f"{path}?{query}", "port": self.held_port}
@@ -153,7 +155,7 @@ class OwnService:
     lane = OldName("probe_name")
 
 
-def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
+def make_name_unique(service: UserService, others: Iterable[UserService]) -> UserService:
     """Return the service, numbered so that its probe's name differs from those of the others."""
     taken_names = {other.probe_name for other in others}
     while service.probe_name in taken_names:
@@ -161,7 +163,9 @@ def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
     return service
 
 
-def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "") -> OwnService:
+def parse_url_flag(
+    text: str, good: str = "", headers: Iterable[str] = (), host: str = ""
+) -> UserService:
     """Return the service at a URL that this host can open.
 
     Args:
@@ -187,7 +191,7 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
             "a URL with a password would stand in the report",
             todo=["send the login as a header: --header 'NAME: VALUE'"],
         )
-    return OwnService(
+    return UserService(
         text,
         url=parts.geturl(),
         inside=False,
@@ -197,16 +201,16 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
     )
 
 
-def of_service(
+def parse_service_flag(
     text: str, good: str = "", headers: Iterable[str] = (), host: str = ""
-) -> OwnService:
-    """Return a Service in the cluster, without a URL. `located` adds the URL later."""
+) -> UserService:
+    """Return a Service in the cluster, without a URL. `add_service_url` adds the URL later."""
     if not _SERVICE.fullmatch(text):
         raise InvalidSpec(
             f"'{shorten_url(text)}' names no Service",
             todo=["write NAMESPACE/NAME:PORT/PATH, such as --service shop/cart:8080/ready"],
         )
-    return OwnService(
+    return UserService(
         text,
         url="",
         inside=True,
@@ -216,41 +220,43 @@ def of_service(
     )
 
 
-def of_request(
+def build_from_request(
     request: Request,
     good: str = "",
     headers: Iterable[str] = (),
     host: str = "",
-) -> OwnService:
+) -> UserService:
     """Return the service for a request that was copied from a kubelet probe of its pods.
 
     `good`, `headers` and `host` are the user's flags, which override or extend the request.
     """
     all_headers = [f"{name}: {value}" for name, value in request.headers]
     all_headers += headers
-    service = of_service(request.address, good or GOOD, all_headers, host or request.host)
+    service = parse_service_flag(
+        request.address, good or KUBELET_SUCCESS_CODES, all_headers, host or request.host
+    )
     return replace(service, secure=request.tls, as_kubelet=True)
 
 
-def place(service: OwnService) -> tuple[str, str]:
+def read_namespace_and_name(service: UserService) -> tuple[str, str]:
     """Return the namespace and the name of a Service of the cluster."""
     parts = _split_service(service)
     return parts["namespace"], parts["name"]
 
 
-def port(service: OwnService, manifest: Mapping[str, Any] | None) -> int:
+def choose_port(service: UserService, manifest: Mapping[str, Any] | None) -> int:
     """Return the port that the user names, or else the Service's first port, or else 80."""
     ports = _list_ports(manifest) or [{"port": 80}]
     return int(_split_service(service)["port"] or ports[0]["port"])
 
 
-def holding(service: OwnService, manifest: Mapping[str, Any]) -> OwnService:
+def add_held_port(service: UserService, manifest: Mapping[str, Any]) -> UserService:
     """Return the service with `held_port` set. `manifest` is its Service object."""
     names = {entry["port"]: entry.get("name", "") for entry in manifest["spec"].get("ports") or ()}
-    return replace(service, held_port=names.get(port(service, manifest)))
+    return replace(service, held_port=names.get(choose_port(service, manifest)))
 
 
-def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
+def add_service_url(service: UserService, found: Mapping[str, Any] | None) -> UserService:
     """Return a Service in the cluster with its `url` filled in.
 
     Args:
@@ -259,33 +265,38 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
     """
     parts = _split_service(service)
     ports = {int(entry["port"]): entry for entry in _list_ports(found)}
-    number = port(service, found)
-    if ports and number not in ports:
+    port_number = choose_port(service, found)
+    if ports and port_number not in ports:
         raise InvalidSpec(
-            f"the Service {parts['namespace']}/{parts['name']} has no port {number}",
+            f"the Service {parts['namespace']}/{parts['name']} has no port {port_number}",
             evidence=[f"its ports: {', '.join(map(str, ports))}"],
         )
-    port_entry = ports.get(number, {})
-    uses_tls = service.secure
-    if uses_tls is None:
-        is_named_https = "https" in (port_entry.get("appProtocol"), port_entry.get("name"))
-        uses_tls = number in _TLS_PORTS or is_named_https
+    port_entry = ports.get(port_number, {})
+    uses_tls = _guess_tls(port_number, port_entry) if service.secure is None else service.secure
     target_port = port_entry.get("targetPort")
     if found and found["spec"].get("clusterIP") == "None" and isinstance(target_port, int):
         # A headless Service resolves to the pod IPs, so connect to the pods' port.
-        number = target_port
-    if parts["grpc"]:
-        scheme = "grpcs" if uses_tls else "grpc"
-    elif parts["path"]:
-        scheme = "https" if uses_tls else "http"
-    else:
-        scheme = "tcp"
+        port_number = target_port
+    scheme = _choose_scheme(parts, uses_tls=uses_tls)
     # The pod's own search list adds the cluster's domain, whatever that is.
     host = f"{parts['name']}.{parts['namespace']}"
-    return replace(service, url=f"{scheme}://{host}:{number}{parts['path'] or ''}")
+    return replace(service, url=f"{scheme}://{host}:{port_number}{parts['path'] or ''}")
 
 
-def _split_service(service: OwnService) -> re.Match[str]:
+def _guess_tls(port_number: int, port_entry: Mapping[str, Any]) -> bool:
+    is_named_https = "https" in (port_entry.get("appProtocol"), port_entry.get("name"))
+    return port_number in _TLS_PORTS or is_named_https
+
+
+def _choose_scheme(parts: re.Match[str], *, uses_tls: bool) -> str:
+    if parts["grpc"]:
+        return "grpcs" if uses_tls else "grpc"
+    if parts["path"]:
+        return "https" if uses_tls else "http"
+    return "tcp"
+
+
+def _split_service(service: UserService) -> re.Match[str]:
     """Return the parts of NAMESPACE/NAME:PORT/PATH."""
     parts = _SERVICE.fullmatch(service.text)
     assert parts, service.name
@@ -297,32 +308,32 @@ def _list_ports(manifest: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
     return list(spec.get("ports") or ())
 
 
-class OwnUrl(Probe):
+class UserUrlProbe(Probe):
     """A probe that asks a URL from this host, over a new connection each time."""
 
     @old_parameters(lane="probe_info")
-    def __init__(self, probe_info: ProbeInfo, service: OwnService) -> None:
+    def __init__(self, probe_info: ProbeInfo, service: UserService) -> None:
         self.probe_info = probe_info
         self._service = service
         self._endpoint, self._path = _find_endpoint_and_path(service)
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Send one request. See `Probe.ask`."""
         headers = dict(self._service.headers)
         try:
             response = ask_once(self._endpoint, "GET", self._path, timeout, headers)
         except Unanswered as error:
-            return unanswered_read(error)
+            return classify_unanswered_read(error)
         if self._service.is_good(response.status):
             return "ok", ""
         return "failed", f"returned {response.status}"
 
 
-def require_good(service: OwnService) -> None:
+def require_good_response(service: UserService) -> None:
     """Raise KubedrillError if a URL does not respond successfully before the drill begins."""
     problems: list[KubedrillError] = []
 
-    def ask() -> bool:
+    def check_response() -> bool:
         try:
             head = _request_head(service)
         except Unanswered as error:
@@ -334,8 +345,8 @@ def require_good(service: OwnService) -> None:
 
     try:
         until(
-            ask,
-            lambda good: (good, "no good response"),
+            check_response,
+            lambda is_good: (is_good, "no good response"),
             within=_FIRST_RESPONSE_WITHIN,
             every=1,
             what=f"a response from {service.name}",
@@ -344,7 +355,7 @@ def require_good(service: OwnService) -> None:
         raise problems[-1] from None
 
 
-def _find_endpoint_and_path(service: OwnService) -> tuple[SocketAddress, str]:
+def _find_endpoint_and_path(service: UserService) -> tuple[SocketAddress, str]:
     parts = urlsplit(service.url)
     tls_settings = tls.client() if parts.scheme == "https" else None
     endpoint = replace(
@@ -360,18 +371,20 @@ def _find_endpoint_and_path(service: OwnService) -> tuple[SocketAddress, str]:
     return endpoint, path
 
 
-def _request_head(service: OwnService) -> Head:
+def _request_head(service: UserService) -> Head:
     endpoint, path = _find_endpoint_and_path(service)
     deadline = time.monotonic() + _REQUEST_TIMEOUT
     link = Link(endpoint, deadline)
     try:
         link.send("GET", path, deadline, headers={**dict(service.headers), "Connection": "close"})
         data = b""
-        while (head := parse_head(data)) is None:
+        head = None
+        while head is None:
             received = link.receive(deadline)
             if not received:
                 raise Unanswered("the connection was closed without a response", sent=True)
             data += received
+            head = parse_head(data)
         return head
     except ValueError as error:
         raise Unanswered(str(error), sent=True) from error
@@ -379,10 +392,11 @@ def _request_head(service: OwnService) -> Head:
         link.close()
 
 
-def _explain_bad_status(service: OwnService, head: Head) -> KubedrillError:
+def _explain_bad_status(service: UserService, head: Head) -> KubedrillError:
     message = f"{service.name} returns {head.status}"
     accept_hint = f"or count that as good: --good 200-299,{head.status}"
-    if 300 <= head.status < 400 and (target := head.headers.get("location")):
+    target = head.headers.get("location")
+    if 300 <= head.status < 400 and target:
         return KubedrillError(
             f"{message}: it redirects to {shorten_url(target)}",
             todo=["watch that address instead", accept_hint],
@@ -393,7 +407,7 @@ def _explain_bad_status(service: OwnService, head: Head) -> KubedrillError:
     return KubedrillError(message, todo=["watch another path", accept_hint])
 
 
-def _explain_no_response(service: OwnService, error: Unanswered) -> KubedrillError:
+def _explain_no_response(service: UserService, error: Unanswered) -> KubedrillError:
     todo = [f"see what it says: curl --verbose {shlex.quote(shorten_url(service.url))}"]
     if "certificate" in error.what or "hostname" in error.what.lower():
         todo = [
@@ -432,3 +446,13 @@ def _parse_headers(texts: Iterable[str]) -> tuple[tuple[str, str], ...]:
     if any(name.lower() == "host" for name, _ in headers):
         raise InvalidSpec("the header Host has a flag of its own", todo=["write --host NAME"])
     return tuple(headers)
+
+
+# Names of earlier releases.
+OwnService = UserService
+OwnUrl = UserUrlProbe
+of_url = parse_url_flag
+of_service = parse_service_flag
+place = read_namespace_and_name
+located = add_service_url
+require_good = require_good_response

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import NamedTuple
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
@@ -24,7 +25,7 @@ from kubedrill.probes.in_pod import PodSamples
 _READ_INTERVAL_SECONDS = 5.0
 # A probe pod keeps running for this many seconds after it is told to stop, so that its log is read
 # once more.
-LINGER = 6
+STOP_DELAY_SECONDS = 6
 # How far a log may appear to be behind or ahead of this host's clock. A greater difference means
 # that the node's clock is off.
 _MAX_BEHIND_SECONDS = 2.0
@@ -33,22 +34,32 @@ _MAX_AHEAD_SECONDS = 0.2
 
 @dataclass
 class _Log:
-    """The lines of one pod in CRI log format. `newest` is the last timestamp, as text."""
+    """The lines of one pod in CRI log format, and the last line's timestamp as text and number."""
 
     lines: list[str] = field(default_factory=list)
-    newest: str = ""
+    newest_timestamp: str = ""
     newest_at: float = 0.0
     # The smallest difference seen between this host's clock and the end of the newest sample, in
     # seconds. Sample times are used because they never jump, unlike the timestamps of log lines.
     lag: float = float("inf")
 
     @property
-    def ahead(self) -> float:
+    def clock_offset(self) -> float:
         """Seconds by which the node's clock is ahead of this host's; 0 if they seem to agree."""
         do_clocks_agree = -_MAX_AHEAD_SECONDS <= self.lag <= _MAX_BEHIND_SECONDS
         if do_clocks_agree or not self.lines:
             return 0.0
         return -self.lag
+
+
+class _Progress(NamedTuple):
+    """When a probe's last sample ended, and when its last good sample did.
+
+    Without a good sample, `last_good_end` is the start of the first sample.
+    """
+
+    last_end: float
+    last_good_end: float
 
 
 def _parse_log(log: _Log, started: float, run: RunClock | None) -> PodSamples:
@@ -57,10 +68,10 @@ def _parse_log(log: _Log, started: float, run: RunClock | None) -> PodSamples:
     # `of_neighbour` then returns a conversion for pods that share this host's clock, or None.
     to_run_time = None
     if run and run.jumps():
-        to_run_time = run.of_neighbour(list(in_pod.moments(log.lines)))
+        to_run_time = run.of_neighbour(list(in_pod.list_log_times(log.lines)))
     if to_run_time:
         return in_pod.convert_times(in_pod.parse(log.lines, started_wall=0.0), to_run_time)
-    return in_pod.parse(log.lines, started + log.ahead)
+    return in_pod.parse(log.lines, started + log.clock_offset)
 
 
 class PodLogs:
@@ -84,9 +95,7 @@ class PodLogs:
         self._read = read
         self._clock = clock
         self._logs: dict[str, _Log] = {}
-        # For each probe: the end of its last sample, and the end of its last good sample. Without a
-        # good sample, the second is the start of the first sample.
-        self._progress: dict[str, tuple[float, float]] = {}
+        self._progress: dict[str, _Progress] = {}  # by probe name
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._thread = threading.Thread(target=self._run, name="pod-logs", daemon=True)
@@ -120,8 +129,8 @@ class PodLogs:
     def silent_for(self, probe: str) -> float:
         """Return the seconds since a probe's last successful response, as of the last read."""
         with self._lock:
-            last_end, last_good_end = self._progress.get(probe, (0.0, 0.0))
-        return last_end - last_good_end
+            progress = self._progress.get(probe, _Progress(0.0, 0.0))
+        return progress.last_end - progress.last_good_end
 
     def _run(self) -> None:
         while not self._stop.wait(_READ_INTERVAL_SECONDS):
@@ -132,14 +141,17 @@ class PodLogs:
 
     def _update_progress(self, lines: Sequence[str]) -> None:
         for name, samples in in_pod.parse(lines, 0).probes.items():
-            last_end, last_good_end = self._progress.get(name, (0.0, samples[0].start))
+            before = self._progress.get(name, _Progress(0.0, samples[0].start))
             good_ends = [sample.end for sample in samples if sample.outcome == "ok"]
-            self._progress[name] = max(last_end, samples[-1].end), max([last_good_end, *good_ends])
+            self._progress[name] = _Progress(
+                last_end=max(before.last_end, samples[-1].end),
+                last_good_end=max([before.last_good_end, *good_ends]),
+            )
 
     def _read_new_lines(self, log: _Log, pod: str) -> None:
         old_count = len(log.lines)
         # Drop the last piece, which is empty or an incomplete line. The next read gets it in full.
-        *lines, _ = self._read(pod, log.newest).split("\n")
+        *lines, _ = self._read(pod, log.newest_timestamp).split("\n")
         for line in lines:
             timestamp, _, text = line.partition(" ")
             try:
@@ -149,9 +161,13 @@ class PodLogs:
             # The API's `sinceTime` has a resolution of one second, so skip repeated lines.
             if logged_at > log.newest_at:
                 log.lines.append(f"{timestamp} stdout F {text}\n")
-                log.newest = timestamp
+                log.newest_timestamp = timestamp
                 log.newest_at = logged_at
         self._update_progress(log.lines[old_count:])
         # This loop runs once if the newest line is a sample, and otherwise not at all.
-        for _, ended in in_pod.moments(log.lines[-1:]):
+        for _, ended in in_pod.list_log_times(log.lines[-1:]):
             log.lag = min(log.lag, self._clock() - ended)
+
+
+# Name of earlier releases.
+LINGER = STOP_DELAY_SECONDS

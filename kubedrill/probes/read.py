@@ -15,10 +15,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kubedrill._renamed import old_parameters
-from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login, unanswered_read
+from kubedrill.probes.base import (
+    Probe,
+    ProbeResult,
+    classify_unanswered_read,
+    repeated_after_login,
+    shorten_body,
+)
 from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered, ask_once
-from kubedrill.probes.manifest import CONFIG_MAPS, READ
-from kubedrill.probes.operations import Operations, content
+from kubedrill.probes.manifest import CONFIG_MAPS, READ_CONFIG_MAP
+from kubedrill.probes.operations import Operations, parse_content
 from kubedrill.results.run import ProbeInfo
 
 
@@ -44,7 +50,7 @@ class ApiRead(Probe):
         self,
         probe_info: ProbeInfo,
         endpoint: SocketAddress,
-        names: Sequence[str] = (READ,),
+        names: Sequence[str] = (READ_CONFIG_MAP,),
         history: Operations | None = None,
     ) -> None:
         self.probe_info = probe_info
@@ -56,7 +62,7 @@ class ApiRead(Probe):
         self._link: Link | None = None
 
     @repeated_after_login
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Read the next object. See `Probe.ask`."""
         with self._names_lock:
             name = next(self._names)
@@ -69,11 +75,12 @@ class ApiRead(Probe):
                 answer = ask_once(self._endpoint, "GET", path, timeout)
             is_unwritten_list = answer.status == 404 and self._history
             if answer.status != 200 and not is_unwritten_list:
-                return "failed", f"returned {answer.status}: {brief(answer.body)}"
-            # `content` also validates the body, and raises a subclass of Unanswered if it is wrong.
-            list_content = content(answer)
+                return "failed", f"returned {answer.status}: {shorten_body(answer.body)}"
+            # `parse_content` also validates the body, and raises a subclass of Unanswered if it is
+            # wrong.
+            list_content = parse_content(answer)
         except Unanswered as error:
-            return unanswered_read(error)
+            return classify_unanswered_read(error)
         if self._history:
             self._history.read(name, self.probe_info.name, start, list_content)
         return "ok", ""
@@ -112,12 +119,12 @@ class ApiPing(Probe):
         self.probe_info = probe_info
         self._endpoints = itertools.cycle(endpoints)
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Any response shows that the request has reached a server. See `Probe.ask`."""
         try:
             ask_once(next(self._endpoints), "GET", "/livez/ping", timeout)
         except Unanswered as error:
-            return unanswered_read(error)
+            return classify_unanswered_read(error)
         return "ok", ""
 
 
@@ -143,7 +150,7 @@ class HttpService(Probe):
         self._has_several_urls = len(urls) > 1
         self._lock = threading.Lock()
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Call the next URL. See `Probe.ask`."""
         with self._lock:
             endpoint, path = next(self._targets)
@@ -153,17 +160,17 @@ class HttpService(Probe):
         return outcome, detail
 
 
-def _call_hello(endpoint: SocketAddress, path: str, timeout: float) -> Answered:
+def _call_hello(endpoint: SocketAddress, path: str, timeout: float) -> ProbeResult:
     try:
         answer = ask_once(endpoint, "GET", path, timeout)
     except Unanswered as error:
-        return unanswered_read(error)
+        return classify_unanswered_read(error)
     if answer.status != 200:
-        return "failed", f"returned {answer.status}: {brief(answer.body)}"
+        return "failed", f"returned {answer.status}: {shorten_body(answer.body)}"
     try:
         return "ok", str(json.loads(answer.body)["pod"])
     except (ValueError, KeyError, TypeError):
-        return "failed", f"a wrong response: {brief(answer.body)}"
+        return "failed", f"a wrong response: {shorten_body(answer.body)}"
 
 
 def _extract_path(url: str) -> str:

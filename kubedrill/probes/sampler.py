@@ -8,7 +8,8 @@ take. Worker threads send the requests, so a request that hangs does not delay t
 enough workers for all requests that can be in flight within the timeout.
 
 If no worker is free, or the sampler itself wakes up late, the request is skipped. Skipped requests
-are never sent later in a burst. `outages.figures` reports the longest resulting pause as `stalled`.
+are never sent later in a burst. `outages.compute_figures` reports the longest resulting pause as
+`stalled`.
 """
 
 from __future__ import annotations
@@ -130,7 +131,7 @@ class Sampler:
         self._timeout = timeout
         # Enough for requests that all run into their timeout, plus two spare workers.
         self._max_open_requests = math.ceil(timeout / self.probe_info.interval) + 2
-        self._asker = asker or ThreadPoolExecutor(
+        self._executor = asker or ThreadPoolExecutor(
             self._max_open_requests, thread_name_prefix=f"probe-{self.probe_info.name}"
         )
         # A daemon thread, so that a program can end even if it forgets to stop the sampler.
@@ -143,12 +144,12 @@ class Sampler:
         self._open_requests: set[Future[None]] = set()
         self._errors: list[str] = []
         self._cpu_seconds = 0.0
-        self._began = pace.now()
+        self._started_at = pace.now()
         self._first_delay = 0.0
         self._due_count = 0
         self._sent_count = 0
         self._written_count = 0
-        self._sink: TextIO | None = None
+        self._output_file: TextIO | None = None
 
     def start(self, after: float = 0.0) -> None:
         """Start sampling.
@@ -158,8 +159,8 @@ class Sampler:
         """
         if self._file is not None:
             self._file.parent.mkdir(parents=True, exist_ok=True)
-            self._sink = self._file.open("w")
-        self._began = self._pace.now()
+            self._output_file = self._file.open("w")
+        self._started_at = self._pace.now()
         self._first_delay = after
         self._thread.start()
 
@@ -179,17 +180,19 @@ class Sampler:
         self.halt()
         self._thread.join(self._timeout + _GRACE_SECONDS)
         open_requests = tuple(self._open_requests)
-        _, late = concurrent.futures.wait(open_requests, timeout=self._timeout + _GRACE_SECONDS)
-        if self._thread.is_alive() or late:
+        _, late_requests = concurrent.futures.wait(
+            open_requests, timeout=self._timeout + _GRACE_SECONDS
+        )
+        if self._thread.is_alive() or late_requests:
             self._record_error(
-                f"{len(late)} requests outlasted their timeout of {self._timeout:g} s"
+                f"{len(late_requests)} requests outlasted their timeout of {self._timeout:g} s"
             )
-        elapsed = max(self._pace.now() - self._began, 1e-9)
-        self._asker.shutdown(wait=False, cancel_futures=True)
+        elapsed = max(self._pace.now() - self._started_at, 1e-9)
+        self._executor.shutdown(wait=False, cancel_futures=True)
         probe_cpu_seconds = self.probe.own_cpu()
         self.probe.close()
-        if self._sink is not None and not self._thread.is_alive():
-            with self._sink:
+        if self._output_file is not None and not self._thread.is_alive():
+            with self._output_file:
                 self._write_new_samples()
         with self._lock:
             return Recording(
@@ -230,7 +233,7 @@ class Sampler:
         with self._lock:
             has_free_worker = len(self._open_requests) < self._max_open_requests
         if has_free_worker:
-            request = self._asker.submit(self._send_request)
+            request = self._executor.submit(self._send_request)
             with self._lock:
                 self._sent_count += 1
                 self._open_requests.add(request)
@@ -257,11 +260,11 @@ class Sampler:
                 self._errors.append(message)
 
     def _write_new_samples(self) -> None:
-        if self._sink is None:
+        if self._output_file is None:
             return
         new_samples = self.samples()[self._written_count :]
-        self._sink.write("".join(sample.to_line() for sample in new_samples))
-        self._sink.flush()
+        self._output_file.write("".join(sample.to_line() for sample in new_samples))
+        self._output_file.flush()
         self._written_count += len(new_samples)
 
     # Name of earlier releases.

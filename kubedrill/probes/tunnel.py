@@ -31,7 +31,7 @@ _PORTS = range(32768, 61000)
 _port_numbers = itertools.count(random.randrange(len(_PORTS)))
 
 
-def left(deadline: float) -> float:
+def seconds_until(deadline: float) -> float:
     """Return the seconds until a time.monotonic(), as a timeout."""
     # Never return 0, which would make the socket non-blocking and raise a different error.
     return max(deadline - time.monotonic(), 1e-3)
@@ -55,7 +55,7 @@ def connect(
         raise OSError(f"the proxy {proxy_url.scheme}://{proxy_url.hostname} is no http:// proxy")
     connection = _connect(proxy_url.hostname, proxy_url.port or 80, deadline)
     try:
-        connection.settimeout(left(deadline))
+        connection.settimeout(seconds_until(deadline))
         _request_tunnel(connection, host, port, proxy)
     except http.client.HTTPException as error:
         connection.close()
@@ -90,8 +90,8 @@ def _connect(host: str, port: int, deadline: float, *, fresh_port: bool = False)
     for number, address in enumerate(addresses, 1):
         try:
             # Leave time for the other addresses of the name.
-            share = left(deadline) / (len(addresses) - number + 1)
-            return open_connection((address, port), timeout=share)
+            attempt_timeout = seconds_until(deadline) / (len(addresses) - number + 1)
+            return open_connection((address, port), timeout=attempt_timeout)
         except OSError:
             if number == len(addresses):
                 raise
@@ -127,7 +127,7 @@ def _resolve(host: str, deadline: float) -> list[str]:
     # getaddrinfo has no timeout of its own.
     lookup = _resolver.submit(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
     # Leave time to connect to a cached address.
-    timeout = left(deadline) / 2 if cached else left(deadline)
+    timeout = seconds_until(deadline) / 2 if cached else seconds_until(deadline)
     try:
         addresses = [str(socket_address[0]) for *_, socket_address in lookup.result(timeout)]
     except OSError:  # TimeoutError is an OSError
@@ -136,3 +136,7 @@ def _resolve(host: str, deadline: float) -> list[str]:
         addresses = cached
     _address_cache[host] = time.monotonic(), addresses
     return addresses
+
+
+# Name of earlier releases.
+left = seconds_until

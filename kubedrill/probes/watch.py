@@ -23,10 +23,18 @@ from urllib.parse import quote
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
-from kubedrill.probes.base import Answered, Probe, brief
-from kubedrill.probes.http import Link, LoginRenewed, SocketAddress, Unanswered, dechunk, parse_head
+from kubedrill.probes.base import Probe, ProbeResult, shorten_body
+from kubedrill.probes.http import (
+    Head,
+    Link,
+    LoginRenewed,
+    SocketAddress,
+    Unanswered,
+    dechunk,
+    parse_head,
+)
 from kubedrill.probes.manifest import CONFIG_MAPS, RUN_LABEL
-from kubedrill.probes.operations import numbers_of
+from kubedrill.probes.operations import read_numbers
 from kubedrill.probes.write import Ack
 from kubedrill.results.run import ProbeInfo
 
@@ -61,15 +69,15 @@ class Watch(Probe):
         selector = quote(f"{RUN_LABEL}={run}")
         self._path = f"{CONFIG_MAPS}?watch=1&timeoutSeconds=3600&labelSelector={selector}"
         self._newest_ack = newest
-        self._silence = silence
-        self._recent = 5 * probe_info.interval if recent is None else recent
+        self._max_silence_seconds = silence
+        self._max_ack_age_seconds = 5 * probe_info.interval if recent is None else recent
         self._new_event = threading.Condition()
         # For the number of each write: the time.monotonic() of its first event.
         self._seen_at: dict[int, float] = {}
         self._state = "not connected yet"
-        self._version = ""
-        self._cpu = 0.0
-        self._ending = threading.Event()
+        self._resource_version = ""
+        self._cpu_seconds = 0.0
+        self._stop_requested = threading.Event()
         self._link: Link | None = None
         self._offered_links: list[Link] = []
         self._reader = threading.Thread(
@@ -77,7 +85,7 @@ class Watch(Probe):
         )
         self._reader.start()
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Check that the newest acknowledged write was reported. See `Probe.ask`.
 
         Raises:
@@ -86,10 +94,10 @@ class Watch(Probe):
         if not self._reader.is_alive():
             raise KubedrillError("the thread that reads the watch has died", evidence=[self._state])
         ack = self._newest_ack() or self._await_first_ack(timeout)
-        if ack is None or time.monotonic() - ack.at > self._recent:
+        if ack is None or time.monotonic() - ack.at > self._max_ack_age_seconds:
             return (
                 "unknown",
-                f"no write was acknowledged in the last {self._recent:g} s, "
+                f"no write was acknowledged in the last {self._max_ack_age_seconds:g} s, "
                 "so there is nothing to see",
             )
         deadline = ack.at + timeout
@@ -120,18 +128,18 @@ class Watch(Probe):
 
     def own_cpu(self) -> float:
         """Return the seconds of CPU that reading the watch took."""
-        return self._cpu
+        return self._cpu_seconds
 
     def close(self) -> None:
         """End the watch."""
-        self._ending.set()
+        self._stop_requested.set()
         link = self._link
         if link is not None:
             link.shutdown()
         self._reader.join(_CONNECT_TIMEOUT + 1)
 
     def _keep_watching(self) -> None:
-        while not self._ending.is_set():
+        while not self._stop_requested.is_set():
             try:
                 self._watch_once()
             except LoginRenewed:
@@ -140,37 +148,45 @@ class Watch(Probe):
                 self._set_state(f"broken: {error.what}")
             except ValueError as error:
                 self._set_state(f"broken: a wrong response: {error}")
-            self._cpu = time.thread_time()
-            self._ending.wait(_RECONNECT_PAUSE)
+            self._cpu_seconds = time.thread_time()
+            self._stop_requested.wait(_RECONNECT_PAUSE)
 
     def _watch_once(self) -> None:
         """Read one connection until it breaks or the server ends it."""
-        since = f"&resourceVersion={self._version}" if self._version else ""
+        version_query = (
+            f"&resourceVersion={self._resource_version}" if self._resource_version else ""
+        )
         deadline = time.monotonic() + _CONNECT_TIMEOUT
         link = self._offered_links.pop() if self._offered_links else Link(self._endpoint, deadline)
         self._link = link
         try:
-            if self._ending.is_set():
+            if self._stop_requested.is_set():
                 return
-            link.send("GET", self._path + since, deadline)
-            data = b""
-            while (head := parse_head(data)) is None:
-                data += self._receive(link)
-            body = data[head.body_at :]
+            link.send("GET", self._path + version_query, deadline)
+            head, body = self._receive_head(link)
             if head.status != 200:
                 # Forget the version, in case it was compacted (410 Gone). A watch without a version
                 # first reports all existing objects, so no write is missed.
-                self._version = ""
+                self._resource_version = ""
                 if head.status == 401:
                     # This renews expired credentials, and then raises LoginRenewed.
                     link.refused()
-                raise ValueError(f"{head.status}: {brief(body)}")
+                raise ValueError(f"{head.status}: {shorten_body(body)}")
             self._set_state("connected")
             is_chunked = head.headers.get("transfer-encoding") == "chunked"
             self._read_events(link, body, is_chunked)
             self._set_state("ended by the server")
         finally:
             link.close()
+
+    def _receive_head(self, link: Link) -> tuple[Head, bytes]:
+        """Return the status and headers of the response, and the part of the body that arrived."""
+        data = b""
+        head = None
+        while head is None:
+            data += self._receive(link)
+            head = parse_head(data)
+        return head, data[head.body_at :]
 
     def _read_events(self, link: Link, unparsed: bytes, is_chunked: bool) -> None:
         """Handle each line of the body, which begins with `unparsed`, until its last chunk."""
@@ -190,7 +206,7 @@ class Watch(Probe):
             unparsed += self._receive(link)
 
     def _receive(self, link: Link) -> bytes:
-        received = link.receive(time.monotonic() + self._silence)
+        received = link.receive(time.monotonic() + self._max_silence_seconds)
         if not received:
             raise Unanswered("the connection was closed", sent=True)
         return received
@@ -198,14 +214,14 @@ class Watch(Probe):
     def _handle_event(self, line: bytes) -> None:
         event = json.loads(line)
         received_at = time.monotonic()
-        self._cpu = time.thread_time()
+        self._cpu_seconds = time.thread_time()
         if event["type"] == "ERROR":
-            self._version = ""
-            raise ValueError(f"an error event: {brief(line)}")
+            self._resource_version = ""
+            raise ValueError(f"an error event: {shorten_body(line)}")
         config_map = event["object"]
-        self._version = config_map["metadata"]["resourceVersion"]
+        self._resource_version = config_map["metadata"]["resourceVersion"]
         with self._new_event:
-            for number in numbers_of(config_map):
+            for number in read_numbers(config_map):
                 self._seen_at.setdefault(number, received_at)
             self._new_event.notify_all()
 

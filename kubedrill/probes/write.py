@@ -33,10 +33,10 @@ from typing import Any
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.writes import Write
-from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login
+from kubedrill.probes.base import Probe, ProbeResult, repeated_after_login, shorten_body
 from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered
 from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, RUN_LABEL
-from kubedrill.probes.operations import Content, Operations, content
+from kubedrill.probes.operations import Content, Operations, parse_content
 from kubedrill.results.run import Outcome, ProbeInfo, Sample
 
 # A write gives up after this many conflicts in a row, which mean that another client is writing.
@@ -62,7 +62,7 @@ class _Slot:
     version: str | None = None
     numbers: tuple[int, ...] = ()
     # Whether this run has ever tried to create the list.
-    begun: bool = False
+    was_written_to: bool = False
     lock: threading.Lock = field(default_factory=threading.Lock)
 
 
@@ -105,7 +105,7 @@ class ApiWrite(Probe):
         self._slots = [_Slot(f"probe-{run}-{index:02d}") for index in range(slot_count)]
 
     @repeated_after_login
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         """Write the next number. See `Probe.ask`.
 
         The detail of the sample is '#NUMBER @REVISION' or '#NUMBER: what went wrong'.
@@ -160,11 +160,11 @@ class ApiWrite(Probe):
         numbers_by_list = {}
         try:
             for slot in self._slots:
-                answer, list_content = self._get(link, slot, deadline)
+                response, list_content = self._read_list(link, slot, deadline)
                 if list_content is None:
                     raise KubedrillError(
                         "the writes of the drill could not be read back",
-                        evidence=[f"GET {slot.name} {_describe_response(answer)}"],
+                        evidence=[f"GET {slot.name} {_describe_response(response)}"],
                     )
                 _version, numbers = list_content
                 numbers_by_list[slot.name] = numbers
@@ -172,16 +172,25 @@ class ApiWrite(Probe):
             link.close()
         return numbers_by_list
 
-    def _write(self, slot: _Slot, number: int, deadline: float) -> Answered:
+    def _write(self, slot: _Slot, number: int, deadline: float) -> ProbeResult:
         """Append a number to a list. Return ('ok', the revision), or an outcome and its reason."""
-        detail = "no time was left"
-        # The outcome if the write is abandoned. It stays 'failed' only while it is certain that no
-        # attempt was applied.
-        outcome_of_giving_up: Outcome = "failed"
         try:
             link = Link(self._endpoint, deadline)
         except Unanswered as error:
             return "failed", error.what
+        try:
+            return self._write_with_retries(link, slot, number, deadline)
+        finally:
+            link.close()
+
+    def _write_with_retries(
+        self, link: Link, slot: _Slot, number: int, deadline: float
+    ) -> ProbeResult:
+        """Do the work of `_write`. After a conflict, read the list again, and retry."""
+        detail = "no time was left"
+        # The outcome if the write is abandoned. It stays 'failed' only while it is certain that no
+        # attempt was applied.
+        outcome_of_giving_up: Outcome = "failed"
         try:
             for _ in range(_TRIES):
                 if slot.version is None:
@@ -191,17 +200,17 @@ class ApiWrite(Probe):
                 # The list already has the number, so an earlier attempt was applied after all.
                 if number in slot.numbers:
                     return "ok", slot.version or "0"
-                answer = self._put(link, slot, number, deadline)
-                if answer.status in (200, 201):
+                response = self._write_once(link, slot, number, deadline)
+                if response.status in (200, 201):
                     return "ok", slot.version or "0"
-                detail = _describe_response(answer)
-                if answer.status >= 500:
+                detail = _describe_response(response)
+                if response.status >= 500:
                     slot.version = None
                     return "unknown", detail
-                if answer.status not in (404, 409):
+                if response.status not in (404, 409):
                     return outcome_of_giving_up, detail
                 # If a proxy repeated the request, the conflict may be with this very write.
-                if answer.status == 409:
+                if response.status == 409:
                     outcome_of_giving_up = "unknown"
                 # An earlier unanswered write may have changed the list. Read it again, and retry.
                 slot.version = None
@@ -211,8 +220,6 @@ class ApiWrite(Probe):
             if error.sent:
                 return "unknown", error.what
             return outcome_of_giving_up, error.what
-        finally:
-            link.close()
 
     def _refresh_slot(self, link: Link, slot: _Slot, deadline: float) -> str:
         """Read the present state of a slot. Return why that failed, or ''.
@@ -220,11 +227,11 @@ class ApiWrite(Probe):
         If this read fails, nothing was written yet, so the outcome of the write is not unknown.
         """
         try:
-            answer, list_content = self._get(link, slot, deadline)
+            response, list_content = self._read_list(link, slot, deadline)
             if list_content is None:
-                return f"reading the list before the write: {_describe_response(answer)}"
+                return f"reading the list before the write: {_describe_response(response)}"
             version, numbers = list_content
-            if version and not slot.begun:
+            if version and not slot.was_written_to:
                 raise KubedrillError(
                     f"the ConfigMap {slot.name} already exists, but this run has not written it",
                     todo=[
@@ -238,31 +245,33 @@ class ApiWrite(Probe):
             return f"reading the list before the write: {error.what}"
         return ""
 
-    def _get(self, link: Link, slot: _Slot, deadline: float) -> tuple[HttpResponse, Content | None]:
+    def _read_list(
+        self, link: Link, slot: _Slot, deadline: float
+    ) -> tuple[HttpResponse, Content | None]:
         """Return the answer to a read, and its content.
 
         The content is None if the answer says neither what the list holds nor that there is none.
         """
         start = self._history.now()
-        answer = link.ask("GET", f"{CONFIG_MAPS}/{slot.name}", deadline)
-        if answer.status not in (200, 404):
-            return answer, None
-        list_content = content(answer)
+        response = link.ask("GET", f"{CONFIG_MAPS}/{slot.name}", deadline)
+        if response.status not in (200, 404):
+            return response, None
+        list_content = parse_content(response)
         self._history.read(slot.name, self.probe_info.name, start, list_content)
-        return answer, list_content
+        return response, list_content
 
-    def _put(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
+    def _write_once(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
         """Try to write, and record the outcome. If the write succeeded, update the slot."""
         start = self._history.now()
         before = slot.numbers
         outcome: Outcome = "unknown"
         version = ""
         try:
-            answer = self._send(link, slot, number, deadline)
-            if answer.status in (200, 201):
-                slot.version, slot.numbers = content(answer)
+            response = self._send_list(link, slot, number, deadline)
+            if response.status in (200, 201):
+                slot.version, slot.numbers = parse_content(response)
                 version = slot.version
-            outcome = _outcome_of_status(answer.status)
+            outcome = _outcome_of_status(response.status)
         except Unanswered as error:
             outcome = "unknown" if error.sent else "failed"
             raise
@@ -270,9 +279,9 @@ class ApiWrite(Probe):
             self._history.write(
                 slot.name, self.probe_info.name, start, outcome, before, number, version
             )
-        return answer
+        return response
 
-    def _send(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
+    def _send_list(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
         metadata: dict[str, Any] = {
             "name": slot.name,
             "namespace": NAMESPACE,
@@ -289,14 +298,14 @@ class ApiWrite(Probe):
         }
         body = json.dumps(config_map).encode()
         headers = {"Content-Type": "application/json"}
-        slot.begun = True
+        slot.was_written_to = True
         if slot.version:
             return link.ask("PUT", f"{CONFIG_MAPS}/{slot.name}", deadline, body, headers)
         return link.ask("POST", CONFIG_MAPS, deadline, body, headers)
 
 
 def _describe_response(response: HttpResponse) -> str:
-    return f"returned {response.status}: {brief(response.body)}"
+    return f"returned {response.status}: {shorten_body(response.body)}"
 
 
 def _outcome_of_status(status: int) -> Outcome:

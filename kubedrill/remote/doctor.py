@@ -19,7 +19,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import Kubectl, Right, Rule
-from kubedrill.remote.safeguards import is_control_plane, refusals, unready
+from kubedrill.remote.safeguards import explain_refusals, is_control_plane, list_unready
 from kubedrill.terminal.console import several
 
 # A row names up to this many nodes, and gives the number of the others.
@@ -46,7 +46,7 @@ def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFindi
     all_rules: list[Rule] = []
     for rules in rules_by_drill.values():
         all_rules += rules
-    lacking = rights.missing(kubectl, all_rules)
+    lacking = rights.list_missing(kubectl, all_rules)
     nodes = [] if _LIST_NODES in lacking else list_nodes(kubectl)
     obstacle_by_drill = {}
     for drill, rules in rules_by_drill.items():
@@ -85,10 +85,12 @@ def judge(
     )
 
     def check_drill(drill: str, rules: Sequence[Rule]) -> DoctorFinding:
-        if lacking_rights := _select_lacking(rules, lacking):
-            problem = f"you may not {rights.described(lacking_rights)}"
+        lacking_rights = _select_lacking(rules, lacking)
+        if lacking_rights:
+            problem = f"you may not {rights.describe_rights(lacking_rights)}"
             return DoctorFinding(drill, problem, "fail", rbac_hint)
-        if obstacle := hindered.get(drill):
+        obstacle = hindered.get(drill)
+        if obstacle:
             return DoctorFinding(drill, f"not possible: {obstacle}", "fail")
         return DoctorFinding(drill, "possible", "ok")
 
@@ -96,18 +98,17 @@ def judge(
         rows = [_describe_platform(nodes), _check_readiness(nodes)]
     else:
         rows = [DoctorFinding("platform", "unknown: you may not list nodes", "fail", rbac_hint)]
-    # BY_API has the drills that need only the API, and ON_NODES those that break a node.
-    for drill, rules in rights.BY_API.items():
+    for drill, rules in rights.API_DRILL_RULES.items():
         rows.append(check_drill(drill, rules))
     if on_nodes:
         node_faults = _check_node_faults(nodes)
-        for drill, rules in rights.ON_NODES.items():
+        for drill, rules in rights.NODE_DRILL_RULES.items():
             if node_faults.verdict == "ok":
                 rows.append(check_drill(drill, rules))
             else:
                 rows.append(DoctorFinding(drill, "not possible", "fail", "see: faults on nodes"))
     else:
-        hint = f"for {' and '.join(rights.ON_NODES)}: --allow nodes"
+        hint = f"for {' and '.join(rights.NODE_DRILL_RULES)}: --allow nodes"
         node_faults = DoctorFinding("faults on nodes", "not allowed", "warn", hint)
     return [*rows, _check_api_faults(lacking), node_faults, _OTHER_FAULTS, _PROBES]
 
@@ -132,7 +133,7 @@ def _describe_platform(nodes: Sequence[Object]) -> DoctorFinding:
 
 
 def _check_readiness(nodes: Sequence[Object]) -> DoctorFinding:
-    unready_names = unready([snapshots.node(node) for node in nodes])
+    unready_names = list_unready([snapshots.node(node) for node in nodes])
     if unready_names:
         problem = f"not Ready: {', '.join(unready_names)}"
         return DoctorFinding("nodes", problem, "fail", "drills begin on healthy clusters")
@@ -163,7 +164,7 @@ def _check_api_faults(lacking: Sequence[Right]) -> DoctorFinding:
 def _check_node_faults(nodes: Sequence[Object]) -> DoctorFinding:
     """Return the row that names the nodes on which a fault is possible, or why there are none."""
     # By node name, why no fault may be injected there; '' if one may.
-    reasons = refusals(nodes)
+    reasons = explain_refusals(nodes)
     candidates = [name for name, reason in reasons.items() if not reason]
     if not candidates:
         summary = "; ".join(dict.fromkeys(reasons.values())) or "you may not list nodes"

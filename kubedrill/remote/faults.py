@@ -31,7 +31,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.remote import hand, rights
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.doctor import list_nodes
-from kubedrill.remote.objects import adapted, own_pods
+from kubedrill.remote.objects import adapt_object, build_pod_selector
 from kubedrill.remote.platform import platforms
 
 
@@ -77,7 +77,7 @@ class SilenceNode(OnNode):
             "delete",
             "pod",
             "--namespace",
-            rights.NODES,
+            rights.NODE_SHELL_NAMESPACE,
             hand.POD,
             "--ignore-not-found",
             "--timeout=50s",
@@ -101,13 +101,13 @@ def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
     again; its kubelet is stopped instead.
     """
     if isinstance(fault, Drain):
-        return replace(fault, only=own_pods("hello"))
+        return replace(fault, only=build_pod_selector("hello"))
     if isinstance(fault, KillNode):
         node_platform = platforms(list_nodes(cluster.login.kubectl))[fault.subject]
         return SilenceNode(fault.node, node_platform.kubelet)
     if isinstance(fault, StaticPod):
         with contextlib.suppress(yaml.YAMLError):  # a drill may want a malformed manifest
-            pod = adapted(yaml.safe_load(fault.manifest), cluster)
+            pod = adapt_object(yaml.safe_load(fault.manifest), cluster)
             return replace(fault, manifest=to_yaml([pod]))
     return fault
 

@@ -1,7 +1,8 @@
 """Run commands on a node through a privileged pod, as if they were typed on the node itself.
 
 On a cluster that kubedrill did not create, this is the only way for a drill (a planned failure) to
-inject a fault into a node. The pod is named `hand`, and lives in the namespace `rights.NODES`.
+inject a fault into a node. The pod is named `hand`, and lives in the namespace
+`rights.NODE_SHELL_NAMESPACE`.
 
 Before each fault, its undo is *armed* as a systemd timer on the node (`switch.py`). Deleting the
 pod runs all armed undos immediately, even if the node's kubelet is stopped.
@@ -109,7 +110,7 @@ class NodeShell:
         if not self._has_pod:
             self._start_pod()
         stdin_flags = ["--stdin"] if stdin is not None else []
-        exec_in_pod = ["exec", "--namespace", rights.NODES, POD, *stdin_flags, "--"]
+        exec_in_pod = ["exec", "--namespace", rights.NODE_SHELL_NAMESPACE, POD, *stdin_flags, "--"]
         arguments = [*exec_in_pod, "sh", "-c", _NSENTER_SCRIPT, "sh", *argv]
         try:
             result = self._kubectl(*arguments, stdin=stdin, check=False, timeout=timeout or 90)
@@ -122,9 +123,11 @@ class NodeShell:
 
     def _start_pod(self) -> None:
         """Create the pod, and wait until it runs."""
-        result = self._kubectl("get", "namespace", rights.NODES, "--ignore-not-found", "-o", "name")
+        result = self._kubectl(
+            "get", "namespace", rights.NODE_SHELL_NAMESPACE, "--ignore-not-found", "-o", "name"
+        )
         if not result.stdout:
-            namespace, *rbac_objects = rights.own_objects(rights.NODES)
+            namespace, *rbac_objects = rights.build_namespace_objects(rights.NODE_SHELL_NAMESPACE)
             namespace["metadata"]["labels"] |= OWNER
             self._create_objects([namespace, *rbac_objects])
         until(
@@ -143,7 +146,7 @@ class NodeShell:
         Raises:
             Busy: the pod belongs to another drill.
         """
-        target = ("pod", "--namespace", rights.NODES, POD, "--ignore-not-found")
+        target = ("pod", "--namespace", rights.NODE_SHELL_NAMESPACE, POD, "--ignore-not-found")
         output = self._kubectl("get", *target, "-o", "json").stdout
         if not output:
             self._create_objects([self._pod])
@@ -158,16 +161,16 @@ class NodeShell:
         pod_node = live_pod["spec"]["nodeName"]
         if _is_from_this_machine(live_pod) and pod_node == self._node:
             return live_pod
+        delete_command = f"kubectl delete pod --namespace {rights.NODE_SHELL_NAMESPACE} {POD}"
         raise Busy(
             f"another drill breaks the node {pod_node}; only one node is broken at a time",
-            todo=[f"if no drill is running: kubectl delete pod --namespace {rights.NODES} {POD}"],
+            todo=[f"if no drill is running: {delete_command}"],
         )
 
     def _create_objects(self, objects: Sequence[dict[str, Any]]) -> None:
         result = self._kubectl("create", "-f", "-", stdin=to_yaml(objects), check=False)
-        if result.status != 0 and not any(
-            message in result.stderr for message in _TRANSIENT_MESSAGES
-        ):
+        is_transient = any(message in result.stderr for message in _TRANSIENT_MESSAGES)
+        if result.status != 0 and not is_transient:
             raise KubedrillError(
                 f"the cluster refuses a privileged pod on {self._node}",
                 evidence=result.output.splitlines()[-5:],
@@ -180,25 +183,37 @@ def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> Non
 
     The pod undoes any remaining faults on its node as it terminates. `say` prints progress.
     """
-    flags = ("--namespace", rights.NODES, "--ignore-not-found")
+    flags = ("--namespace", rights.NODE_SHELL_NAMESPACE, "--ignore-not-found")
     output = kubectl("get", "pod", POD, *flags, "-o", "json", check=False).stdout
     if not output or not _is_from_this_machine(json.loads(output)):
         return
     kubectl("delete", "pod", POD, *flags, "--timeout=60s")
-    namespace = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)
+    namespace = json.loads(
+        kubectl("get", "namespace", rights.NODE_SHELL_NAMESPACE, "-o", "json").stdout
+    )
     # The namespace has the OWNER labels only if kubedrill created it, not an administrator.
     if OWNER.items() <= namespace["metadata"]["labels"].items():
-        NamespaceRemover(kubectl, say).remove(rights.NODES)
+        NamespaceRemover(kubectl, say).remove(rights.NODE_SHELL_NAMESPACE)
 
 
 def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
     """Return the manifest of the privileged pod. It bypasses the scheduler and tolerates taints."""
+    script_arguments = [rights.NODE_SHELL_NAMESPACE, POD, _NSENTER_SCRIPT, switch.UNDO_NOW_SCRIPT]
+    container = {
+        "name": POD,
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        # The second 'sh' is the script's $0.
+        "command": ["sh", "-c", _AWAIT_DELETION_SCRIPT, "sh", *script_arguments],
+        "securityContext": {"privileged": True},
+    }
+    pull_settings = {"imagePullSecrets": [{"name": pull_secret}]} if pull_secret else {}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
             "name": POD,
-            "namespace": rights.NODES,
+            "namespace": rights.NODE_SHELL_NAMESPACE,
             "annotations": {_MACHINE_ANNOTATION: Owner.me().boot},
         },
         "spec": {
@@ -209,25 +224,8 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
             "terminationGracePeriodSeconds": 20,
             "restartPolicy": "Never",
             "tolerations": [{"operator": "Exists"}],
-            **({"imagePullSecrets": [{"name": pull_secret}]} if pull_secret else {}),
-            "containers": [
-                {
-                    "name": POD,
-                    "image": image,
-                    "imagePullPolicy": "IfNotPresent",
-                    "command": [
-                        "sh",
-                        "-c",
-                        _AWAIT_DELETION_SCRIPT,
-                        "sh",
-                        rights.NODES,
-                        POD,
-                        _NSENTER_SCRIPT,
-                        switch.NOW,
-                    ],
-                    "securityContext": {"privileged": True},
-                }
-            ],
+            **pull_settings,
+            "containers": [container],
         },
     }
 

@@ -21,7 +21,7 @@ from kubedrill.remote import rights
 from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import Kubectl, Right, Rule
-from kubedrill.remote.safeguards import hosts, name_of
+from kubedrill.remote.safeguards import list_schedulable, name_of
 from kubedrill.terminal.console import several
 
 _USUAL_VERBS = ("get", "list", "create", "delete")
@@ -51,7 +51,7 @@ def rules(kubectl: Kubectl) -> tuple[Rule, ...]:
 
 def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
     """Return whether a cluster fits, and what an administrator must allow. Nothing is changed."""
-    lacking = rights.missing(kubectl, rules(kubectl))
+    lacking = rights.list_missing(kubectl, rules(kubectl))
     nodes = [] if Right("list", "", "nodes") in lacking else list_nodes(kubectl)
     # Try, as a server-side dry run, to create a namespace like the one for the nodes' pods.
     manifest = json.dumps(objects.home("doctor", "kubedrill-doctor"))
@@ -85,7 +85,9 @@ def judge(
 def _check_permissions(lacking: Sequence[Right]) -> DoctorFinding:
     if lacking:
         hint = "print them for an administrator: the same command with --rbac"
-        return DoctorFinding("rights", f"you may not {rights.described(lacking)}", "fail", hint)
+        return DoctorFinding(
+            "rights", f"you may not {rights.describe_rights(lacking)}", "fail", hint
+        )
     return DoctorFinding("rights", "all that a cluster of pods needs", "ok")
 
 
@@ -108,7 +110,9 @@ def _check_reachability(addresses: Sequence[str]) -> DoctorFinding:
 def _check_hosts(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
     """Return the rows on the hosts that can run privileged pods, and on their capacity."""
     node_platforms = platforms(nodes)
-    schedulable_names = {node.name for node in hosts([snapshots.node(node) for node in nodes])}
+    schedulable_names = {
+        node.name for node in list_schedulable([snapshots.node(node) for node in nodes])
+    }
     usable_nodes = []
     for node in nodes:
         name = name_of(node)

@@ -71,17 +71,12 @@ class Login:
         """Return the login of a context in the `listed` kubeconfigs; '' is the current context."""
         files = tuple(path.absolute() for path in listed)
         # For each file: its directory, which relative paths refer to, and its parsed YAML.
-        roots = [(file.parent, kubeconfig_files.load(file)) for file in files]
+        documents = [(file.parent, kubeconfig_files.load(file)) for file in files]
         name = context or kubeconfig.current_context(files)
-        _, context_entry = _find_entry(roots, "contexts", name)
+        _, context_entry = _find_entry(documents, "contexts", name)
         if context_entry is None:
-            raise _build_no_context_error(name, roots, files)
-        entries = {"contexts": context_entry}
-        for key, kind in (("clusters", "cluster"), ("users", "user")):
-            directory, entry = _find_entry(roots, key, _read_text(context_entry, kind))
-            if entry is not None:
-                _make_absolute(entry, directory)
-                entries[key] = entry
+            raise _build_no_context_error(name, documents, files)
+        entries = _collect_entries(documents, context_entry)
         server = _read_text(entries.get("clusters"), "server")
         if not server:
             raise BrokenKubeconfig(
@@ -136,15 +131,28 @@ class Login:
 program = kubectl.program
 
 
+def _collect_entries(
+    documents: Sequence[tuple[Path, MappingNode]], context_entry: MappingNode
+) -> dict[str, MappingNode]:
+    """Return a context with the cluster and the user that it names, keyed by their lists."""
+    entries = {"contexts": context_entry}
+    for key, kind in (("clusters", "cluster"), ("users", "user")):
+        directory, entry = _find_entry(documents, key, _read_text(context_entry, kind))
+        if entry is not None:
+            _make_absolute(entry, directory)
+            entries[key] = entry
+    return entries
+
+
 def _find_entry(
-    roots: Sequence[tuple[Path, MappingNode]], key: str, name: str
+    documents: Sequence[tuple[Path, MappingNode]], key: str, name: str
 ) -> tuple[Path, MappingNode | None]:
     """Return the directory of the first kubeconfig that has the named entry, and the entry.
 
     Args:
         key: the list to search: 'contexts', 'clusters' or 'users'.
     """
-    for directory, root in roots:
+    for directory, root in documents:
         entry = kubeconfig.entry(root, key, name)
         if entry is not None:
             return directory, entry
@@ -159,7 +167,8 @@ def _read_text(mapping: Node | None, key: str) -> str:
 def _make_absolute(entry: MappingNode, directory: Path) -> None:
     """Make the paths in a cluster's or a user's entry absolute, in place."""
     for key in _PATH_KEYS:
-        if path := _read_text(entry, key):
+        path = _read_text(entry, key)
+        if path:
             kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(directory / path)))
     plugin = kubeconfig_yaml.get(entry, "exec")
     command = _read_text(plugin, "command")
@@ -196,10 +205,10 @@ def _force_strings(node: Node) -> Node:
 
 
 def _build_no_context_error(
-    name: str, roots: Sequence[tuple[Path, MappingNode]], files: Sequence[Path]
+    name: str, documents: Sequence[tuple[Path, MappingNode]], files: Sequence[Path]
 ) -> NotFound:
     context_names = []
-    for _, root in roots:
+    for _, root in documents:
         for item in kubeconfig_yaml.items(root, "contexts"):
             context_names.append(kubeconfig_yaml.name_of(item) or "")
     context_names = list(dict.fromkeys(context_names))

@@ -34,9 +34,9 @@ class RemoteNode(ForeignNode):
 
     hand: NodeShell = field(compare=False)
 
-    def run(self, argv: Sequence[str], *, show: bool = True, **given: Any) -> Result:
-        """Run a command on the node. `given` may have `stdin`, `check` and `timeout`."""
-        return self.hand.run(argv, **given)
+    def run(self, argv: Sequence[str], *, show: bool = True, **options: Any) -> Result:
+        """Run a command on the node. `options` may have `stdin`, `check` and `timeout`."""
+        return self.hand.run(argv, **options)
 
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, and create missing directories."""
@@ -149,8 +149,8 @@ class RemoteNodes:
         """Return the nodes of a cluster. No pod is created before a command runs on a node.
 
         Args:
-            spared: why no fault may be injected on a node, by its name (see `safeguards.refusals`);
-                None if the user allows none on any node.
+            spared: why no fault may be injected on a node, by its name (see
+                `safeguards.explain_refusals`); None if the user allows none on any node.
         """
         login = cluster.login
 

@@ -29,7 +29,7 @@ _RUN_AS_USER = {"runAsUser": 65532}
 _CONTAINER_SECURITY = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 
 
-def adapted(
+def adapt_object(
     made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[str] = ()
 ) -> dict[str, Any]:
     """Return a copy of the object `made`, adapted and moved into kubedrill's namespace.
@@ -65,7 +65,7 @@ def _build_affinity(node_names: Sequence[str]) -> dict[str, Any]:
     return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
 
 
-def own_pods(app: str) -> str:
+def build_pod_selector(app: str) -> str:
     """Return a label selector for a drill's pods of one application.
 
     It includes OWNER, because a drain applies it in all namespaces, where other pods may have the
@@ -124,3 +124,7 @@ def _adapt_pod_spec(pod_spec: dict[str, Any], cluster: ForeignCluster) -> None:
             "imagePullPolicy": "IfNotPresent",
             "securityContext": _CONTAINER_SECURITY,
         }
+
+
+# Name of earlier releases.
+adapted = adapt_object

@@ -18,19 +18,27 @@ from kubedrill.kube.client import HOLLOW
 from kubedrill.kube.objects import Object
 from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import CHECKUP, Kubectl
-from kubedrill.remote.safeguards import hosts, is_control_plane, name_of, needed, refusals
+from kubedrill.remote.safeguards import (
+    explain_refusals,
+    explain_why_needed,
+    is_control_plane,
+    list_schedulable,
+    name_of,
+)
 
-_DEPLOYMENT = "coredns"
+_SYSTEM_FLAGS = ("--namespace", "kube-system", "-o", "json")
+_DNS_DEPLOYMENT = "coredns"
 # The value of the label k8s-app on the pods that serve DNS.
 _DNS_APP = "kube-dns"
 # How the cluster-proportional-autoscaler, which GKE, AKS and others run, is told what to scale.
-_AUTOSCALER_TARGET = re.compile(rf"--target[= ]\S*deployment/{_DEPLOYMENT}\b", re.IGNORECASE)
+_AUTOSCALER_TARGET = re.compile(rf"--target[= ]\S*deployment/{_DNS_DEPLOYMENT}\b", re.IGNORECASE)
 
 
 def require_none(kubectl: Kubectl, drill: str) -> None:
     """Raise if something in the cluster keeps a drill from running. Nothing is changed."""
     nodes = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
-    if reason := obstacle(kubectl, drill, nodes):
+    reason = obstacle(kubectl, drill, nodes)
+    if reason:
         raise KubedrillError(
             f"the drill {drill} is not possible in this cluster: {reason}",
             todo=["see which drills are: invoke doctor --context NAME"],
@@ -48,16 +56,17 @@ def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
     if drill == "hello":
         # With a single worker, the drill's pods also run on control planes.
         has_single_worker = sum(not node.control_plane for node in real_nodes) == 1
-        if len(hosts(real_nodes, control_planes=has_single_worker)) < 2:
+        if len(list_schedulable(real_nodes, control_planes=has_single_worker)) < 2:
             return "it needs two nodes that take its pods"
         return ""
-    host_names = [node.name for node in hosts(real_nodes)]
+    host_names = [node.name for node in list_schedulable(real_nodes)]
     if not host_names:
         return "no node takes its pods, which tolerate no taints"
     if drill in ("drain", CHECKUP):
         # These drills may drain any host, so the cluster must be able to spare each of them.
         for name in host_names:
-            if reason := needed(real_nodes, name):
+            reason = explain_why_needed(real_nodes, name)
+            if reason:
                 return reason
         return ""
     if drill == "dns":
@@ -72,7 +81,7 @@ def _find_node_obstacle(drill: str, nodes: Sequence[Object], host_names: Sequenc
         host_names: the nodes that take the drill's pods.
     """
     # By node name, why no fault may be injected there; '' if one may.
-    reasons = refusals(nodes)
+    reasons = explain_refusals(nodes)
     workers = [name_of(node) for node in nodes if not is_control_plane(node)]
     if not workers:
         return "there are no workers"
@@ -89,8 +98,7 @@ def _find_node_obstacle(drill: str, nodes: Sequence[Object], host_names: Sequenc
 
 def _find_dns_obstacle(kubectl: Kubectl) -> str:
     """Return why a drill cannot scale CoreDNS in this cluster; '' if it can."""
-    flags = ("--namespace", "kube-system", "-o", "json")
-    pods: list[Object] = json.loads(kubectl("get", "pods", *flags).stdout)["items"]
+    pods: list[Object] = json.loads(kubectl("get", "pods", *_SYSTEM_FLAGS).stdout)["items"]
     dns_pods = [
         pod for pod in pods if (pod["metadata"].get("labels") or {}).get("k8s-app") == _DNS_APP
     ]
@@ -99,21 +107,26 @@ def _find_dns_obstacle(kubectl: Kubectl) -> str:
         for owner in pod["metadata"].get("ownerReferences", []):
             # A ReplicaSet has the name of its Deployment, and a hash.
             deployments.add(owner["name"].rpartition("-")[0])
-    if deployments != {_DEPLOYMENT}:
+    if deployments != {_DNS_DEPLOYMENT}:
         return (
             f"names come from {', '.join(sorted(deployments)) or 'elsewhere'}, "
-            f"not from a Deployment {_DEPLOYMENT}"
+            f"not from a Deployment {_DNS_DEPLOYMENT}"
         )
     if len(dns_pods) < 2:
         return "CoreDNS has a single pod, and names would fail without it"
-    for pod in pods:
+    return _find_dns_autoscaler(kubectl, pods)
+
+
+def _find_dns_autoscaler(kubectl: Kubectl, system_pods: Sequence[Object]) -> str:
+    """Return a sentence on the autoscaler that controls CoreDNS; '' if there is none."""
+    for pod in system_pods:
         if _is_dns_autoscaler(pod):
             return f"the autoscaler {pod['metadata']['name']} sets the number of CoreDNS's pods"
-    result = kubectl("get", "horizontalpodautoscalers", *flags, check=False)
+    result = kubectl("get", "horizontalpodautoscalers", *_SYSTEM_FLAGS, check=False)
     # Many users may not list autoscalers. In that case, assume that there is none.
     if result.status == 0 and result.stdout:
         for autoscaler in json.loads(result.stdout)["items"]:
-            if autoscaler["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT:
+            if autoscaler["spec"]["scaleTargetRef"]["name"] == _DNS_DEPLOYMENT:
                 return "a HorizontalPodAutoscaler sets the number of CoreDNS's pods"
     return ""
 

@@ -175,11 +175,9 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
     for traits, match in zip(all_traits, matches, strict=True):
         platform = fallback if match == UNKNOWN else match
         if _MACHINE_ANNOTATIONS & traits.annotations.keys():
-            note = (
-                f"{platform.besides}; {_HEALTH_CHECK_NOTE}"
-                if platform.besides
-                else _HEALTH_CHECK_NOTE
-            )
+            note = _HEALTH_CHECK_NOTE
+            if platform.besides:
+                note = f"{platform.besides}; {note}"
             platform = replace(platform, besides=note)
         platform_by_node[traits.name] = platform
     return platform_by_node

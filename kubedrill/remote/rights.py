@@ -1,7 +1,7 @@
 """The RBAC permissions that drills need on a cluster that kubedrill did not create.
 
 A drill is a planned failure with measurements. The tables below list the permissions of each drill.
-They are used both to check what the user lacks (`missing`), and to print RBAC objects that an
+They are used both to check what the user lacks (`list_missing`), and to print RBAC objects that an
 administrator can apply (`rbac`). A `Right` is a single permission. `manifest.NAMESPACE` is the
 namespace of kubedrill's test pods.
 """
@@ -20,15 +20,15 @@ from kubedrill.probes import manifest
 from kubedrill.system.shell import Result
 
 # Namespace of the privileged pod through which kubedrill breaks a node.
-NODES = "kubedrill-nodes"
+NODE_SHELL_NAMESPACE = "kubedrill-nodes"
 # The number of permissions that one kubectl process checks.
 _BATCH_SIZE = 25
 # The number of kubectl processes that run in parallel.
 _PROCESSES = 4
 # A message lists up to this many groups of missing permissions, and counts the rest.
 _MAX_GROUPS = 3
-_READ = ("get", "list", "watch")
-_ALL = (*_READ, "create", "update", "patch", "delete")
+_READ_VERBS = ("get", "list", "watch")
+_ALL_VERBS = (*_READ_VERBS, "create", "update", "patch", "delete")
 _GROUP_PREFIX = "group:"
 _SERVICE_ACCOUNT = re.compile(r"system:serviceaccount:([^:]+):([^:]+)")
 _RBAC_GROUP = "rbac.authorization.k8s.io"
@@ -89,72 +89,73 @@ def _get_namespace_rule(namespace: str) -> Rule:
     return Rule("", ("namespaces",), ("get",), namespace)
 
 
-_EVERY_DRILL = (
-    Rule("", ("events", "nodes", "pods"), _READ),
+# Each rule is Rule(API group, resources, verbs, namespace, names of objects).
+_BASE_RULES = (
+    Rule("", ("events", "nodes", "pods"), _READ_VERBS),
     _get_namespace_rule(manifest.NAMESPACE),
-    Rule("", ("configmaps", "pods", "services"), _ALL, manifest.NAMESPACE),
+    Rule("", ("configmaps", "pods", "services"), _ALL_VERBS, manifest.NAMESPACE),
     Rule("", ("pods/log",), ("get",), manifest.NAMESPACE),
     # kubectl exec sends a GET that is upgraded to a WebSocket. The API server also checks `create`.
     Rule("", ("pods/exec",), ("get", "create"), manifest.NAMESPACE),
-    Rule("apps", ("deployments",), _ALL, manifest.NAMESPACE),
-    Rule("policy", ("poddisruptionbudgets",), _ALL, manifest.NAMESPACE),
+    Rule("apps", ("deployments",), _ALL_VERBS, manifest.NAMESPACE),
+    Rule("policy", ("poddisruptionbudgets",), _ALL_VERBS, manifest.NAMESPACE),
 )
-_DRAIN = (Rule("", ("nodes",), ("patch",)), Rule("", ("pods/eviction",), ("create",)))
-_DNS = (
+_PATCH_NODES = Rule("", ("nodes",), ("patch",))
+_DRAIN_RULES = (_PATCH_NODES, Rule("", ("pods/eviction",), ("create",)))
+_DNS_RULES = (
     Rule("", ("configmaps",), ("get", "patch"), "kube-system", ("coredns",)),
-    Rule("apps", ("deployments",), _READ, "kube-system", ("coredns",)),
+    Rule("apps", ("deployments",), _READ_VERBS, "kube-system", ("coredns",)),
     Rule("apps", ("deployments/scale",), ("get", "patch", "update"), "kube-system", ("coredns",)),
     Rule("", ("pods",), ("patch", "delete"), "kube-system"),
     Rule("", ("pods/log",), ("get",), "kube-system"),
 )
-_NODE = (
-    _get_namespace_rule(NODES),
-    Rule("", ("pods",), (*_READ, "create", "delete"), NODES),
-    Rule("", ("pods/exec",), ("get", "create"), NODES),
+_NODE_RULES = (
+    _get_namespace_rule(NODE_SHELL_NAMESPACE),
+    Rule("", ("pods",), (*_READ_VERBS, "create", "delete"), NODE_SHELL_NAMESPACE),
+    Rule("", ("pods/exec",), ("get", "create"), NODE_SHELL_NAMESPACE),
 )
 # What the command `checkup` reads, and what its drill needs.
-_CHECKUP = (
-    *_EVERY_DRILL,
-    *_DRAIN,
-    Rule("", ("services",), _READ),
-    Rule("apps", ("deployments", "statefulsets"), _READ),
-    Rule("policy", ("poddisruptionbudgets",), _READ),
+_CHECKUP_RULES = (
+    *_BASE_RULES,
+    *_DRAIN_RULES,
+    Rule("", ("services",), _READ_VERBS),
+    Rule("apps", ("deployments", "statefulsets"), _READ_VERBS),
+    Rule("policy", ("poddisruptionbudgets",), _READ_VERBS),
 )
 # Without these, `checkup` skips some checks and drills explain less; both tell the user so. They
 # are optional because roles from earlier releases lack them.
 OPTIONAL = (
-    Rule("apps", ("daemonsets",), _READ),
-    Rule("autoscaling", ("horizontalpodautoscalers",), _READ),
-    Rule("batch", ("cronjobs",), _READ),
-    Rule("", ("namespaces", "resourcequotas"), _READ),
-    Rule("networking.k8s.io", ("ingresses", "networkpolicies"), _READ),
-    Rule("discovery.k8s.io", ("endpointslices",), _READ),
+    Rule("apps", ("daemonsets",), _READ_VERBS),
+    Rule("autoscaling", ("horizontalpodautoscalers",), _READ_VERBS),
+    Rule("batch", ("cronjobs",), _READ_VERBS),
+    Rule("", ("namespaces", "resourcequotas"), _READ_VERBS),
+    Rule("networking.k8s.io", ("ingresses", "networkpolicies"), _READ_VERBS),
+    Rule("discovery.k8s.io", ("endpointslices",), _READ_VERBS),
     Rule(
         "admissionregistration.k8s.io",
         ("mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
-        _READ,
+        _READ_VERBS,
     ),
     Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
     Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),
 )
 # The permissions for each fault that needs only the API. Cordoning just patches nodes.
 FAULTS: Mapping[str, tuple[Rule, ...]] = {
-    "cordon, taint": _DRAIN[:1],
-    "drain": _DRAIN,
-    "change CoreDNS": _DNS,
+    "cordon, taint": (_PATCH_NODES,),
+    "drain": _DRAIN_RULES,
+    "change CoreDNS": _DNS_RULES,
 }
 CHECKUP = "checkup"
-# The permissions for each drill, by its name. The drills in BY_API need only the API, and those in
-# ON_NODES break a node.
-BY_API: Mapping[str, tuple[Rule, ...]] = {
-    "hello": _EVERY_DRILL,
-    "drain": (*_EVERY_DRILL, *_DRAIN),
-    "dns": (*_EVERY_DRILL, *_DNS),
-    CHECKUP: _CHECKUP,
+# The permissions for each drill that needs only the API, and then for each that breaks a node.
+API_DRILL_RULES: Mapping[str, tuple[Rule, ...]] = {
+    "hello": _BASE_RULES,
+    "drain": (*_BASE_RULES, *_DRAIN_RULES),
+    "dns": (*_BASE_RULES, *_DNS_RULES),
+    CHECKUP: _CHECKUP_RULES,
 }
-ON_NODES: Mapping[str, tuple[Rule, ...]] = {
-    "node-failure": (*_EVERY_DRILL, *_NODE),
-    "static-pods": (*_EVERY_DRILL, *_DRAIN, *_NODE),
+NODE_DRILL_RULES: Mapping[str, tuple[Rule, ...]] = {
+    "node-failure": (*_BASE_RULES, *_NODE_RULES),
+    "static-pods": (*_BASE_RULES, *_DRAIN_RULES, *_NODE_RULES),
 }
 
 # The level of `--allow` at which drills may break nodes, too.
@@ -173,10 +174,10 @@ def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
             f"--allow takes api or nodes, not '{allow}'",
             todo=["write --allow nodes, or leave it out"],
         )
-    return {**BY_API, **(ON_NODES if allow == BREAK_NODES else {})}
+    return {**API_DRILL_RULES, **(NODE_DRILL_RULES if allow == BREAK_NODES else {})}
 
 
-def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
+def list_missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
     """Return the permissions that the user lacks, according to SelfSubjectAccessReviews."""
     rights: list[Right] = []
     for rule in rules:
@@ -192,10 +193,12 @@ def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
 
 def require(kubectl: Kubectl, drill: str) -> None:
     """Raise if the user lacks a permission that a drill needs. Nothing is changed."""
-    if lacking := missing(kubectl, {**BY_API, **ON_NODES}[drill]):
-        level = "nodes" if drill in ON_NODES else "api"
+    rules_by_drill = {**API_DRILL_RULES, **NODE_DRILL_RULES}
+    lacking = list_missing(kubectl, rules_by_drill[drill])
+    if lacking:
+        level = "nodes" if drill in NODE_DRILL_RULES else "api"
         raise KubedrillError(
-            f"the drill {drill} needs permissions that you lack: {described(lacking)}",
+            f"the drill {drill} needs permissions that you lack: {describe_rights(lacking)}",
             todo=[
                 "print them for an administrator: "
                 f"invoke doctor --context NAME --allow {level} --rbac"
@@ -233,7 +236,7 @@ def is_session(user: str) -> bool:
     return ":assumed-role/" in user
 
 
-def described(rights: Sequence[Right]) -> str:
+def describe_rights(rights: Sequence[Right]) -> str:
     """Return permissions in words, such as 'patch nodes; get, list pods, services in kubedrill'."""
     verbs_by_resource: dict[tuple[str, str], list[str]] = {}
     for right in rights:
@@ -262,21 +265,18 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
     unique_rules = list(dict.fromkeys(rules))
     # Each namespace to create has a rule from `_get_namespace_rule`.
     namespaces = [rule.namespace for rule in unique_rules if rule.resources == ("namespaces",)]
+    subject = _build_subject(user)
     service_accounts = []
-    if account := _SERVICE_ACCOUNT.fullmatch(user):
-        metadata = {"namespace": account[1], "name": account[2]}
-        subject = {"kind": "ServiceAccount", **metadata}
-        namespaces.append(account[1])
+    if subject["kind"] == "ServiceAccount":
+        namespaces.append(subject["namespace"])
+        metadata = {"namespace": subject["namespace"], "name": subject["name"]}
         service_accounts.append(
             {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
         )
-    else:
-        kind = "Group" if user.startswith(_GROUP_PREFIX) else "User"
-        subject = {"kind": kind, "apiGroup": _RBAC_GROUP, "name": user.removeprefix(_GROUP_PREFIX)}
 
     objects = []
     for namespace in dict.fromkeys(namespaces):
-        objects += own_objects(namespace)
+        objects += build_namespace_objects(namespace)
     objects += service_accounts
     # '/' and '%' are the only characters that the name of a binding must not contain.
     binding_name = f"kubedrill:{re.sub('[/%]', '-', user)}"
@@ -286,18 +286,28 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
     return to_yaml(objects)
 
 
-def own_objects(namespace: str) -> list[dict[str, Any]]:
+def _build_subject(user: str) -> dict[str, str]:
+    """Return the subject of a binding for a ServiceAccount, a group or a user."""
+    account = _SERVICE_ACCOUNT.fullmatch(user)
+    if account:
+        namespace, name = account.groups()
+        return {"kind": "ServiceAccount", "namespace": namespace, "name": name}
+    kind = "Group" if user.startswith(_GROUP_PREFIX) else "User"
+    return {"kind": kind, "apiGroup": _RBAC_GROUP, "name": user.removeprefix(_GROUP_PREFIX)}
+
+
+def build_namespace_objects(namespace: str) -> list[dict[str, Any]]:
     """Return the manifest of one of kubedrill's namespaces, followed by its RBAC objects.
 
-    Only the namespace NODES has any. It allows privileged pods, and lets its pod `hand` read its
-    own Pod object, to notice when it is deleted.
+    Only the namespace NODE_SHELL_NAMESPACE has any. It allows privileged pods, and lets its pod
+    `hand` read its own Pod object, to notice when it is deleted.
     """
     namespace_object: dict[str, Any] = {
         "apiVersion": "v1",
         "kind": "Namespace",
         "metadata": {"name": namespace},
     }
-    if namespace != NODES:
+    if namespace != NODE_SHELL_NAMESPACE:
         return [namespace_object]
     namespace_object["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": "privileged"}
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": "default"}
@@ -368,3 +378,12 @@ def _to_resource_attributes(right: Right) -> dict[str, str]:
         "namespace": right.namespace,
         "name": right.name,
     }
+
+
+# Names of earlier releases.
+NODES = NODE_SHELL_NAMESPACE
+BY_API = API_DRILL_RULES
+ON_NODES = NODE_DRILL_RULES
+described = describe_rights
+missing = list_missing
+own_objects = build_namespace_objects

@@ -17,7 +17,7 @@ from kubedrill.kube.snapshots import CONTROL_PLANE, NodeSnapshot
 from kubedrill.remote.platform import platforms
 
 
-def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
+def explain_refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
     """Return for each node why no fault may be injected there; '' if the cluster can bear one."""
     node_platforms = platforms(nodes)
     node_snapshots = [snapshots.node(node) for node in nodes]
@@ -37,21 +37,24 @@ def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
             )
         if name in control_planes and not can_lose_a_member:
             return "etcd would lose its quorum"
-        return needed(node_snapshots, name)
+        return explain_why_needed(node_snapshots, name)
 
     return {name_of(node): find_reason(name_of(node)) for node in nodes}
 
 
-def needed(nodes: Sequence[NodeSnapshot], victim: str) -> str:
+def explain_why_needed(nodes: Sequence[NodeSnapshot], victim: str) -> str:
     """Return why the cluster cannot do without the node `victim` now; '' if it can."""
-    if unready_names := unready(nodes):
+    unready_names = list_unready(nodes)
+    if unready_names:
         return f"the cluster is not healthy: {', '.join(unready_names)} not Ready"
-    if all(node.name == victim for node in hosts(nodes)):
+    if all(node.name == victim for node in list_schedulable(nodes)):
         return "no other node takes pods"
     return ""
 
 
-def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> list[NodeSnapshot]:
+def list_schedulable(
+    nodes: Sequence[NodeSnapshot], *, control_planes: bool = False
+) -> list[NodeSnapshot]:
     """Return the nodes on which a drill's pods can be scheduled.
 
     The pods tolerate no taints, so that they respect the restrictions of a shared cluster.
@@ -81,7 +84,7 @@ def runs_image(machine: str) -> bool:
     return machine in ("", f"linux/{facts.architecture()}")
 
 
-def unready(nodes: Sequence[NodeSnapshot]) -> list[str]:
+def list_unready(nodes: Sequence[NodeSnapshot]) -> list[str]:
     """Return the names of the nodes that are not Ready."""
     return [node.name for node in nodes if not node.ready]
 
@@ -94,3 +97,10 @@ def is_control_plane(node: Object) -> bool:
 def name_of(node: Object) -> str:
     """Return the name of a node."""
     return str(node["metadata"]["name"])
+
+
+# Names of earlier releases.
+needed = explain_why_needed
+hosts = list_schedulable
+refusals = explain_refusals
+unready = list_unready

@@ -19,10 +19,10 @@ from kubedrill.providers.base import ClusterNodes
 
 # Seconds until a node undoes a fault. This stays below the five minutes after which AKS and Cluster
 # API's usual MachineHealthCheck replace a NotReady node.
-LIMIT = 240
+UNDO_AFTER_SECONDS = 240
 # A script that immediately runs all armed undos of a node. It lists the units first, because
 # `systemctl start` matches a pattern only against active units.
-NOW = """
+UNDO_NOW_SCRIPT = """
 systemctl list-units --all --plain --no-legend 'kubedrill-heal-*.service' |
     while read -r unit _; do systemctl start "$unit"; done
 systemctl stop 'kubedrill-heal-*.timer'
@@ -36,7 +36,9 @@ class SelfHealing(Journal):
         limit: seconds after which a node heals itself.
     """
 
-    def __init__(self, journal: Journal, cluster: ClusterNodes, limit: int = LIMIT) -> None:
+    def __init__(
+        self, journal: Journal, cluster: ClusterNodes, limit: int = UNDO_AFTER_SECONDS
+    ) -> None:
         super().__init__(journal.folder, journal.owner)
         self._cluster = cluster
         self._limit = limit
@@ -44,7 +46,7 @@ class SelfHealing(Journal):
     def write(self, entry: Entry) -> None:
         """Write an entry to the disk, then arm its undo on each of its nodes."""
         super().write(entry)
-        for node, script in scripts(entry.undo).items():
+        for node, script in build_undo_scripts(entry.undo).items():
             self._cluster.node(node).run(arm(entry.mark, script, self._limit))
 
     def remove(self, entry: Entry) -> None:
@@ -53,12 +55,12 @@ class SelfHealing(Journal):
         Raises:
             CommandFailed: a node does not respond. The entry stays.
         """
-        for node in scripts(entry.undo):
+        for node in build_undo_scripts(entry.undo):
             self._cluster.node(node).run(disarm(entry.mark))
         super().remove(entry)
 
 
-def scripts(undo: Sequence[Action]) -> dict[str, str]:
+def build_undo_scripts(undo: Sequence[Action]) -> dict[str, str]:
     """Return the undo as one shell script for each node.
 
     Commands whose node begins with '@' stand for kubectl calls on any control plane. They are left
@@ -98,3 +100,9 @@ def disarm(mark: str) -> list[str]:
 
 def _unit(mark: str) -> str:
     return f"kubedrill-heal-{mark}"
+
+
+# Names of earlier releases.
+NOW = UNDO_NOW_SCRIPT
+LIMIT = UNDO_AFTER_SECONDS
+scripts = build_undo_scripts

@@ -24,13 +24,13 @@ from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as escape
 
 # Explains why requests fail after a node crash even with the best manifests.
-UNAVOIDABLE = (
+CRASH_EXPLANATION = (
     "requests go to dead pods until their node is NotReady, whatever the manifests say; "
     f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
     "connection waits until its own timeout"
 )
 # The word that a table shows for a cell's state. Other states are shown as they are.
-_WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
+_STATE_WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
 # A shallow row gets these words instead of PASS, by the kind of row.
 _SHALLOW_WORDS = {"health": "ok (health)", "connection": "ok (TCP)", "pods": "ok (pods)"}
 _MEANINGS = {
@@ -71,22 +71,22 @@ class CellTable:
 
     def texts(self) -> list[list[str]]:
         """Return the rows for a terminal: the name, the request, and a line for each event."""
-        return [[name, self.request(name), *map(line, row)] for name, row in self.rows]
+        return [[name, self.request(name), *map(format_short, row)] for name, row in self.rows]
 
 
-def line(cell: Cell | None) -> str:
+def format_short(cell: Cell | None) -> str:
     """Return the state of a cell, and the one figure that decided it."""
     if cell is None:
         return ""
     if not cell.requests or cell.state in ("not hit", "not measured", "suffers"):
         return _state_word(cell)
-    return f"{_state_word(cell)} {_deciding_figure(cell)}".strip()
+    return f"{_state_word(cell)} {_describe_deciding_figure(cell)}".strip()
 
 
 def _state_word(cell: Cell) -> str:
     if is_shallow_pass(cell):
         return _SHALLOW_WORDS[cell.kind]
-    return _WORDS.get(cell.state, cell.state)
+    return _STATE_WORDS.get(cell.state, cell.state)
 
 
 def is_shallow_pass(cell: Cell) -> bool:
@@ -96,20 +96,20 @@ def is_shallow_pass(cell: Cell) -> bool:
 
 def shows_share(cell: Cell) -> bool:
     """Return whether a cell shows the percentage of requests that failed during a node crash."""
-    is_timed = cell_sentences.main_limit(cell) == RECOVERY_TIME
+    is_timed = cell_sentences.find_main_limit(cell) == RECOVERY_TIME
     return cell.state == "ok" and bool(cell.failed and cell.crash_share) and not is_timed
 
 
-def _deciding_figure(cell: Cell) -> str:
-    # A row of the kind 'slow' sends only a few long requests, too few for a percentage.
+def _describe_deciding_figure(cell: Cell) -> str:
     """Return the one figure that best explains a cell's state, such as 'down 4.5 s'."""
+    # A row of the kind 'slow' sends only a few long requests, too few for a percentage.
     if FAILURES in cell.missed and cell.kind != "slow":
         return f"{100 * cell.failed / cell.requests:.1f}% lost"
     if cell.missed == (LATENCY,):
         return f"p99 {milliseconds(cell.p99)}"
     if cell.missed == (RECOVERY,):
         return "no recovery"
-    if cell.failed and cell_sentences.main_limit(cell) == RECOVERY_TIME:
+    if cell.failed and cell_sentences.find_main_limit(cell) == RECOVERY_TIME:
         return f"back in {cell.recovery:.1f} s" if cell.has_recovered else "no recovery"
     if cell.missed == (cell_sentences.CONTAINERS,):
         return failures.KILLED if failures.KILLED in cell.failures else failures.CRASHED
@@ -125,7 +125,7 @@ def _deciding_figure(cell: Cell) -> str:
     return f"{cell.failed} lost"
 
 
-def legend(cells: Sequence[Cell]) -> list[str]:
+def build_legend(cells: Sequence[Cell]) -> list[str]:
     """Return lines that state the limits of each event, and explain the states in the table."""
     places_by_limit = _locate_texts(cells, _list_limits)
     limit_lines = [f"{place} must have: {limit}" for limit, place in places_by_limit.items()]
@@ -137,7 +137,9 @@ def list_meanings(cells: Sequence[Cell]) -> list[str]:
     meanings = {}
     for cell in cells:
         if is_shallow_pass(cell):
-            meanings[_state_word(cell)] = f"only {cell_sentences.SHALLOW[cell.kind]} had to work"
+            meanings[_state_word(cell)] = (
+                f"only {cell_sentences.SHALLOW_KINDS[cell.kind]} had to work"
+            )
         elif cell.state in _MEANINGS:
             meanings[cell.state] = _MEANINGS[cell.state]
     return [f"{word}: {meaning}" for word, meaning in meanings.items()]
@@ -147,7 +149,7 @@ def _list_limits(cell: Cell) -> Sequence[str]:
     return [cell.allowed] if cell.allowed and cell.state != "not measured" else []
 
 
-def causes(cells: Sequence[Cell]) -> dict[str, str]:
+def locate_notes(cells: Sequence[Cell]) -> dict[str, str]:
     """Map each note to the cells that have it, in words. Notes of failed cells come first."""
     failed_first = sorted(cells, key=lambda cell: cell.state != "failed")
     return _locate_texts(failed_first, lambda cell: cell.notes, name_rows=True)
@@ -182,7 +184,7 @@ def _locate_texts(
     return places
 
 
-def lines(cell: Cell | None) -> list[str]:
+def format_long(cell: Cell | None) -> list[str]:
     """Return the long form of a cell: its state and all its figures, one per line."""
     if cell is None:
         return [""]
@@ -200,7 +202,8 @@ def lines(cell: Cell | None) -> list[str]:
         *_describe_recovery(cell),
         f"{cell.failed} of {cell.requests} failed",
     ]
-    if kinds_of_failures := failures.describe(cell.failures):
+    kinds_of_failures = failures.describe(cell.failures)
+    if kinds_of_failures:
         texts.append(kinds_of_failures)
     if cell.p99 is not None:
         texts.append(p99)
@@ -215,7 +218,7 @@ def _describe_recovery(cell: Cell) -> list[str]:
     return [f"no recovery in {cell.recovery:.1f} s"]
 
 
-def change(run: Run) -> str:
+def describe_fix_effect(run: Run) -> str:
     """Return a sentence on how many failed cells pass once the fixes are applied."""
     states_with_fixes = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
     # 'known' is a failure that the user's baseline accepts.
@@ -247,11 +250,15 @@ def markdown(run: Run) -> str:
         parts.append("")
     parts += _markdown_table(run.cells)
     if run.with_fixes:
-        parts += [f"#### {change(run).capitalize()}", "", *_markdown_table(run.with_fixes)]
+        parts += [
+            f"#### {describe_fix_effect(run).capitalize()}",
+            "",
+            *_markdown_table(run.with_fixes),
+        ]
     parts += [f"- {escape(note)}" for note in (*sentences.details(run), *run.notes)]
     parts.append("")
     if run.cells:
-        small_print = [notes.bare(run), *legend([*run.cells, *run.with_fixes])]
+        small_print = [notes.read_bare_reason(run), *build_legend([*run.cells, *run.with_fixes])]
         parts.append(f"<sub>{'<br>'.join(map(escape, small_print))}</sub>")
     return "\n".join([*parts, ""])
 
@@ -265,6 +272,6 @@ def _markdown_table(cells: Sequence[Cell]) -> Iterator[str]:
         states = [escape(text).replace("FAIL", "**FAIL**") for text in texts]
         yield f"| {escape(name)} | {escape(request)} | {' | '.join(states)} |"
     yield ""
-    for cause, where in causes(cells).items():
+    for cause, where in locate_notes(cells).items():
         yield f"- {escape(cause)}<br>*{escape(where)}*"
     yield ""

@@ -22,19 +22,20 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config.versions import minor_of
 from kubedrill.host.cpu import DISTURBED
 from kubedrill.results import stored_words
 from kubedrill.results.history import Record
 
 # The maximum and the minimum number of earlier values for a comparison.
-EARLIER = 30
-FEWEST = 10
+MAX_EARLIER_VALUES = 30
+MIN_EARLIER_VALUES = 10
 # A series has ended if it has no value within this time before its machine's newest run.
-LATELY = timedelta(days=7)
+MAX_SERIES_AGE = timedelta(days=7)
 # A change must exceed both this share of the median, and this number of seconds.
-SHARE = 0.10
-SECONDS = 0.5
+MIN_CHANGE_SHARE = 0.10
+MIN_CHANGE_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -86,7 +87,7 @@ class Series:
     def earlier(self) -> list[float]:
         """Return the values that the two newest ones are compared with."""
         before = [point for point in self.points if not point.disturbed][:-2]
-        return [point.value for point in before if point.verdict == "passed"][-EARLIER:]
+        return [point.value for point in before if point.verdict == "passed"][-MAX_EARLIER_VALUES:]
 
     @property
     def disturbed(self) -> bool:
@@ -96,7 +97,7 @@ class Series:
     @property
     def short(self) -> bool:
         """Whether the newest value is undisturbed, but there are too few earlier values."""
-        return not self.disturbed and len(self.earlier) < FEWEST
+        return not self.disturbed and len(self.earlier) < MIN_EARLIER_VALUES
 
 
 @dataclass(frozen=True)
@@ -152,7 +153,7 @@ def series(records: Iterable[Record]) -> list[Series]:
             continue
         for figure, value in record.trend_figures.items():
             # Older records may name the same figure in older words.
-            name = stored_words.current(figure)
+            name = stored_words.modernize(figure)
             minor = minor_of(record.kubernetes)
             key = Key(record.machine, record.name, record.cluster, name, minor)
             point = Point(record.at, value, record.verdict, record.kubernetes, record.stolen)
@@ -160,21 +161,22 @@ def series(records: Iterable[Record]) -> list[Series]:
     return list(series_by_key.values())
 
 
-def change_of(one: Series) -> Change | None:
+@old_parameters(one="trend")
+def change_of(trend: Series) -> Change | None:
     """Return the change of a series, or None if it has none or cannot be judged."""
-    if one.disturbed or one.short:
+    if trend.disturbed or trend.short:
         return None
-    earlier = one.earlier
-    newest = one.newest
+    earlier = trend.earlier
+    newest = trend.newest
     median = statistics.median(earlier)
     is_beyond_all = min(newest) > max(earlier) or max(newest) < min(earlier)
-    is_large = abs(newest[-1] - median) > max(SHARE * median, SECONDS)
+    is_large = abs(newest[-1] - median) > max(MIN_CHANGE_SHARE * median, MIN_CHANGE_SECONDS)
     if not (is_beyond_all and is_large):
         return None
-    return Change(one.key, newest[-1], median, min(earlier), max(earlier), len(earlier))
+    return Change(trend.key, newest[-1], median, min(earlier), max(earlier), len(earlier))
 
 
-def going_on(found: Sequence[Series]) -> list[Series]:
+def select_active(found: Sequence[Series]) -> list[Series]:
     """Return the series that have not ended: a recent run, the last of its kind, measured them."""
     # Times are ISO 8601 strings, which sort chronologically.
     last_run_of_kind: dict[Key, str] = {}
@@ -191,7 +193,7 @@ def going_on(found: Sequence[Series]) -> list[Series]:
         if measured_at != last_run_of_kind[_kind_of_run(trend)]:
             continue
         age = _to_day(last_run_on_machine[trend.key.machine]) - _to_day(measured_at)
-        if age <= LATELY:
+        if age <= MAX_SERIES_AGE:
             current.append(trend)
     return current
 
@@ -208,7 +210,7 @@ def _to_day(at: str) -> datetime:
 def changes(records: Iterable[Record]) -> list[Change]:
     """Return all changes beyond the noise, the relatively largest first."""
     all_changes = []
-    for trend in going_on(series(records)):
+    for trend in select_active(series(records)):
         change = change_of(trend)
         if change is not None:
             all_changes.append(change)
@@ -216,14 +218,24 @@ def changes(records: Iterable[Record]) -> list[Change]:
 
 
 def _relative_size(change: Change) -> float:
-    return abs(change.now - change.median) / max(change.median, SECONDS)
+    return abs(change.now - change.median) / max(change.median, MIN_CHANGE_SECONDS)
 
 
-def counted(records: Iterable[Record]) -> Counted:
+def count_series(records: Iterable[Record]) -> Counted:
     """Count the newest values, and those that are not judged, by reason."""
-    trends = going_on(series(records))
+    trends = select_active(series(records))
     return Counted(
         series=len(trends),
         disturbed=sum(trend.disturbed for trend in trends),
         short=sum(trend.short for trend in trends),
     )
+
+
+# Names of earlier releases.
+EARLIER = MAX_EARLIER_VALUES
+FEWEST = MIN_EARLIER_VALUES
+LATELY = MAX_SERIES_AGE
+SHARE = MIN_CHANGE_SHARE
+SECONDS = MIN_CHANGE_SECONDS
+going_on = select_active
+counted = count_series

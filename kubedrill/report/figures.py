@@ -13,9 +13,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
-from kubedrill.judge.words.requirement_sentences import describe_recovery, subject
-from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Recovery, Run
+from kubedrill.judge.words.requirement_sentences import describe_recovery, name_target
+from kubedrill.report.formatting import (
+    NO_VALUE,
+    format_with_bound,
+    milliseconds,
+    moment,
+    percent,
+    seconds,
+)
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Recovery, Run, find_longest_window
 
 # The states of a requirement, the worst first.
 STATES = ("not met", "undecided", "met")
@@ -57,12 +64,14 @@ class Row:
 def table(run: Run) -> tuple[Row, ...]:
     """Return a row for each probe of a run, even if its description or its figures are missing."""
     rows = []
-    for name, probe, figures in paired(run):
-        rows.append(_build_row(subject(run, name), name, probe, figures))
+    for name, probe, figures in pair_probes_with_figures(run):
+        rows.append(_build_row(name_target(run, name), name, probe, figures))
     return tuple(rows)
 
 
-def paired(run: Run) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
+def pair_probes_with_figures(
+    run: Run,
+) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
     """Yield each probe's name, description and figures, in the order of the run's probes."""
     probes = {probe.name: probe for probe in run.lanes}
     figures = {item.lane: item for item in run.figures}
@@ -78,14 +87,14 @@ def titles(run: Run) -> dict[str, str]:
 def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
     note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
     if figures is None:
-        return Row(name, title, note, cells=(NOTHING,) * len(COLUMNS), windows=(), suffered=False)
+        return Row(name, title, note, cells=(NO_VALUE,) * len(COLUMNS), windows=(), suffered=False)
     cells = (
         f"{figures.samples:,}",
         f"{figures.bad:,}",
         f"{figures.unknown:,}",
         seconds(figures.downtime),
         _describe_longest_outage(figures),
-        describe_recovery(figures) or NOTHING,
+        describe_recovery(figures) or NO_VALUE,
         *(_describe_latency(figures, period) for period in PERIODS),
         f"{seconds(figures.stalled)}, {percent(figures.overhead)}",
     )
@@ -98,11 +107,11 @@ def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFig
 
 
 def _describe_longest_outage(figures: ProbeFigures) -> str:
-    start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    start, end = find_longest_window(figures.windows)
     # The outage was still going on when sampling ended, so only a lower bound is known.
     if end > start and figures.is_unfinished(end):
         return f"over {seconds(figures.longest)}"
-    return bounded(figures.longest, figures.at_most)
+    return format_with_bound(figures.longest, figures.at_most)
 
 
 def _describe_one_recovery(recovery: Recovery) -> str:
@@ -133,7 +142,7 @@ def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
         if gap.bad and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"
         elif gap.bad:
-            yield moment(gap.start), moment(gap.end), bounded(gap.measured, gap.longest)
+            yield moment(gap.start), moment(gap.end), format_with_bound(gap.measured, gap.longest)
         elif gap.silent:
             remark = f"no request was sent; an outage of up to {seconds(gap.longest)} is possible"
             yield moment(gap.since), moment(gap.end), remark
@@ -142,7 +151,7 @@ def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
 def _describe_latency(figures: ProbeFigures, period: str) -> str:
     percentiles = figures.latency.get(period)
     if not percentiles:
-        return NOTHING
+        return NO_VALUE
     return f"{milliseconds(percentiles.get('p50'))} / {milliseconds(percentiles.get('p95'))}"
 
 
@@ -150,3 +159,7 @@ def _describe_latency(figures: ProbeFigures, period: str) -> str:
 _MOVED = {"headline": "kubedrill._compat.drills", "worst": "kubedrill._compat.drills"}
 if not TYPE_CHECKING:
     __getattr__ = moved_names(__name__, _MOVED)
+
+
+# Name of earlier releases.
+paired = pair_probes_with_figures

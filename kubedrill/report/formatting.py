@@ -11,7 +11,7 @@ from typing import Any
 from kubedrill.judge import limit_words
 
 # Shown in place of a missing value.
-NOTHING = "–"
+NO_VALUE = "–"
 VERDICTS = {
     "passed": "Passed: everything that the drill requires was measured and met.",
     "failed": "Failed: something that the drill requires was not met.",
@@ -24,7 +24,7 @@ VERDICTS = {
 def seconds(value: float | None) -> str:
     """Format seconds only as precisely as is useful: '0.24 s', '83.2 s', '4 min 10 s'."""
     if value is None or not math.isfinite(value):
-        return NOTHING
+        return NO_VALUE
     if value == 0:
         return "0 s"
     # The odd thresholds are where rounding would reach 10.00 s and 120.0 s.
@@ -36,7 +36,7 @@ def seconds(value: float | None) -> str:
     return f"{minutes} min {rest} s" if rest else f"{minutes} min"
 
 
-def bounded(measured: float, longest: float) -> str:
+def format_with_bound(measured: float, longest: float) -> str:
     """Format a measured time, and the longest time that is possible: '1.27 s, at most 2.30 s'."""
     measured_text = seconds(measured)
     longest_text = seconds(longest)
@@ -47,19 +47,19 @@ def bounded(measured: float, longest: float) -> str:
 
 def moment(value: float) -> str:
     """Format the seconds since the start of the run, always with one decimal: '143.2 s'."""
-    return f"{value:.1f} s" if math.isfinite(value) else NOTHING
+    return f"{value:.1f} s" if math.isfinite(value) else NO_VALUE
 
 
 def milliseconds(value: float | None) -> str:
     """Format a latency that is given in seconds: '3.2 ms', '412 ms'."""
     if value is None or not math.isfinite(value):
-        return NOTHING
+        return NO_VALUE
     return limit_words.milliseconds(value)
 
 
 def percent(share: float) -> str:
     """Format a share from 0 to 1 as a percentage: '1.3 %'."""
-    return f"{share * 100:.1f} %" if math.isfinite(share) else NOTHING
+    return f"{share * 100:.1f} %" if math.isfinite(share) else NO_VALUE
 
 
 def count(number: int, one: str, many: str = "") -> str:
@@ -68,7 +68,7 @@ def count(number: int, one: str, many: str = "") -> str:
     return f"{number:,} {one if number == 1 else plural}"
 
 
-def parsed(started: str) -> datetime | None:
+def parse_start_time(started: str) -> datetime | None:
     """Return when a run started; None if the text is not an ISO 8601 time.
 
     A time without a zone is UTC.
@@ -85,7 +85,7 @@ def calendar(started: str) -> str:
 
     Text that is not an ISO 8601 time stays as it is.
     """
-    start = parsed(started)
+    start = parse_start_time(started)
     return f"{start:%Y-%m-%d %H:%M:%S} {start.tzname()}" if start else started
 
 
@@ -94,9 +94,16 @@ def shortened(text: str, limit: int) -> str:
     return text if len(text) <= limit else text[: limit - 1].rstrip() + "…"
 
 
-def plain(values: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+def format_pairs(values: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
     """Return keys and values as text. Values that are not text are written as JSON."""
     return tuple(
         (str(key), value if isinstance(value, str) else json.dumps(value, default=str))
         for key, value in values.items()
     )
+
+
+# Names of earlier releases.
+NOTHING = NO_VALUE
+parsed = parse_start_time
+plain = format_pairs
+bounded = format_with_bound

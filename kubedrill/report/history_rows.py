@@ -15,7 +15,7 @@ from typing import Literal
 from kubedrill.judge import windows
 from kubedrill.results import observed
 from kubedrill.results.observed import ClusterHistory, ObservedPod
-from kubedrill.results.run import OWN, Window
+from kubedrill.results.run import USER_PROBE_PREFIX, Window
 
 Condition = Literal["up", "down", "etcd down", "ready", "stopping", "its node is down"]
 # More rows would push the faults out of sight. The details of a large cluster are in observed.json.
@@ -40,7 +40,7 @@ def list_rows(history: ClusterHistory, probes: Collection[str]) -> list[HistoryR
     If some probes call the user's Services, the pods of kubedrill's own test Services are left out.
     So are the pods of Services that no fault affected.
     """
-    users_probes = [probe for probe in probes if probe.startswith(OWN)]
+    users_probes = [probe for probe in probes if probe.startswith(USER_PROBE_PREFIX)]
     wanted_probes = set(users_probes or probes)
     pods = [pod for pod in history.pods if pod.ready and wanted_probes & set(pod.probes)]
     affected_probes: set[str] = set()
@@ -82,12 +82,12 @@ def _describe_pod(pod: ObservedPod, history: ClusterHistory) -> HistoryRow:
 
 def _describe_node(node: str, history: ClusterHistory) -> HistoryRow:
     down = history.list_node_downtimes(node)
-    without_etcd = observed.select(history.members.get(node, ()), "down")
+    without_etcd = observed.list_state_windows(history.members.get(node, ()), "down")
     only_etcd = []
     for start, end in windows.subtract(without_etcd, down):
         if end - start >= _MIN_ETCD_DOWN_SECONDS:
             only_etcd.append((start, end))
-    up = windows.subtract(observed.select(history.nodes[node], "up"), only_etcd)
+    up = windows.subtract(observed.list_state_windows(history.nodes[node], "up"), only_etcd)
     title = f"node {node}"
     # The name of a dedicated etcd node already says that it runs etcd.
     if node in history.members and "etcd" not in node:

@@ -96,7 +96,7 @@ def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> I
         raise ValueError(f"unknown verdict {run.verdict!r}")
     reason_lines = [sentences.verdict(run), *sentences.details(run)]
     return IndexEntry(
-        when=formatting.parsed(run.started) or datetime.min.replace(tzinfo=UTC),
+        when=formatting.parse_start_time(run.started) or datetime.min.replace(tzinfo=UTC),
         folder=run_directory,
         link=link,
         drill=run.drill,

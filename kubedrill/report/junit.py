@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 from kubedrill.judge.findings import controllers
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
-from kubedrill.report.formatting import parsed, plain
+from kubedrill.report.formatting import format_pairs, parse_start_time
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
@@ -53,28 +53,21 @@ def xml(run: Run) -> bytes:
         skipped="0",
         time=f"{run.duration:.3f}",
     )
-    if start_time := parsed(run.started):
+    start_time = parse_start_time(run.started)
+    if start_time:
         suite.set("timestamp", start_time.isoformat(timespec="seconds"))
     # The properties go on the suite, because most CI servers do not support them on a test case.
     properties = ElementTree.SubElement(suite, "properties")
     for name, value in _list_properties(run):
         ElementTree.SubElement(properties, "property", name=_clean(name), value=_clean(value))
     _add_drill_case(suite, run)
-    for cell in run.cells:
-        message = ", ".join(cells.lines(cell))
-        _add_case(suite, cell.service, cell.event, cell.state, message, cell.notes)
-    for drill, requirements in controllers.group_by_drill(run).items():
-        for item, state in controllers.list_verdicts(requirements):
-            kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
-            _add_case(suite, item.name, f"{drill}: {kind}", state, item.describe())
-    for event, reason in run.left_out.items():
-        _add_case(suite, "kubedrill.events", event, "not played", f"left out: {reason}")
+    _add_detail_cases(suite, run)
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
 
 
-def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
+def build_unfinished_xml(unfinished: Sequence[DrillOutcome]) -> str:
     """Return the JUnit document for drills that ended without a report.
 
     Each is an <error>, unless it was skipped.
@@ -105,7 +98,8 @@ def _add_drill_case(suite: ElementTree.Element, run: Run) -> None:
         name=_clean(run.drill),
         time=f"{run.duration:.3f}",
     )
-    if tag := ELEMENT.get(run.verdict):
+    tag = ELEMENT.get(run.verdict)
+    if tag:
         problem = ElementTree.SubElement(case, tag, message=_clean(run.reason), type=run.verdict)
         unmet_lines = [
             f"{requirement.state}: {requirement.text} (measured: {requirement.measured})"
@@ -115,6 +109,19 @@ def _add_drill_case(suite: ElementTree.Element, run: Run) -> None:
         problem.text = _clean("\n".join([run.reason, *unmet_lines]))
     event_log = "\n".join(_format_step(step) for step in run.steps)
     ElementTree.SubElement(case, "system-out").text = _clean(event_log)
+
+
+def _add_detail_cases(suite: ElementTree.Element, run: Run) -> None:
+    """Add a test case for each cell, each controller, and each event that was left out."""
+    for cell in run.cells:
+        message = ", ".join(cells.format_long(cell))
+        _add_case(suite, cell.service, cell.event, cell.state, message, cell.notes)
+    for drill, requirements in controllers.group_by_drill(run).items():
+        for item, state in controllers.list_verdicts(requirements):
+            kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
+            _add_case(suite, item.name, f"{drill}: {kind}", state, item.describe())
+    for event, reason in run.left_out.items():
+        _add_case(suite, "kubedrill.events", event, "not played", f"left out: {reason}")
 
 
 def _add_case(
@@ -130,7 +137,8 @@ def _add_case(
         suite, "testcase", classname=_clean(class_name), name=_clean(name)
     )
     _increment(suite, "tests")
-    if tag := _ELEMENT_OF_STATE.get(state):
+    tag = _ELEMENT_OF_STATE.get(state)
+    if tag:
         problem = ElementTree.SubElement(case, tag, message=_clean(message))
         problem.text = _clean("\n".join(notes))
         _increment(suite, _COUNTERS[tag])
@@ -163,7 +171,7 @@ def _list_properties(run: Run) -> Iterator[tuple[str, str]]:
         result = f"{requirement.text}: {requirement.measured} ({requirement.state})"
         yield f"requirement.{number}", result
     for prefix, values in (("target", run.targets), ("cluster", run.cluster), ("fact", run.facts)):
-        for key, text in plain(values):
+        for key, text in format_pairs(values):
             yield f"{prefix}.{key}", text
 
 

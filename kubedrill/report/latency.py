@@ -11,14 +11,14 @@ from __future__ import annotations
 import html
 from collections.abc import Mapping, Sequence
 
-from kubedrill.judge.words.requirement_sentences import subject
+from kubedrill.judge.words.requirement_sentences import name_target
 from kubedrill.report.timeline import MARGIN, Part, Timeline
-from kubedrill.results.run import OWN, Run, Sample
+from kubedrill.results.run import USER_PROBE_PREFIX, Run, Sample
 
 # The maximum number of points in a line. Each point is the slowest response in its time slice, so
 # that no peak is lost.
-POINTS = 400
-# The probes that are visible by default, besides those of the user's Services (prefix OWN). A click
+MAX_POINTS = 400
+# The probes that are visible by default, besides those of the user's Services. A click
 # in the legend shows the others.
 _SHOWN_AT_FIRST = ("api-write", "service", "pod-service")
 # The Okabe-Ito palette, which is safe for colour blindness on light and dark backgrounds.
@@ -26,7 +26,9 @@ _COLOURS = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00")
 _DASHES = ("solid", "dot", "dash")
 
 
-def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timeline) -> Part | None:
+def draw_latency_chart(
+    run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timeline
+) -> Part | None:
     """Return the Plotly figure, or None if no request succeeded."""
     timeline_layout = timeline.figure["layout"]
     _start, end = timeline_layout["xaxis"]["range"]
@@ -34,7 +36,7 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
     probes_with_requests = {probe.name for probe in run.lanes if probe.kind != "watch"}
     lines = {}
     for name, probe_samples in samples.items():
-        line = points(probe_samples, end) if name in probes_with_requests else []
+        line = build_points(probe_samples, end) if name in probes_with_requests else []
         if line:
             lines[name] = line
     if not lines:
@@ -43,7 +45,7 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
     names = sorted(lines, key=lambda name: not _is_shown_at_first(name))
     visible_names = [name for name in names if _is_shown_at_first(name)] or names
     traces = [
-        _draw_line(subject(run, name), lines[name], number, is_visible=name in visible_names)
+        _draw_line(name_target(run, name), lines[name], number, is_visible=name in visible_names)
         for number, name in enumerate(names)
     ]
     layout = {
@@ -83,14 +85,14 @@ def _draw_line(
     }
 
 
-def points(samples: Sequence[Sample], end: float) -> list[tuple[float, float | None]]:
+def build_points(samples: Sequence[Sample], end: float) -> list[tuple[float, float | None]]:
     """Return the points of a probe's line, as (seconds of the run, milliseconds).
 
     The milliseconds are None where all requests failed. If none ever succeeded, the list is empty.
     """
     bins: dict[int, list[Sample]] = {}
     for sample in sorted(samples, key=lambda sample: sample.start):
-        bins.setdefault(int(sample.start / end * POINTS), []).append(sample)
+        bins.setdefault(int(sample.start / end * MAX_POINTS), []).append(sample)
     line: list[tuple[float, float | None]] = []
     for bin_samples in bins.values():
         latencies = [sample.end - sample.start for sample in bin_samples if sample.outcome == "ok"]
@@ -103,4 +105,4 @@ def points(samples: Sequence[Sample], end: float) -> list[tuple[float, float | N
 
 
 def _is_shown_at_first(name: str) -> bool:
-    return name in _SHOWN_AT_FIRST or name.startswith(OWN)
+    return name in _SHOWN_AT_FIRST or name.startswith(USER_PROBE_PREFIX)

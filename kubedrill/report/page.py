@@ -27,11 +27,16 @@ from plotly.offline import get_plotlyjs
 from kubedrill.config.parts import fingerprint
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import cells, figures, formatting
-from kubedrill.report.latency import latency
+from kubedrill.report.latency import draw_latency_chart
 from kubedrill.report.summary import before, compose
 from kubedrill.report.summary.model import RunSummary
-from kubedrill.report.summary.stored import Surroundings
-from kubedrill.report.timeline import extent, other_probes, rehearsed_events, timeline
+from kubedrill.report.summary.stored import RunContext
+from kubedrill.report.timeline import (
+    draw_other_probes,
+    find_timeline_end,
+    rehearsed_events,
+    timeline,
+)
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step
 from kubedrill.terminal.program_name import hinted
@@ -50,7 +55,7 @@ _TONES = {
 def render(
     run: Run,
     samples: Mapping[str, Sequence[Sample]],
-    surroundings: Surroundings | None = None,
+    surroundings: RunContext | None = None,
 ) -> str:
     """Return the page of a run. It has about 5 MB, nearly all of which is Plotly's script.
 
@@ -59,11 +64,11 @@ def render(
     """
     # A run stores its faults in the order in which they ended. The page numbers them by start.
     run = replace(run, faults=tuple(sorted(run.faults, key=lambda fault: fault.injected)))
-    surroundings = replace(surroundings or Surroundings(), samples=samples)
+    surroundings = replace(surroundings or RunContext(), samples=samples)
     summary = compose.summarize(run, surroundings)
     main_probes = _list_main_probes(run, summary)
-    drawing = timeline(run, samples, surroundings.history, main_probes)
-    others = other_probes(run, samples, main_probes)
+    main_timeline = timeline(run, samples, surroundings.history, main_probes)
+    other_timeline = draw_other_probes(run, samples, main_probes)
     scripts = [library(), _as_script(asset("timeline.js"))]
     return template("page.html").render(
         run=run,
@@ -74,26 +79,26 @@ def render(
         tone_of=_choose_tone,
         requirements=_list_requirements(run),
         tables=_list_cell_tables(run),
-        lines=cells.lines,
-        line=cells.line,
+        lines=cells.format_long,
+        line=cells.format_short,
         is_shallow_pass=cells.is_shallow_pass,
-        legend=cells.legend([*run.cells, *run.with_fixes]),
-        causes=cells.causes(run.cells),
-        causes_with_fixes=cells.causes(run.with_fixes),
+        legend=cells.build_legend([*run.cells, *run.with_fixes]),
+        causes=cells.locate_notes(run.cells),
+        causes_with_fixes=cells.locate_notes(run.with_fixes),
         about=_list_properties(run),
         columns=figures.COLUMNS,
         rows=figures.table(run),
         steps=[(step, _describe_lateness(step)) for step in run.steps],
         faults=[_describe_fault(run, fault) for fault in run.faults],
-        views=_list_zoom_ranges(run, extent(run, samples)),
-        cluster=formatting.plain(run.cluster),
-        facts=formatting.plain(run.facts),
-        merged=(*drawing.merged, *others.merged),
+        views=_list_zoom_ranges(run, find_timeline_end(run, samples)),
+        cluster=formatting.format_pairs(run.cluster),
+        facts=formatting.format_pairs(run.facts),
+        merged=(*main_timeline.merged, *other_timeline.merged),
         data={
-            "figure": drawing.figure,
-            "narrow": drawing.narrow,
-            "others": {"figure": others.figure, "narrow": others.narrow},
-            "latency": latency(run, samples, drawing),
+            "figure": main_timeline.figure,
+            "narrow": main_timeline.narrow,
+            "others": {"figure": other_timeline.figure, "narrow": other_timeline.narrow},
+            "latency": draw_latency_chart(run, samples, main_timeline),
         },
         style=Markup(asset("style.css")),  # our own file needs no escaping
         scripts=scripts,
@@ -142,7 +147,7 @@ def _environment() -> Environment:
         "seconds": formatting.seconds,
         "moment": formatting.moment,
         "calendar": formatting.calendar,
-        "current": stored_words.current,
+        "current": stored_words.modernize,
     }
     return environment
 
@@ -185,8 +190,8 @@ def _list_main_probes(run: Run, summary: RunSummary) -> list[str]:
     """
     in_summary = [row.probe for row in summary.rows]
     judged = [requirement.rule.get("lane") for requirement in run.requirements]
-    sampled = [name for name, _, _ in figures.paired(run)]
-    users_probes = [name for name in sampled if words.is_users(run, name)]
+    sampled = [name for name, _, _ in figures.pair_probes_with_figures(run)]
+    users_probes = [name for name in sampled if words.is_user_probe(run, name)]
     candidates = dict.fromkeys([*in_summary, *users_probes, *judged])
     main_probes = [name for name in candidates if name in sampled]
     return main_probes or sampled
@@ -203,7 +208,7 @@ def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
         probe = requirement.rule.get("lane", "")
         text = requirement.text
         if probe in titles:
-            text = text.replace(titles[probe], words.subject(run, probe), 1)
+            text = text.replace(titles[probe], words.name_target(run, probe), 1)
         described.append((text, requirement))
     return described
 
@@ -220,14 +225,14 @@ def _choose_tone(text: str) -> str:
 def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
     titled_cells = (
         ("Each Service in each event", run.cells),
-        (cells.change(run).capitalize(), run.with_fixes),
+        (cells.describe_fix_effect(run).capitalize(), run.with_fixes),
     )
     return [(title, cells.CellTable.of(table)) for title, table in titled_cells if table]
 
 
 def _list_properties(run: Run) -> list[tuple[str, str]]:
     # `parts` are the software components of the nodes. Trends identify them by a fingerprint.
-    parts = stored_words.current(", ".join(part.words() for part in run.parts))
+    parts = stored_words.modernize(", ".join(part.words() for part in run.parts))
     parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
     properties = [
         ("Drill", run.drill),
@@ -274,7 +279,8 @@ def _list_zoom_ranges(run: Run, end: float) -> list[tuple[str, float, float]]:
     def widen(title: str, start: float, stop: float, margin: float) -> tuple[str, float, float]:
         return title, max(0.0, start - margin), min(end, stop + margin)
 
-    if events := rehearsed_events(run):
+    events = rehearsed_events(run)
+    if events:
         return [widen(event.name, event.start, event.end, margin=2) for event in events]
     ranges = []
     for number, fault in enumerate(run.faults, 1):

@@ -17,11 +17,11 @@ from kubedrill.results.run import Outcome, Sample
 
 # The number of segments above which neighbours are merged. More could not be told apart on a
 # screen, and would slow the page down.
-LIMIT = 400
+MAX_SEGMENTS = 400
 # The outcomes, the worst first.
-WORST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
+OUTCOMES_WORST_FIRST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
 # A pause of more than this many request intervals is drawn as a gap between segments.
-PATIENCE = 1.5
+MAX_PAUSE_INTERVALS = 1.5
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,9 @@ class _Stretch(NamedTuple):
     end: float
 
 
-def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> tuple[Segment, ...]:
+def segments(
+    samples: Sequence[Sample], interval: float, limit: int = MAX_SEGMENTS
+) -> tuple[Segment, ...]:
     """Return the segments of a probe, in order and without overlap.
 
     Args:
@@ -79,7 +81,7 @@ def _split_into_stretches(sorted_samples: Sequence[Sample], interval: float) -> 
         if current:
             previous = current[-1]
             expected_at = max(latest_end, previous.start + interval)
-            follows_gap = sample.start > expected_at + PATIENCE * interval
+            follows_gap = sample.start > expected_at + MAX_PAUSE_INTERVALS * interval
             if follows_gap or sample.outcome != previous.outcome:
                 stretches.append(_Stretch(current, latest_end if follows_gap else sample.start))
                 current = []
@@ -104,7 +106,7 @@ def _merge_stretches(stretches: list[_Stretch], limit: int) -> list[_Stretch]:
 
 def _build_segment(stretch: _Stretch) -> Segment:
     counts = Counter(sample.outcome for sample in stretch.samples)
-    outcomes = [outcome for outcome in WORST if counts[outcome]]
+    outcomes = [outcome for outcome in OUTCOMES_WORST_FIRST if counts[outcome]]
     latencies = sorted(sample.end - sample.start for sample in stretch.samples)
     details = Counter(sample.detail for sample in stretch.samples if sample.detail)
     return Segment(
@@ -116,3 +118,9 @@ def _build_segment(stretch: _Stretch) -> Segment:
         slowest=latencies[-1],
         details=tuple(details.most_common(3)),
     )
+
+
+# Names of earlier releases.
+LIMIT = MAX_SEGMENTS
+WORST = OUTCOMES_WORST_FIRST
+PATIENCE = MAX_PAUSE_INTERVALS

@@ -19,13 +19,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from kubedrill.judge.outages import UNSEEN, is_within
-from kubedrill.judge.words.requirement_sentences import shorten_nodes, subject
+from kubedrill.judge.outages import MAX_PAUSE_SECONDS, is_within
+from kubedrill.judge.words.requirement_sentences import name_target, shorten_nodes
 from kubedrill.report import history_rows
-from kubedrill.report.figures import paired
+from kubedrill.report.figures import pair_probes_with_figures
 from kubedrill.report.formatting import milliseconds, moment, seconds, shortened
 from kubedrill.report.history_rows import Condition, HistoryRow
-from kubedrill.report.segments import WORST, Segment, segments
+from kubedrill.report.segments import OUTCOMES_WORST_FIRST, Segment, segments
 from kubedrill.report.summary import on_purpose
 from kubedrill.results import stored_words
 from kubedrill.results.observed import ClusterHistory
@@ -33,23 +33,23 @@ from kubedrill.results.run import FaultSpan, Outcome, Phase, ProbeFigures, Run, 
 
 # Row heights and margins, in pixels. A wide screen has a row's labels beside its bars, and a narrow
 # screen has them above.
-ROW = 30
-NARROW_ROW = 48
+ROW_PIXELS = 30
+NARROW_ROW_PIXELS = 48
 MARGIN = {"l": 8, "r": 8, "t": 22, "b": 44}
 _MARGIN_FOR_LABELS = {"l": 372, "r": 100}
 # Characters in a line of a label beside the bars.
 _LABEL_LINE_LENGTH = 54
 # Positions of the label (on a narrow screen) and of the bar, from the top of a row of height 1.
-LABEL = 0.2
-BAR = 0.66
+LABEL_OFFSET = 0.2
+BAR_OFFSET = 0.66
 # The height of a bar as a share of its row. Bars of failures are taller.
-HEIGHT: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
+BAR_HEIGHTS: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
 # The height of a bar with a name in it.
 _NAMED_BAR_HEIGHT = 0.68
 PATTERN: dict[Outcome, str] = {"ok": "", "failed": "/", "unknown": "."}
 # Faults that are closer together than this share of the run get one common label, because two
 # labels would overlap on a phone.
-CLOSE = 0.06
+MIN_LABEL_DISTANCE = 0.06
 # If there are more faults than this, they share one row, to keep the timeline short.
 _MOST_FAULT_ROWS = 4
 # The colour for each condition of a node or a pod. The colours are named after verdicts.
@@ -102,9 +102,9 @@ def timeline(
     Args:
         probes: those to draw, in this order; None for all.
     """
-    end = extent(run, samples)
+    end = find_timeline_end(run, samples)
     if probes is None:
-        probes = [name for name, _, _ in paired(run)]
+        probes = [name for name, _, _ in pair_probes_with_figures(run)]
     rows: list[_Row] = []
     merged = _add_probes(rows, run, samples, probes)
     for history_row in history_rows.list_rows(history or ClusterHistory(), probes):
@@ -113,25 +113,26 @@ def timeline(
     for node in sorted({holder.node for holder in run.holders}):
         rows.append(_draw_address_holder(run, node, len(rows)))
     _add_faults(rows, run, end)
-    if events := rehearsed_events(run):
+    events = rehearsed_events(run)
+    if events:
         rows.append(_draw_phases("Rehearsed events", "phases", events, len(rows)))
     if run.tasks:
         rows.append(_draw_phases("Tasks of the runbook", "tasks", run.tasks, len(rows)))
-    return _assemble(run, rows, end, merged, borders=rehearsed_events(run))
+    return _assemble(run, rows, end, merged, borders=events)
 
 
-def other_probes(
+def draw_other_probes(
     run: Run, samples: Mapping[str, Sequence[Sample]], drawn: Sequence[str]
 ) -> Timeline:
     """Draw what `timeline` leaves out: probes that are not `drawn`, phases, and cluster events."""
     rows: list[_Row] = []
-    probes = [name for name, _, _ in paired(run) if name not in drawn]
+    probes = [name for name, _, _ in pair_probes_with_figures(run) if name not in drawn]
     merged = _add_probes(rows, run, samples, probes)
-    phases = [replace(phase, name=stored_words.current(phase.name)) for phase in run.phases]
+    phases = [replace(phase, name=stored_words.modernize(phase.name)) for phase in run.phases]
     rows.append(_draw_phases("Phases", "phases", phases, len(rows)))
     event_marks = _draw_events(run, len(rows))
     rows.append(_Row("Cluster events", str(len(run.events) or "none"), [event_marks]))
-    return _assemble(run, rows, extent(run, samples), merged, borders=run.phases)
+    return _assemble(run, rows, find_timeline_end(run, samples), merged, borders=run.phases)
 
 
 def _add_probes(
@@ -141,18 +142,23 @@ def _add_probes(
     names: Sequence[str],
 ) -> list[str]:
     """Add a row for each probe. Return the titles of those whose stretches were merged."""
-    probes_by_name = {name: (probe, figures) for name, probe, figures in paired(run)}
+    probes_by_name = {
+        name: (probe, figures) for name, probe, figures in pair_probes_with_figures(run)
+    }
     merged_titles = []
     for name in names:
         probe, figures = probes_by_name[name]
         stretches = segments(samples.get(name, ()), probe.interval if probe else 0.0)
-        title = subject(run, name)
+        title = name_target(run, name)
         # Failures in these periods are caused on purpose, and are drawn in grey.
-        free_times = on_purpose.list_free_times(run, name)
+        expected_downtimes = on_purpose.list_expected_downtimes(run, name)
         failing = [stretch for stretch in stretches if stretch.outcome != "ok"]
-        intended = [stretch for stretch in failing if is_within(stretch.start, free_times)]
+        intended = [stretch for stretch in failing if is_within(stretch.start, expected_downtimes)]
         others = [stretch for stretch in stretches if stretch not in intended]
-        bars = [_draw_outcome(title, name, others, outcome, len(rows)) for outcome in WORST]
+        bars = [
+            _draw_outcome(title, name, others, outcome, len(rows))
+            for outcome in OUTCOMES_WORST_FIRST
+        ]
         bars.append(_draw_intended(title, name, intended, len(rows)))
         rows.append(_Row(title, _sum_up_probe(stretches, figures), bars))
         # A stretch has several outcomes only if neighbouring stretches were merged.
@@ -190,17 +196,17 @@ def _assemble(
     side_labels = []
     traces = []
     for number, row in enumerate(rows):
-        side_labels += _labels_beside(row, number)
+        side_labels += _build_side_labels(row, number)
         traces += row.traces
     figure = {
         "data": traces,
         "layout": _build_layout(run, len(rows), end, side_labels + marks, borders),
     }
     narrow_layout = {
-        "annotations": [_label_above(row, number) for number, row in enumerate(rows)] + marks,
-        "height": len(rows) * NARROW_ROW + MARGIN["t"] + MARGIN["b"],
+        "annotations": [_build_top_label(row, number) for number, row in enumerate(rows)] + marks,
+        "height": len(rows) * NARROW_ROW_PIXELS + MARGIN["t"] + MARGIN["b"],
         "margin": MARGIN,
-        "yaxis": _y_axis(len(rows), 0),
+        "yaxis": _build_y_axis(len(rows), 0),
     }
     return Timeline(figure, narrow_layout, tuple(merged_titles))
 
@@ -216,7 +222,7 @@ def rehearsed_events(run: Run) -> list[Phase]:
     return [Phase(event, min(times), max(times)) for event, times in spans.items()]
 
 
-def extent(run: Run, samples: Mapping[str, Sequence[Sample]]) -> float:
+def find_timeline_end(run: Run, samples: Mapping[str, Sequence[Sample]]) -> float:
     """Return the end of the timeline: that of the run, or of the last thing seen after it."""
     ends = [run.duration]
     for probe_samples in samples.values():
@@ -246,7 +252,7 @@ def _draw_intended(title: str, probe: str, stretches: Sequence[Segment], row: in
     """Return grey bars for the failures that the drill causes on purpose."""
     spans = [(stretch.start, stretch.end) for stretch in stretches]
     lines = [[*_describe_stretch(title, stretch), "on purpose"] for stretch in stretches]
-    bars = _draw_bars(f"{probe} on purpose", spans, lines, row, HEIGHT["failed"], "$rule")
+    bars = _draw_bars(f"{probe} on purpose", spans, lines, row, BAR_HEIGHTS["failed"], "$rule")
     bars["marker"]["line"] = {"color": "$rule", "width": 1}
     return bars
 
@@ -300,7 +306,7 @@ def _draw_outcome(
     matching_stretches = [stretch for stretch in stretches if stretch.outcome == outcome]
     spans = [(stretch.start, stretch.end) for stretch in matching_stretches]
     lines = [_describe_stretch(title, stretch) for stretch in matching_stretches]
-    bars = _draw_bars(f"{probe} {outcome}", spans, lines, row, HEIGHT[outcome], f"${outcome}")
+    bars = _draw_bars(f"{probe} {outcome}", spans, lines, row, BAR_HEIGHTS[outcome], f"${outcome}")
     # The outline keeps trouble of 0.1 s visible in a run of 4 minutes.
     bars["marker"]["line"] = {"color": f"${outcome}", "width": 1 if outcome == "ok" else 2}
     if PATTERN[outcome]:
@@ -323,8 +329,12 @@ def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) ->
     # The report's table of limits already shows the downtime.
     if figures.downtime:
         return ""
-    # If no request was sent for more than UNSEEN seconds, an outage may have been missed.
-    return "partly unseen" if any(gap.silent > UNSEEN for gap in figures.gaps) else "never down"
+    # If no request was sent for more than MAX_PAUSE_SECONDS, an outage may have been missed.
+    return (
+        "partly unseen"
+        if any(gap.silent > MAX_PAUSE_SECONDS for gap in figures.gaps)
+        else "never down"
+    )
 
 
 def _describe_stretch(title: str, stretch: Segment) -> list[str]:
@@ -350,7 +360,7 @@ def _draw_events(run: Run, row: int) -> Part:
         "name": "events",
         "x": [event.time for event in run.events],
         # Events come in bursts, so neighbouring marks have different heights.
-        "y": [row + BAR + 0.16 * (number % 3 - 1) for number in range(len(run.events))],
+        "y": [row + BAR_OFFSET + 0.16 * (number % 3 - 1) for number in range(len(run.events))],
         "marker": {
             "symbol": "diamond",
             "size": 9,
@@ -377,7 +387,7 @@ def _draw_bars(
         "name": _escape(name),
         "base": [round(start, 3) for start, _ in spans],
         "x": [round(max(end - start, 0.0), 3) for start, end in spans],
-        "y": [row + BAR] * len(spans),
+        "y": [row + BAR_OFFSET] * len(spans),
         "width": height,
         "marker": {"color": colour, "line": {"width": 0}},
         "hovertext": [_format_tooltip(line) for line in lines],
@@ -385,26 +395,29 @@ def _draw_bars(
     }
 
 
-def _labels_beside(row: _Row, number: int) -> list[Part]:
+def _build_side_labels(row: _Row, number: int) -> list[Part]:
     """Return the title left of the bars, in up to two lines, and the result right of them."""
     lines = textwrap.wrap(row.title, _LABEL_LINE_LENGTH, max_lines=2, placeholder=" …")
-    title = _label("<br>".join(map(_escape, lines)), number + BAR)
+    title = _build_label("<br>".join(map(_escape, lines)), number + BAR_OFFSET)
     title |= {"xanchor": "right", "xshift": -8, "align": "right"}
     if len(lines) > 1:
         title["font"]["size"] = 11
-    result = _label(_escape(row.result), number + BAR) | {"x": 1, "xshift": 8}
+    result = _build_label(_escape(row.result), number + BAR_OFFSET) | {"x": 1, "xshift": 8}
     return [title, result] if row.result else [title]
 
 
-def _label_above(row: _Row, number: int) -> Part:
+def _build_top_label(row: _Row, number: int) -> Part:
     max_characters = 44  # what fits the width of a phone
     text = shortened(row.title, max_characters - len(row.result))
     if row.result:
         text += f": {row.result}"
-    return _label(_escape(text), number + LABEL) | {"bgcolor": "$paper", "opacity": 0.95}
+    return _build_label(_escape(text), number + LABEL_OFFSET) | {
+        "bgcolor": "$paper",
+        "opacity": 0.95,
+    }
 
 
-def _label(markup: str, y: float) -> Part:
+def _build_label(markup: str, y: float) -> Part:
     return {
         "text": markup,
         "x": 0,
@@ -419,7 +432,29 @@ def _label(markup: str, y: float) -> Part:
     }
 
 
-def _y_axis(rows: int, top: float) -> Part:
+def _build_x_axis(end: float) -> Part:
+    return {
+        "range": [0, end],
+        "minallowed": 0,
+        "maxallowed": end,
+        "ticksuffix": " s",
+        "nticks": 9,
+        "tickangle": 0,
+        "title": {
+            "text": "seconds since the start of the run",
+            "standoff": 6,
+            "font": {"size": 12},
+        },
+        "gridcolor": "$grid",
+        "linecolor": "$rule",
+        "ticks": "outside",
+        "tickcolor": "$rule",
+        "zeroline": False,
+        "separatethousands": True,
+    }
+
+
+def _build_y_axis(rows: int, top: float) -> Part:
     return {"range": [rows + top, top], "fixedrange": True, "visible": False}
 
 
@@ -432,7 +467,7 @@ def _draw_fault_marks(run: Run, end: float) -> list[Part]:
     for number, fault in sorted(enumerate(run.faults, 1), key=lambda pair: pair[1].injected):
         if groups:
             group_time, group_names = groups[-1]
-            if fault.injected - group_time < CLOSE * end:
+            if fault.injected - group_time < MIN_LABEL_DISTANCE * end:
                 group_names.append(f"F{number}")
                 continue
         groups.append((fault.injected, [f"F{number}"]))
@@ -452,9 +487,8 @@ def _draw_fault_marks(run: Run, end: float) -> list[Part]:
     ]
 
 
-def _build_layout(
-    run: Run, rows: int, end: float, annotations: list[Part], phases: Sequence[Phase]
-) -> Part:
+def _draw_background(run: Run, end: float, phases: Sequence[Phase]) -> list[Part]:
+    """Return a shaded rectangle for each fault, and a dotted line at the start of each phase."""
     behind_all_rows = {"layer": "below", "xref": "x", "yref": "paper", "y0": 0, "y1": 1}
     shades = [
         {
@@ -479,8 +513,14 @@ def _build_layout(
         }
         for phase in phases
     ]
+    return shades + borders
+
+
+def _build_layout(
+    run: Run, rows: int, end: float, annotations: list[Part], phases: Sequence[Phase]
+) -> Part:
     return {
-        "height": rows * ROW + MARGIN["t"] + MARGIN["b"],
+        "height": rows * ROW_PIXELS + MARGIN["t"] + MARGIN["b"],
         "margin": MARGIN | _MARGIN_FOR_LABELS,
         "barmode": "overlay",
         "showlegend": False,
@@ -496,27 +536,9 @@ def _build_layout(
         },
         # Hide text that does not fit into its bar, instead of shrinking it.
         "uniformtext": {"mode": "hide", "minsize": 11},
-        "xaxis": {
-            "range": [0, end],
-            "minallowed": 0,
-            "maxallowed": end,
-            "ticksuffix": " s",
-            "nticks": 9,
-            "tickangle": 0,
-            "title": {
-                "text": "seconds since the start of the run",
-                "standoff": 6,
-                "font": {"size": 12},
-            },
-            "gridcolor": "$grid",
-            "linecolor": "$rule",
-            "ticks": "outside",
-            "tickcolor": "$rule",
-            "zeroline": False,
-            "separatethousands": True,
-        },
-        "yaxis": _y_axis(rows, BAR - 0.5),
-        "shapes": shades + borders,
+        "xaxis": _build_x_axis(end),
+        "yaxis": _build_y_axis(rows, BAR_OFFSET - 0.5),
+        "shapes": _draw_background(run, end, phases),
         "annotations": annotations,
     }
 
@@ -534,3 +556,12 @@ def _format_tooltip(lines: Sequence[str]) -> str:
 def _escape(text: str) -> str:
     # Plotly interprets some HTML in texts, such as links.
     return html.escape(text, quote=False)
+
+
+# Names of earlier releases.
+ROW = ROW_PIXELS
+LABEL = LABEL_OFFSET
+BAR = BAR_OFFSET
+HEIGHT = BAR_HEIGHTS
+CLOSE = MIN_LABEL_DISTANCE
+extent = find_timeline_end

@@ -24,9 +24,9 @@ from kubedrill.results.history import Record
 # Size and margin of a chart, in the units of its viewBox.
 WIDTH = 320
 HEIGHT = 72
-EDGE = 6
+MARGIN = 6
 # The number of line styles: the CSS classes line-0 to line-3 in trends.html.
-STYLES = 4
+STYLE_COUNT = 4
 
 
 @dataclass(frozen=True)
@@ -92,11 +92,11 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         blocks=blocks(records, changes),
         changes=[str(change) for change in changes],
         runs=len(records),
-        nothing=formatting.NOTHING,
+        nothing=formatting.NO_VALUE,
         width=WIDTH,
         height=HEIGHT,
-        count=noise.counted(records),
-        fewest=noise.FEWEST,
+        count=noise.count_series(records),
+        fewest=noise.MIN_EARLIER_VALUES,
         # A run counts as disturbed if the hypervisor stole more than this percentage of CPU time.
         most=round(100 * DISTURBED),
     )
@@ -142,8 +142,8 @@ class _Axes:
         duration = self.last - self.first
         x_share = (_timestamp(point) - self.first) / duration if duration > 0 else 0.5
         y_share = point.value / self.top if self.top else 0.0
-        x = EDGE + x_share * (WIDTH - 2 * EDGE)
-        y = HEIGHT - EDGE - y_share * (HEIGHT - 2 * EDGE)
+        x = MARGIN + x_share * (WIDTH - 2 * MARGIN)
+        y = HEIGHT - MARGIN - y_share * (HEIGHT - 2 * MARGIN)
         return round(x, 1), round(y, 1)
 
 
@@ -155,7 +155,7 @@ def _draw_chart(figure: str, all_series: Sequence[Series], changes: Mapping[Key,
     axes = _Axes(min(timestamps), max(timestamps), top=max(point.value for point in points))
     lines = []
     for number, series in enumerate(sorted(all_series, key=_version_numbers)):
-        lines.append(_draw_line(series, number % STYLES, axes, changes.get(series.key)))
+        lines.append(_draw_line(series, number % STYLE_COUNT, axes, changes.get(series.key)))
     return Chart(
         figure,
         top=formatting.seconds(axes.top),
@@ -192,7 +192,7 @@ def _draw_line(series: Series, style: int, axes: _Axes, change: Change | None) -
 def _describe_usual(values: Sequence[float]) -> str:
     """Return the median and the range of some seconds."""
     if not values:
-        return formatting.NOTHING
+        return formatting.NO_VALUE
     median = formatting.seconds(statistics.median(values))
     return f"{median}, {formatting.seconds(min(values))} to {formatting.seconds(max(values))}"
 
@@ -205,10 +205,12 @@ def _describe_point(point: Point) -> str:
 
 
 def _timestamp(point: Point) -> float:
-    start = formatting.parsed(point.at)
+    start = formatting.parse_start_time(point.at)
     return start.timestamp() if start else 0.0
 
 
 # Names of earlier releases.
 Block = ChartGroup
 Line = ChartLine
+EDGE = MARGIN
+STYLES = STYLE_COUNT

@@ -25,7 +25,7 @@ from pydantic import Field, TypeAdapter
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
-from kubedrill.results.run import ProbeFigures, Run, Step
+from kubedrill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import paths
 
 SCHEMA = 1
@@ -56,7 +56,6 @@ _IGNORED_SETTINGS = {
 # from run to run.
 _POD_NAME_SUFFIX = re.compile(r"-[0-9a-f]{8,10}-[a-z0-9]{5}\b")
 _NUMBERED_NODE = re.compile(r"\b(control-plane|worker)-\d+\b")
-# JSON may have true, NaN and Infinity, which have no median.
 # A finite number. Python's JSON parser also accepts true, NaN and Infinity, which would break the
 # medians.
 _Number = Annotated[float, Field(strict=True, allow_inf_nan=False)]
@@ -100,7 +99,7 @@ class Record:
         return figures
 
 
-class Kept(NamedTuple):
+class ParsedHistory(NamedTuple):
     """The parsed content of the history file.
 
     Args:
@@ -121,7 +120,7 @@ def append(record: Record, target: Path | None = None) -> None:
     """Append a record to the history."""
     line = json.dumps({"schema": SCHEMA, **asdict(record)}) + "\n"
     with (target or file()).open("a+b", buffering=0) as sink:
-        # A process that was killed while it wrote left half a line, which would spoil this one.
+        # A killed process may have left half a line. If so, end that line first.
         sink.seek(max(sink.tell() - 1, 0))
         missing_newline = "" if sink.read(1) in (b"", b"\n") else "\n"
         # The whole line is one write, so lines that other processes append at the same time come
@@ -134,21 +133,21 @@ def read(source: Path | None = None) -> tuple[Record, ...]:
 
     Lines that are no records are ignored.
     """
-    return kept(source).records
+    return parse_history(source).records
 
 
-def kept(source: Path | None = None) -> Kept:
+def parse_history(source: Path | None = None) -> ParsedHistory:
     """Return all records, and the number of lines that are no records."""
     source = source or file()
     if not source.exists():
-        return Kept((), 0)
+        return ParsedHistory((), 0)
     lines = [line for line in source.read_text(errors="replace").splitlines() if line.strip()]
     adapter = TypeAdapter(Record)
     parsed = {line: _parse(line, adapter) for line in lines}
     records = [record for record in parsed.values() if record]
     records.sort(key=lambda record: record.at)
     invalid_lines = [line for line in lines if parsed[line] is None]
-    return Kept(tuple(records), len(invalid_lines))
+    return ParsedHistory(tuple(records), len(invalid_lines))
 
 
 def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
@@ -167,12 +166,12 @@ def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
     return record if content.get("schema") == SCHEMA else None
 
 
-def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
+def build_run_record(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
     """Return the record of a drill: its duration, its waits, and the figures of its probes.
 
     Args:
         made: as in `kind_of_cluster`.
-        taken: how busy the host's cores were during the run.
+        taken: the host's CPU usage during the run.
     """
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
     properties = [*made, f"endpoint={run.endpoint}"] if run.endpoint else made
@@ -215,7 +214,7 @@ def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
 
     An outage or a recovery that had not ended is infinite.
     """
-    _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    _, end = find_longest_window(figures.windows)
     # `is_unfinished` tells whether the longest outage was still going on when sampling ended.
     is_unfinished = figures.windows and figures.is_unfinished(end)
     yield "longest gap: ", math.inf if is_unfinished else figures.longest
@@ -229,7 +228,7 @@ def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
             yield "longest recovery: ", seconds
 
 
-def of_bring_up(
+def build_bring_up_record(
     spec: ClusterSpec, taken: Taken, machine: str, *, made: Sequence[str] = (), name: str = BRING_UP
 ) -> Record:
     """Return the record of a bring-up: how long it took, from built images to all nodes Ready.
@@ -267,8 +266,16 @@ def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
 
 def _list_unusual_settings(spec: ClusterSpec) -> Iterator[str]:
     """Yield the settings that differ from the defaults, such as 'hollow=1000'."""
-    settings = spec.model_dump(by_alias=True, exclude=_IGNORED_SETTINGS)
+    settings = _normalize_settings(spec)
     defaults = dict(_flatten("", ClusterSpec().model_dump(by_alias=True)))
+    for key, value in _flatten("", settings):
+        if value != defaults.get(key):
+            yield f"{key}={value}"
+
+
+def _normalize_settings(spec: ClusterSpec) -> dict[str, Any]:
+    """Return the settings in a short form that is equal for comparable clusters."""
+    settings = spec.model_dump(by_alias=True, exclude=_IGNORED_SETTINGS)
     # The driver 'auto' means KVM or emulation, so treat all three as the default. The property
     # EMULATED tells them apart.
     if settings["vm"]["driver"] != "virtualbox":
@@ -282,11 +289,10 @@ def _list_unusual_settings(spec: ClusterSpec) -> Iterator[str]:
     settings |= {key: imported.get(key) for key in ("files", "edits", "corefile")}
     for key in ("nodes", "extraVolumes", "files", "edits", "corefile"):
         # These are too long to read. A hash is enough to tell them apart.
-        if long_value := settings.pop(key):
+        long_value = settings.pop(key)
+        if long_value:
             settings[key] = sha256(json.dumps(long_value, sort_keys=True).encode()).hexdigest()[:8]
-    for key, value in _flatten("", settings):
-        if value != defaults.get(key):
-            yield f"{key}={value}"
+    return settings
 
 
 def _flatten(prefix: str, settings: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -308,12 +314,15 @@ def kind_of_machine(text: str) -> str:
 
     For '2 cores, 24105 MiB, ...' the result is like '2 cores, 24 GiB, cgroup v1'.
     """
+    cores = re.search(r"\d+ cores", text)
+    memory = re.search(r"(?P<mib>\d+) MiB", text)
+    cgroup = re.search(r"cgroup v\d", text)
     parts = []
-    if cores := re.search(r"\d+ cores", text):
+    if cores:
         parts.append(cores[0])
-    if memory := re.search(r"(\d+) MiB", text):
-        parts.append(f"{round(int(memory[1]) / 1024)} GiB")
-    if cgroup := re.search(r"cgroup v\d", text):
+    if memory:
+        parts.append(f"{round(int(memory['mib']) / 1024)} GiB")
+    if cgroup:
         parts.append(cgroup[0])
     return ", ".join(parts)
 
@@ -343,3 +352,10 @@ def _measure_waits(steps: Iterable[Step], cluster: str) -> dict[str, float]:
             name = f"{text} ({number})"
         seconds_by_wait[name] = round(step.measured, 2)
     return seconds_by_wait
+
+
+# Names of earlier releases.
+of_run = build_run_record
+of_bring_up = build_bring_up_record
+kept = parse_history
+Kept = ParsedHistory

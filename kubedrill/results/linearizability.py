@@ -27,7 +27,7 @@ from kubedrill.results.run import Outcome, Restored
 
 FILE = "operations.jsonl"
 # The value of a missing object.
-NOTHING = ""
+MISSING_VALUE = ""
 # At most this many operations that cannot be explained are described.
 _MOST_DESCRIBED = 3
 
@@ -48,9 +48,9 @@ class Operation:
     start: float
     end: float
     outcome: Outcome
-    before: str = NOTHING
-    after: str = NOTHING
-    seen: str = NOTHING
+    before: str = MISSING_VALUE
+    after: str = MISSING_VALUE
+    seen: str = MISSING_VALUE
     revision: int | None = None
 
 
@@ -71,18 +71,20 @@ class Judgement:
     writes: int
 
 
-def value(numbers: Sequence[int]) -> str:
+def summarize_numbers(numbers: Sequence[int]) -> str:
     """Return the register value for an object that holds these numbers, as a short unique text.
 
     Each write appends a unique number to an object, so an object's content is a list of numbers.
     """
     if not numbers:
-        return NOTHING
+        return MISSING_VALUE
     digest = hashlib.sha256(" ".join(map(str, numbers)).encode()).hexdigest()[:8]
     return f"{len(numbers)} numbers up to {numbers[-1]} ({digest})"
 
 
-def complete(operations: Sequence[Operation], restored: Restored | None) -> tuple[Operation, ...]:
+def add_restores(
+    operations: Sequence[Operation], restored: Restored | None
+) -> tuple[Operation, ...]:
     """Return the operations, plus one 'restore' operation per object if etcd was restored.
 
     The restore set each object to its value at the snapshot's revision, at some time after the
@@ -91,7 +93,7 @@ def complete(operations: Sequence[Operation], restored: Restored | None) -> tupl
     if restored is None or not operations:
         return tuple(operations)
     end = max(max(operation.end for operation in operations), restored.at)
-    values = {operation.key: NOTHING for operation in operations}
+    values = {operation.key: MISSING_VALUE for operation in operations}
     for operation in sorted(operations, key=lambda operation: operation.revision or 0):
         is_in_snapshot = operation.revision is not None and operation.revision <= restored.revision
         if operation.outcome == "ok" and is_in_snapshot:
@@ -103,7 +105,7 @@ def complete(operations: Sequence[Operation], restored: Restored | None) -> tupl
     return (*operations, *restores)
 
 
-def document(operations: Sequence[Operation], timeout: float) -> str:
+def build_checker_input(operations: Sequence[Operation], timeout: float) -> str:
     """Return the history in the checker's format (images/components/porcupine/cmd/linearizable)."""
     entries = [_to_checker_format(operation) for operation in operations]
     return json.dumps({"timeout": timeout, "operations": entries})
@@ -123,7 +125,7 @@ def _to_checker_format(operation: Operation) -> dict[str, Any]:
     }
 
 
-def judgement(
+def parse_judgement(
     answer: Mapping[str, Any], operations: Sequence[Operation], timeout: float
 ) -> Judgement:
     """Convert the checker's JSON output to a `Judgement`.
@@ -190,3 +192,11 @@ def load(folder: Path) -> tuple[Operation, ...]:
     """Return the operations that `save` wrote, or raise OSError, ValueError or TypeError."""
     lines = (folder / FILE).read_text().splitlines()
     return tuple(Operation(**json.loads(line)) for line in lines)
+
+
+# Names of earlier releases.
+value = summarize_numbers
+complete = add_restores
+document = build_checker_input
+judgement = parse_judgement
+NOTHING = MISSING_VALUE

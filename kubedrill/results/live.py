@@ -47,7 +47,7 @@ class Live:
     lanes: tuple[ProbeInfo, ...] = ()
 
 
-class Present(NamedTuple):
+class DrillProgress(NamedTuple):
     """The part of `Live` that changes while a drill runs.
 
     `started` changes if somebody sets the wall clock.
@@ -61,8 +61,8 @@ class Present(NamedTuple):
 
 
 @contextlib.contextmanager
-def going_on(
-    folder: Path, about: Live, present: Callable[[], Present]
+def publish_progress(
+    folder: Path, about: Live, present: Callable[[], DrillProgress]
 ) -> Iterator[Callable[[], None]]:
     """Yield a function that writes live.json, and delete the file when the block ends.
 
@@ -104,3 +104,8 @@ def read(folder: Path) -> Live | None:
         return cast("Live", from_json(Live, content))
     except (OSError, ValueError, TypeError, KeyError):
         return None
+
+
+# Names of earlier releases.
+going_on = publish_progress
+Present = DrillProgress

@@ -67,12 +67,12 @@ class ClusterHistory:
 
     def list_node_downtimes(self, node: str) -> list[Window]:
         """Return the times in which a node was seen to be down."""
-        return select(self.nodes.get(node, ()), "down")
+        return list_state_windows(self.nodes.get(node, ()), "down")
 
 
-def select(stretches: Sequence[StateSpan], state: Health) -> list[Window]:
+def list_state_windows(spans: Sequence[StateSpan], state: Health) -> list[Window]:
     """Return the (start, end) of each span that has the given state."""
-    return [(stretch.start, stretch.end) for stretch in stretches if stretch.state == state]
+    return [(span.start, span.end) for span in spans if span.state == state]
 
 
 def save(history: ClusterHistory, directory: Path) -> None:

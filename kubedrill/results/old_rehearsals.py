@@ -15,9 +15,9 @@ from collections.abc import Mapping
 from typing import Any
 
 # Matches a verdict's reason that counts cells: '2 failed, 1 undecided of 12 cells'.
-_COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
+_CELL_COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
 # Maps the beginning of a row's description (its field 'request') to the kind of row.
-_KINDS = {
+_KINDS_BY_PREFIX = {
     "only connects": "connection",
     "health check": "health",
     "gRPC health check": "health",
@@ -30,18 +30,18 @@ _KINDS = {
 _CHECKS = ("the event ends", "--verify")
 # For each kind of limit: its pattern in the text `Cell.allowed`, and a factor that converts the
 # matched number to the stored unit.
-_LIMITS = {
+_LIMIT_PATTERNS = {
     "downtime": (r"no outage over (\S+) s", 1),
     "failures": (r"at most (\S+) % of requests fail", 1),
     "latency": (r"p99 of at most ([\d,.]+) ms", 0.001),
     "recovery": (r"recovery within (\S+) s", 1),
 }
 # The beginning of a note with measured figures.
-_MEASURED = re.compile(r"longest outage |\d+ of |p99 |no request was|it was already down")
+_MEASURED_NOTE = re.compile(r"longest outage |\d+ of |p99 |no request was|it was already down")
 # The problems of an event: a blocked drain, a lost object, and changed keys of a Secret.
-_BLOCKED = re.compile(r"the drain of |.*(PodDisruptionBudget|budget|cannot be drained)")
-_LOST = re.compile(r"the (\w+ \S+) (?:is gone|was made anew), and")
-_CHANGED = re.compile(r"(?:^|; )([^;]+?) of the (Secret \S+) changed, while")
+_BLOCKED_DRAIN = re.compile(r"the drain of |.*(PodDisruptionBudget|budget|cannot be drained)")
+_LOST_OBJECT = re.compile(r"the (\w+ \S+) (?:is gone|was made anew), and")
+_CHANGED_SECRET = re.compile(r"(?:^|; )([^;]+?) of the (Secret \S+) changed, while")
 
 
 def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
@@ -62,22 +62,29 @@ def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
         added["kind"] = "check"
         added["problem"] = _read_problem(cell["service"], notes[0]) if notes else ""
     if cell["state"] == "undecided":
-        measured_notes = (note for note in notes if _MEASURED.match(note))
+        measured_notes = (note for note in notes if _MEASURED_NOTE.match(note))
         note = next(measured_notes, "too little was measured")
         added["doubt"] = note.rpartition("; ")[2]
+    return {**cell, **added, **_add_up_requests(cell)}
+
+
+def _add_up_requests(cell: Mapping[str, Any]) -> dict[str, int]:
+    """Return the totals 'requests' and 'failed', if an old cell's totals are incomplete."""
     # Old cells counted requests on kept-alive connections separately; current cells include them in
     # the totals. If both counts are equal, the row had only kept-alive connections.
     kept_requests = cell.get("kept_requests", 0)
     kept_failed = cell.get("kept_failed", 0)
     has_kept_connections = kept_requests or kept_failed
     if has_kept_connections and (kept_requests, kept_failed) != (cell["requests"], cell["failed"]):
-        added["requests"] = cell["requests"] + kept_requests
-        added["failed"] = cell["failed"] + kept_failed
-    return {**cell, **added}
+        return {
+            "requests": cell["requests"] + kept_requests,
+            "failed": cell["failed"] + kept_failed,
+        }
+    return {}
 
 
 def _read_kind(request: str) -> str:
-    for beginning, kind in _KINDS.items():
+    for beginning, kind in _KINDS_BY_PREFIX.items():
         if request.startswith(beginning):
             return kind
     return "request"
@@ -86,9 +93,10 @@ def _read_kind(request: str) -> str:
 def _read_limits(allowed: str) -> dict[str, float]:
     allowed = allowed.replace("no failed request", "no outage over 0 s")
     limits = {}
-    for kind, (pattern, unit) in _LIMITS.items():
-        if match := re.search(pattern, allowed):
-            limits[kind] = float(match[1].replace(",", "")) * unit
+    for kind, (pattern, factor) in _LIMIT_PATTERNS.items():
+        match = re.search(pattern, allowed)
+        if match:
+            limits[kind] = float(match[1].replace(",", "")) * factor
     return limits
 
 
@@ -99,7 +107,7 @@ def _read_problem(check: str, note: str) -> str:
         return status[1] if status else "timeout"
     if note.startswith("all pods are ready, but"):
         return "still-failing"
-    return "blocked" if _BLOCKED.match(note) else "not-ready"
+    return "blocked" if _BLOCKED_DRAIN.match(note) else "not-ready"
 
 
 def upgrade_evidence(saved: dict[str, Any]) -> None:
@@ -126,13 +134,13 @@ def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
     reason = saved["reason"]
     requirements = saved.get("requirements", ())
     cell_requirements = tuple(item["text"] for item in requirements if "event" in item["rule"])
-    is_about_cells = bool(_COUNTS.match(reason)) or reason.startswith(cell_requirements)
+    is_about_cells = bool(_CELL_COUNTS.match(reason)) or reason.startswith(cell_requirements)
     return "undecided" in states and is_about_cells
 
 
 def read_harms(problem: str) -> list[str]:
     """Return `Cell.harms`, the objects that a release lost or changed, from an old sentence."""
-    harms = [f"{name}: lost" for name in _LOST.findall(problem)]
-    for keys, name in _CHANGED.findall(problem):
+    harms = [f"{name}: lost" for name in _LOST_OBJECT.findall(problem)]
+    for keys, name in _CHANGED_SECRET.findall(problem):
         harms += [f"{name}: {key} changed" for key in keys.split(", ")]
     return harms

@@ -16,14 +16,14 @@ from kubedrill.results import stored_words
 from kubedrill.results.run import Requirement, Run
 
 # Patterns whose first group is the reason why a requirement is undecided.
-_DOUBTS = (
+_DOUBT_PATTERNS = (
     r", but (.+?); \S+ s are allowed",
     r"(no request was sent then)",
     r"; (\d+ samples, \d+ are needed)",
     r"; (\d+ requests are needed)",
 )
 # For each kind of requirement, a pattern whose named groups are the keys of `Requirement.found`.
-_NUMBERS = {
+_VALUE_PATTERNS = {
     "failures": r"(?P<failed>\d+) of (?P<sent>\d+) \((?P<measured>[\d.]+) %\)",
     "latency": r"p99 (?:(?P<measured>[\d,.]+) ms|unknown, since (?P<failed>\d+))",
     "within": r"(?P<measured>[\d.]+) s",
@@ -36,9 +36,11 @@ _NUMBERS = {
 
 def read_found(requirement: Requirement) -> Mapping[str, Any]:
     """Return `Requirement.found`, also for an old report; empty if its words do not tell."""
-    if requirement.found or requirement.kind not in _NUMBERS:
+    if requirement.found or requirement.kind not in _VALUE_PATTERNS:
         return requirement.found
-    match = re.match(_NUMBERS[requirement.kind], stored_words.current(requirement.measured))
+    match = re.match(
+        _VALUE_PATTERNS[requirement.kind], stored_words.modernize(requirement.measured)
+    )
     if match is None:
         return {}
     values: dict[str, Any] = {}
@@ -65,7 +67,7 @@ def read_doubt(requirement: Requirement) -> str:
     # A requirement with `found` is in the current format, in which `excuse` is the reason.
     if requirement.excuse or requirement.found:
         return requirement.excuse
-    for pattern in _DOUBTS:
+    for pattern in _DOUBT_PATTERNS:
         match = re.search(pattern, requirement.measured)
         if match:
             return match[1]

@@ -53,9 +53,8 @@ def check(
     Raises:
         KubedrillError: the checker cannot be built, or did not understand its input.
     """
-    # `complete` adds the restore to the history, as one operation for each object.
-    all_operations = linearizability.complete(operations, restored)
-    history = linearizability.document(all_operations, timeout)
+    all_operations = linearizability.add_restores(operations, restored)
+    history = linearizability.build_checker_input(all_operations, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
     builds = (build for build in loaded.builds() if COMPONENT in build.description.programs)
     loaded_build = next(builds, None)
@@ -73,7 +72,7 @@ def check(
             evidence=result.output.splitlines()[-3:],
             todo=[f"run the checker yourself: {program} -h"],
         )
-    judgement = linearizability.judgement(json.loads(result.stdout), all_operations, timeout)
+    judgement = linearizability.parse_judgement(json.loads(result.stdout), all_operations, timeout)
     if judgement.result != "not linearizable":
         return judgement
     return replace(judgement, measured=f"{judgement.measured} (drawn in {PICTURE})")

@@ -6,7 +6,7 @@ Both tables are keyed by the probe's internal name, and are used in reports.
 
 from __future__ import annotations
 
-NAMES = {
+DISPLAY_NAMES = {
     "api-read": "API reads",
     "api-read-kept": "API reads on one connection",
     "api-write": "API writes",

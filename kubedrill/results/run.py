@@ -49,7 +49,7 @@ Overload = Literal["", "limit", "others", "nodes"]
 # A start and an end, in seconds of the run.
 Window = tuple[float, float]
 # The prefix of the names of probes that call one of the user's Services.
-OWN = "own-"
+USER_PROBE_PREFIX = "own-"
 # Keys that are left out of a report if they are empty.
 _REHEARSAL_KEYS = ("cells", "with_fixes", "left_out", "later_controllers")
 _KEYS_OF_SOME_DRILLS = (
@@ -300,7 +300,7 @@ class Recovery:
 class ProbeFigures:
     """Figures that follow from the samples of a probe.
 
-    Older reports lack those from `gaps` on, and the p99.
+    Older reports lack the p99, and the fields from `gaps` on.
 
     Args:
         lane: the name of the probe.
@@ -345,6 +345,11 @@ class ProbeFigures:
     def is_unfinished(self, end: float) -> bool:
         """Return whether an outage with this end still went on when sampling ended."""
         return end == self.until
+
+
+def find_longest_window(windows: Iterable[Window]) -> Window:
+    """Return the longest of some windows; (0, 0) if there are none."""
+    return max(windows, key=lambda window: window[1] - window[0], default=(0, 0))
 
 
 @dataclass(frozen=True)
@@ -414,7 +419,7 @@ class Cell:
 
 
 @dataclass(frozen=True)
-class Holder:
+class AddressHolder:
     """A period in which a node held the virtual IP address of the API endpoint."""
 
     node: str
@@ -470,7 +475,7 @@ class Run:
             prevent a verdict, otherwise 'other'. Empty for runs that passed or failed, and in
             reports of older versions.
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
-        bare_reason: `reason` without the notes, if there are any. Read it with `notes.bare`.
+        bare_reason: `reason` without the notes; '' if there are no notes.
         failed_requests: the note on failed requests, if `notes` has one.
         lanes: the probes that were sampled. 'lane' is the stored word for a probe.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
@@ -532,7 +537,7 @@ class Run:
     by_requirements: bool | None = None
     summary: str = ""
     endpoint: str = ""
-    holders: tuple[Holder, ...] = ()
+    holders: tuple[AddressHolder, ...] = ()
     failovers: tuple[Failover, ...] = ()
     readings: tuple[DrillFigure, ...] = ()
     later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)

@@ -29,7 +29,7 @@ _REPLACEMENTS = (
 )
 
 
-def current(text: str) -> str:
+def modernize(text: str) -> str:
     """Return a stored text, such as the name of a figure or a phase, in the current terminology."""
     for old, new in _REPLACEMENTS:
         text = re.sub(old, new, text)

@@ -67,7 +67,7 @@ def inventory(
     valid = [item for item in unmodelled if schemas.is_built_in(item) and not item.refusals]
     return replace(
         related,
-        of_files=True,
+        is_from_files=True,
         others=tuple(filter(schemas.is_built_in, unmodelled)),
         custom=tuple(filter(operators.may_create_pods, unmodelled)),
         omissions=(*omissions, *operators.list_omissions(unmodelled)),
@@ -121,12 +121,12 @@ def _store_object(item: Located, namespace: str) -> Located:
     metadata.pop("generation", None)  # a file that was exported from a cluster has one
     refusals = list(schemas.check_object(item)) if schemas.is_built_in(item) else []
     if shape:
-        stored = item.like({**item, "metadata": metadata, "spec": spec, "status": {}})
+        stored = item.copy_with({**item, "metadata": metadata, "spec": spec, "status": {}})
         _fill_in_defaults(stored)
         refusals += validation.check_spec(item["kind"], spec)
     else:
         fields = {key: value for key, value in item.items() if value is not None}
-        stored = item.like({**fields, "metadata": metadata})
+        stored = item.copy_with({**fields, "metadata": metadata})
     stored.refusals = refusals
     return stored
 
@@ -170,8 +170,7 @@ def _fill_in_budgets(related: Inventory) -> None:
     workload_pods: Counter[str] = Counter()
     for workload in related.workloads:
         for budget in workload.budgets:
-            # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
-            workload_pods[str(budget)] += workload.fewest
+            workload_pods[str(budget)] += workload.min_replicas
     for budget in related.budgets:
         # Strays are pods that belong to no known workload, such as those of Jobs.
         strays = related.stray_index.selected_by(budget.item)

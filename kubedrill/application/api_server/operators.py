@@ -83,8 +83,8 @@ def _predict_pod(item: Located) -> Located | None:
             metadata = {**item["metadata"], "labels": pod_labels}
             replicas = item["spec"].get("replicas")
             copies = replicas if isinstance(replicas, int) else 0
-            # `like` makes an object that keeps the file and line of `item`, for messages.
-            pod = item.like({"kind": "Pod", "metadata": metadata, "spec": {}, _COPIES: copies})
+            # `copy_with` keeps the file and line of `item`, for messages.
+            pod = item.copy_with({"kind": "Pod", "metadata": metadata, "spec": {}, _COPIES: copies})
             pod.refusals = ()
             return pod
     return None
@@ -103,6 +103,6 @@ def _predict_services(canary: Located, target: Object | None) -> Iterator[Locate
         spec["selector"] = labels_of(Workload(target, canary=canary).serving_pod)
     stem = service_settings.get("name", canary["spec"]["targetRef"]["name"])
     for name in (stem, f"{stem}-primary", f"{stem}-canary"):
-        service = canary.like({"apiVersion": "v1", "kind": "Service", "spec": spec})
+        service = canary.copy_with({"apiVersion": "v1", "kind": "Service", "spec": spec})
         service["metadata"] = {**canary["metadata"], "name": name}
         yield service

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.application.metadata import api_group
-from kubedrill.application.objects import FieldPath, dotted
+from kubedrill.application.objects import FieldPath, format_field_path
 from kubedrill.config.quantities import is_quantity
 from kubedrill.kube.objects import Object
 
@@ -95,7 +95,7 @@ def _check_value(value: Any, type_name: str, path: FieldPath) -> Iterator[Refusa
         return
     wanted = _name_wanted_type(value, type_name)
     if wanted:
-        yield path, f"{dotted(path)} must be {wanted}"
+        yield path, f"{format_field_path(path)} must be {wanted}"
     elif type_name.startswith(("[]", "{}")):
         entries = enumerate(value) if isinstance(value, list) else value.items()
         for key, entry in entries:
@@ -121,7 +121,7 @@ def _check_structure(value: Object, structure: Object, path: FieldPath) -> Itera
         if key in structure["fields"]:
             yield from _check_value(field, structure["fields"][key], (*path, key))
         else:
-            yield (*path, key), f"there is no field {dotted((*path, key))}"
+            yield (*path, key), f"there is no field {format_field_path((*path, key))}"
     for key in structure["required"]:
         if value.get(key) is None and key not in _MAY_BE_ZERO:
-            yield (*path, key), f"{dotted((*path, key))} is missing"
+            yield (*path, key), f"{format_field_path((*path, key))} is missing"

@@ -22,6 +22,7 @@ from kubedrill.config.quantities import parse_quantity
 from kubedrill.kube import selectors
 from kubedrill.kube.objects import Object
 
+# A port's name: up to 15 characters with at least one letter, and hyphens only between the others.
 _PORT_NAME = re.compile(r"(?=.*[a-z])(?=.{1,15}$)[a-z0-9]+(-[a-z0-9]+)*")
 _PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
 _ACTIONS = frozenset(("exec", "httpGet", "tcpSocket", "grpc", "sleep"))
@@ -64,13 +65,13 @@ def _check_containers(spec: Object) -> Iterator[Refusal]:
         "the volume", _list_values(pod, "volumes", "name"), (*_POD_SPEC_PATH, "volumes")
     )
     for volume in pod.get("volumes", ()):
-        yield from _check_one_of(volume.keys() - {"name"}, (*_POD_SPEC_PATH, "volumes"))
+        yield from _check_exclusive(volume.keys() - {"name"}, (*_POD_SPEC_PATH, "volumes"))
     for path, container in _list_containers(pod):
         if container["name"] in names:
             yield path, f"two containers have the name {container['name']}"
         names.add(container["name"])
         yield from _check_container(container, pod, path)
-        yield from _check_choices(container, path)
+        yield from _check_conflicting_fields(container, path)
         for mount in container.get("volumeMounts", ()):
             if mount["name"] not in volumes:
                 yield (*path, "volumeMounts"), f"its pods have no volume {mount['name']} to mount"
@@ -91,23 +92,23 @@ def find_repeated_keys(pod: Object) -> Iterator[Refusal]:
         yield from _check_unique("port", _list_ports(container, "containerPort"), (*path, "ports"))
 
 
-def _check_choices(container: Object, path: FieldPath) -> Iterator[Refusal]:
+def _check_conflicting_fields(container: Object, path: FieldPath) -> Iterator[Refusal]:
     """Yield a container's duplicate keys, and its mutually exclusive fields."""
     for field, key in (("ports", "name"), ("volumeMounts", "mountPath")):
         yield from _check_unique(f"the {key}", _list_values(container, field, key), (*path, field))
     for probe in _PROBES:
-        yield from _check_one_of(_ACTIONS.intersection(container.get(probe, ())), (*path, probe))
+        yield from _check_exclusive(_ACTIONS.intersection(container.get(probe, ())), (*path, probe))
     for hook in container.get("lifecycle", {}).values():
         if isinstance(hook, dict):
-            yield from _check_one_of(_ACTIONS.intersection(hook), (*path, "lifecycle"))
+            yield from _check_exclusive(_ACTIONS.intersection(hook), (*path, "lifecycle"))
     for source in container.get("envFrom", ()):
-        yield from _check_one_of(source.keys() - {"prefix"}, (*path, "envFrom"))
+        yield from _check_exclusive(source.keys() - {"prefix"}, (*path, "envFrom"))
     for index, variable in enumerate(container.get("env", ())):
         if isinstance(variable.get("valueFrom"), dict):
             sources = list(variable["valueFrom"])
             if variable.get("value"):
                 sources.append("value")
-            yield from _check_one_of(sources, (*path, "env", index))
+            yield from _check_exclusive(sources, (*path, "env", index))
 
 
 def _list_values(holder: Object, field: str, key: str) -> list[str]:
@@ -124,7 +125,7 @@ def _check_unique(title: str, keys: Iterable[str], path: FieldPath) -> Iterator[
             yield path, f"{title} {key} stands twice in {path[-1]}"
 
 
-def _check_one_of(fields: Iterable[str], path: FieldPath) -> Iterator[Refusal]:
+def _check_exclusive(fields: Iterable[str], path: FieldPath) -> Iterator[Refusal]:
     names = sorted(fields)
     if len(names) > 1:
         yield path, f"{' and '.join(names)} exclude each other"

@@ -15,12 +15,13 @@ from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
+# Matches [GROUP/]VERSION[/KIND], such as 'v1' or 'policy/v1/Eviction'.
 _API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/v|v)\d+\w*(/[A-Z]\w*)?", re.ASCII)
-_RELEASE = re.compile(r"[a-z0-9]([a-z0-9.-]{0,51}[a-z0-9])?")
-_KUBERNETES = re.compile(r"v?(1\.\d{1,3})(\.\d{1,3})?")
+_RELEASE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,51}[a-z0-9])?")
+_KUBERNETES_VERSION = re.compile(r"v?(1\.\d{1,3})(\.\d{1,3})?")
 
 
-def of_flags(
+def build_from_flags(
     path: str,
     values: Sequence[str] = (),
     installed: Sequence[Object] = (),
@@ -52,27 +53,34 @@ def of_flags(
             raise InvalidSpec(f"--{flag} needs a chart", todo=["add --chart PATH"])
     if not path:
         return []
-    if release and not _RELEASE.fullmatch(release):
+    if release and not _RELEASE_NAME.fullmatch(release):
         todo = ["write up to 53 lowercase letters, digits, hyphens and dots"]
         raise InvalidSpec(f"--release-name: Helm takes no name '{release}'", todo=todo)
+    extra_versions = _parse_api_versions(api_versions)
+    exact_version = _parse_kubernetes_version(kubernetes) if kubernetes else ""
+    served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *extra_versions]
+    return [HelmChart(path, values, served, release, settings=settings, kubernetes=exact_version)]
+
+
+def _parse_api_versions(flag_values: Sequence[str]) -> list[str]:
+    """Split the comma-separated values of `--api-versions`, and validate each."""
     extra_versions = []
-    for flag_value in api_versions:
+    for flag_value in flag_values:
         extra_versions += [text.strip() for text in flag_value.split(",")]
     for text in extra_versions:
         if not _API_VERSION.fullmatch(text):
             todo = ["write GROUP/VERSION, or GROUP/VERSION/KIND"]
             raise InvalidSpec(f"--api-versions: '{text}' is no version of an API", todo=todo)
-    version = _KUBERNETES.fullmatch(kubernetes)
-    if kubernetes and not version:
-        raise InvalidSpec(
-            f"--kubernetes: '{kubernetes}' is no version", todo=["write it like 1.34"]
-        )
-    served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *extra_versions]
-    exact_version = ""
-    if version:
-        minor, patch = version.groups()
-        exact_version = f"{minor}{patch or '.0'}"
-    return [HelmChart(path, values, served, release, settings=settings, kubernetes=exact_version)]
+    return extra_versions
+
+
+def _parse_kubernetes_version(text: str) -> str:
+    """Validate the value of `--kubernetes`, and complete it: 'v1.34' becomes '1.34.0'."""
+    version = _KUBERNETES_VERSION.fullmatch(text)
+    if not version:
+        raise InvalidSpec(f"--kubernetes: '{text}' is no version", todo=["write it like 1.34"])
+    minor, patch = version.groups()
+    return f"{minor}{patch or '.0'}"
 
 
 def list_custom_versions(items: Sequence[Object]) -> list[str]:

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from kubedrill.application import autoscalers
-from kubedrill.application.metadata import APPLIED, annotations_of
+from kubedrill.application.metadata import LAST_APPLIED_ANNOTATION, annotations_of
 from kubedrill.application.objects import Installation, Located
 from kubedrill.application.omissions import Omission
 from kubedrill.kube.objects import Object
@@ -21,8 +21,8 @@ from kubedrill.kube.objects import Object
 _SET_BY_API = ("uid", "resourceVersion", "creationTimestamp")
 _KEPT_METADATA = ("name", "namespace", "labels", "annotations")
 # Beginnings of the annotations and labels that controllers and tools write.
-_WRITTEN_BY_OTHERS = (
-    APPLIED,
+_GENERATED_KEY_PREFIXES = (
+    LAST_APPLIED_ANNOTATION,
     "deployment.kubernetes.io/",
     "pv.kubernetes.io/",
     "volume.kubernetes.io/",
@@ -33,7 +33,7 @@ _WRITTEN_BY_OTHERS = (
     "meta.helm.sh/",
 )
 # Fields of a spec that the source cluster allocated, and that another cluster must not reuse.
-_ALLOCATED = {
+_ALLOCATED_FIELDS = {
     "Service": ("clusterIPs", "ipFamilies", "healthCheckNodePort"),
     "PersistentVolumeClaim": ("volumeName",),
     "Job": ("selector",),
@@ -69,19 +69,18 @@ def restore(installation: Installation) -> Installation:
     return installation._replace(objects=objects, omissions=omissions)
 
 
-def _is_created_by_others(item: Located, everything: Sequence[Located]) -> bool:
+def _is_created_by_others(item: Located, all_objects: Sequence[Located]) -> bool:
     if item["metadata"].get("ownerReferences") or item["kind"] in _CLUSTER_MANAGED_KINDS:
         return True
-    if (item["kind"], item.name) in _IN_EVERY_CLUSTER or item.get(
-        "type"
-    ) in _GENERATED_SECRET_TYPES:
+    is_generated_secret = item.get("type") in _GENERATED_SECRET_TYPES
+    if (item["kind"], item.name) in _IN_EVERY_CLUSTER or is_generated_secret:
         return True
     if item["kind"] == "PersistentVolume":
         return "pv.kubernetes.io/provisioned-by" in annotations_of(item)
     # A StatefulSet names its claims TEMPLATE-STATEFULSET-ORDINAL.
     stem = item.name.rpartition("-")[0]
     is_claim = item["kind"] == "PersistentVolumeClaim"
-    return is_claim and any(stem in _list_claim_stems(other) for other in everything)
+    return is_claim and any(stem in _list_claim_stems(other) for other in all_objects)
 
 
 def _list_claim_stems(item: Located) -> list[str]:
@@ -92,37 +91,43 @@ def _list_claim_stems(item: Located) -> list[str]:
     return []
 
 
-def _as_manifest(item: Located, everything: Sequence[Located]) -> Located:
-    manifest = item.like(json.loads(json.dumps(item)))
+def _as_manifest(item: Located, all_objects: Sequence[Located]) -> Located:
+    manifest = item.copy_with(json.loads(json.dumps(item)))
     manifest.pop("status", None)
     metadata = manifest["metadata"]
     manifest["metadata"] = {key: metadata[key] for key in _KEPT_METADATA if key in metadata}
     spec = _read_mapping(manifest, "spec")
+    _remove_generated_metadata(manifest)
     # A Job's controller also adds labels to the pod template, so clean that too.
-    holders: list[object] = [manifest]
     if item["kind"] == "Job":
-        holders.append(spec.get("template"))
-    for holder in holders:
-        for key in ("annotations", "labels"):
-            entries = _read_mapping(holder, "metadata", key)
-            for name in [name for name in entries if name.startswith(_WRITTEN_BY_OTHERS)]:
-                del entries[name]
-    for field in _ALLOCATED.get(item["kind"], ()):
+        _remove_generated_metadata(spec.get("template"))
+    for field in _ALLOCATED_FIELDS.get(item["kind"], ()):
         spec.pop(field, None)
     if item["kind"] == "Service" and spec.get("clusterIP") != "None":
         spec.pop("clusterIP", None)
-    if not _has_own_replicas(item, everything):
+    if not _has_own_replicas(item, all_objects):
         spec.pop("replicas", None)
     return manifest
 
 
-def _has_own_replicas(item: Located, everything: Sequence[Located]) -> bool:
+def _remove_generated_metadata(object_or_template: object) -> None:
+    """Delete the annotations and labels that controllers and tools have written."""
+    for key in ("annotations", "labels"):
+        entries = _read_mapping(object_or_template, "metadata", key)
+        generated_names = [name for name in entries if name.startswith(_GENERATED_KEY_PREFIXES)]
+        for name in generated_names:
+            del entries[name]
+
+
+def _has_own_replicas(item: Located, all_objects: Sequence[Located]) -> bool:
     """Return whether the number of pods is from a manifest, and not from an autoscaler."""
     try:
-        return "replicas" in _read_mapping(json.loads(annotations_of(item)[APPLIED]), "spec")
+        return "replicas" in _read_mapping(
+            json.loads(annotations_of(item)[LAST_APPLIED_ANNOTATION]), "spec"
+        )
     except (KeyError, TypeError, ValueError):
         # Without a last-applied manifest, the count is the user's unless an autoscaler targets it.
-        scalers = [other for other in everything if other["kind"] in autoscalers.FIELDS]
+        scalers = [other for other in all_objects if other["kind"] in autoscalers.FIELDS]
         targets = [
             _read_mapping(scaler, "spec", "scaleTargetRef").get("name") for scaler in scalers
         ]

@@ -21,9 +21,9 @@ from kubedrill.application.sources import rendering
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.system import shell
 
-_TIMEOUT = 120
+_TIMEOUT_SECONDS = 120
 # Advice for errors: the alternative to a revision.
-_AS_FILES = "give the old version as files: --from DIRECTORY"
+_USE_FILES_ADVICE = "give the old version as files: --from DIRECTORY"
 # git's file modes of a symbolic link and of a submodule.
 _SYMLINK_MODE = "120000"
 _SUBMODULE_MODE = "160000"
@@ -66,78 +66,83 @@ class Revision:
         not_found = f"--from: '{name}' is no file, directory or git revision"
         if not shutil.which("git"):
             evidence = ["there is no command 'git' on this machine"]
-            raise InvalidSpec(not_found, evidence=evidence, todo=["install git", f"or {_AS_FILES}"])
-        self._top = self._find_top(_resolve(paths[0]), not_found)
+            raise InvalidSpec(
+                not_found, evidence=evidence, todo=["install git", f"or {_USE_FILES_ADVICE}"]
+            )
+        self._root = self._find_root(_resolve(paths[0]), not_found)
         as_commit = f"{name}^{{commit}}"
-        commit = self._git(self._top, "rev-parse", "--verify", "--end-of-options", as_commit)
+        commit = self._run_git(self._root, "rev-parse", "--verify", "--end-of-options", as_commit)
         if commit.status:
             todo = [f"if your clone is shallow, as in CI, fetch it first: {_advise_fetch(name)}"]
-            raise InvalidSpec(not_found, evidence=[f"repository: {self._top}"], todo=todo)
+            raise InvalidSpec(not_found, evidence=[f"repository: {self._root}"], todo=todo)
         self._commit = commit.stdout.strip()
         self.check_out(paths)
 
-    def _find_top(self, path: Path, error: str) -> Path:
+    def _find_root(self, path: Path, error: str) -> Path:
         """Return the root of the repository to which the revision refers.
 
         If the path is in a submodule, go up to the superproject that contains the working
         directory.
         """
         inner = path if path.is_dir() else path.parent
-        result = self._git(inner, "rev-parse", "--show-toplevel")
+        result = self._run_git(inner, "rev-parse", "--show-toplevel")
         if result.status:
-            todo = ["for a revision, your files must be in a git repository", f"or {_AS_FILES}"]
+            todo = [
+                "for a revision, your files must be in a git repository",
+                f"or {_USE_FILES_ADVICE}",
+            ]
             raise InvalidSpec(error, evidence=result.stderr.splitlines()[:3], todo=todo)
-        top = Path(result.stdout.removesuffix("\n"))
-        while not Path.cwd().is_relative_to(top):
-            outer = self._git(top, "rev-parse", "--show-superproject-working-tree").stdout
+        root = Path(result.stdout.removesuffix("\n"))
+        while not Path.cwd().is_relative_to(root):
+            outer = self._run_git(root, "rev-parse", "--show-superproject-working-tree").stdout
             if not outer:
                 break
-            top = Path(outer.removesuffix("\n"))
-        return top
+            root = Path(outer.removesuffix("\n"))
+        return root
 
     def find(self, path: str) -> str:
         """Return the copy of a path; '' if the revision lacks it."""
-        inner = self._relative_to_top(path)
+        inner = self._relative_to_root(path)
         exists = inner is not None and (self._copy / inner).exists()
         return str(self._copy / str(inner)) if exists else ""
 
     def is_tracked(self, path: str) -> bool:
         """Return whether git currently tracks a path. Rendered files and secrets often are not."""
-        if self._relative_to_top(path) is None:
+        if self._relative_to_root(path) is None:
             return False
         # Run git in the path's own directory, because the path may be in a submodule.
         resolved = _resolve(path)
         if resolved.is_dir():
-            listing = self._git(resolved, "ls-files", "--", ".")
+            listing = self._run_git(resolved, "ls-files", "--", ".")
         else:
-            listing = self._git(resolved.parent, "ls-files", "--", resolved.name)
+            listing = self._run_git(resolved.parent, "ls-files", "--", resolved.name)
         return bool(listing.stdout)
 
     def check_out(self, paths: Sequence[str]) -> None:
         """Copy further paths, including submodules that contain them or lie below them."""
-        inner = [path for path in map(self._relative_to_top, paths) if path is not None]
+        inner = [path for path in map(self._relative_to_root, paths) if path is not None]
         self._copy_tree(Path(), self._commit, inner)
 
-    def _copy_tree(self, module: Path, commit: str, wanted: Sequence[Path]) -> None:
+    def _copy_tree(self, submodule_path: Path, commit: str, wanted: Sequence[Path]) -> None:
         """Copy the wanted paths from one repository, and then from its submodules.
 
         Args:
-            module: the submodule, or `Path()` for the top repository. Like `wanted`, it is relative
-                to the top repository's root.
+            submodule_path: `Path()` for the top repository. Like `wanted`, it is relative to the
+                top repository's root.
         """
         prefixes = tuple(f"{path}/".removeprefix("./") for path in wanted)
-        entries = self._list_tree(module, commit)
+        entries = self._list_tree(submodule_path, commit)
         chosen = [entry for entry in entries if entry.prefix.startswith(prefixes)]
         # Symbolic links and kustomizations can refer to any other file, so then copy everything.
         has_links = any(entry.mode == _SYMLINK_MODE for entry in chosen)
         has_bases = any(Path(entry.name).name in rendering.KUSTOMIZATIONS for entry in chosen)
         needs_all = has_links or has_bases
-        self._copy_entries(module, commit, entries if needs_all else chosen)
+        self._copy_entries(submodule_path, commit, entries if needs_all else chosen)
 
         for entry in entries:
             if entry.mode != _SUBMODULE_MODE:
                 continue
-            submodule = module / entry.name
+            submodule = submodule_path / entry.name
             has_wanted_path = any(prefix.startswith(entry.prefix) for prefix in prefixes)
             is_wanted = entry.prefix.startswith(prefixes) or has_wanted_path
             if self._has_commit(submodule, entry.object_id) and (is_wanted or needs_all):
@@ -145,61 +150,76 @@ class Revision:
             elif is_wanted:
                 raise self._missing_submodule_error(submodule, entry.object_id)
 
-    def _list_tree(self, module: Path, commit: str) -> list[_TreeEntry]:
-        listing = self._require_git(self._top / module, "ls-tree", "-r", "-z", commit)
+    def _list_tree(self, submodule_path: Path, commit: str) -> list[_TreeEntry]:
+        listing = self._require_git(self._root / submodule_path, "ls-tree", "-r", "-z", commit)
         entries = []
         for line in listing.split("\0")[:-1]:
             header, _, name = line.partition("\t")
             mode, _, object_id = header.split()
-            prefix = f"{module}/{name}/".removeprefix("./")
+            prefix = f"{submodule_path}/{name}/".removeprefix("./")
             entries.append(_TreeEntry(mode, object_id, name, prefix))
         return entries
 
-    def _copy_entries(self, module: Path, commit: str, entries: Sequence[_TreeEntry]) -> None:
-        repository = self._top / module
-        self._require_git(repository, "read-tree", commit, own_index=True)
-        flags = (f"--prefix={self._copy / module}/", "--force", "-z", "--stdin")
+    def _copy_entries(
+        self, submodule_path: Path, commit: str, entries: Sequence[_TreeEntry]
+    ) -> None:
+        repository = self._root / submodule_path
+        self._require_git(repository, "read-tree", commit, use_temporary_index=True)
+        flags = (f"--prefix={self._copy / submodule_path}/", "--force", "-z", "--stdin")
         names = "".join(f"{entry.name}\0" for entry in entries)
-        self._require_git(repository, "checkout-index", *flags, stdin=names, own_index=True)
+        self._require_git(
+            repository, "checkout-index", *flags, stdin=names, use_temporary_index=True
+        )
 
-    def _has_commit(self, module: Path, commit: str) -> bool:
-        is_cloned = (self._top / module / ".git").exists()
-        return is_cloned and not self._git(self._top / module, "cat-file", "-e", commit).status
+    def _has_commit(self, submodule_path: Path, commit: str) -> bool:
+        is_cloned = (self._root / submodule_path / ".git").exists()
+        return (
+            is_cloned
+            and not self._run_git(self._root / submodule_path, "cat-file", "-e", commit).status
+        )
 
-    def _missing_submodule_error(self, module: Path, commit: str) -> InvalidSpec:
-        command = ["git", "-C", str(self._top), "submodule", "update", "--init", "--recursive"]
-        if (self._top / module / ".git").exists():
-            command = ["git", "-C", str(self._top / module), "fetch", "origin", commit]
-        message = f"--from: the submodule {module} of {self.name} is not available"
-        return InvalidSpec(message, todo=[f"get it: {shlex.join(command)}", f"or {_AS_FILES}"])
+    def _missing_submodule_error(self, submodule_path: Path, commit: str) -> InvalidSpec:
+        command = ["git", "-C", str(self._root), "submodule", "update", "--init", "--recursive"]
+        if (self._root / submodule_path / ".git").exists():
+            command = ["git", "-C", str(self._root / submodule_path), "fetch", "origin", commit]
+        message = f"--from: the submodule {submodule_path} of {self.name} is not available"
+        return InvalidSpec(
+            message, todo=[f"get it: {shlex.join(command)}", f"or {_USE_FILES_ADVICE}"]
+        )
 
-    def _relative_to_top(self, path: str) -> Path | None:
+    def _relative_to_root(self, path: str) -> Path | None:
         resolved = _resolve(path)
-        is_inside = path != "-" and resolved.is_relative_to(self._top)
-        return resolved.relative_to(self._top) if is_inside else None
+        is_inside = path != "-" and resolved.is_relative_to(self._root)
+        return resolved.relative_to(self._root) if is_inside else None
 
     def _require_git(
-        self, directory: Path, *arguments: str, stdin: str = "", own_index: bool = False
+        self, directory: Path, *arguments: str, stdin: str = "", use_temporary_index: bool = False
     ) -> str:
-        result = self._git(directory, *arguments, stdin=stdin, own_index=own_index)
+        result = self._run_git(
+            directory, *arguments, stdin=stdin, use_temporary_index=use_temporary_index
+        )
         if result.status:
             message = f"--from: git cannot read the files of {self.name}"
-            raise InvalidSpec(message, evidence=result.stderr.splitlines()[-3:], todo=[_AS_FILES])
+            raise InvalidSpec(
+                message, evidence=result.stderr.splitlines()[-3:], todo=[_USE_FILES_ADVICE]
+            )
         return result.stdout
 
-    def _git(
-        self, directory: Path, *arguments: str, stdin: str = "", own_index: bool = False
+    def _run_git(
+        self, directory: Path, *arguments: str, stdin: str = "", use_temporary_index: bool = False
     ) -> shell.Result:
         settings = []
         for key in _DISABLED_SETTINGS:
             settings += ["-c", f"{key}=false"]
         command = ["git", "--literal-pathspecs", *settings, "-C", str(directory), *arguments]
-        environment = {"GIT_INDEX_FILE": str(self._index)} if own_index else {}
+        environment = {"GIT_INDEX_FILE": str(self._index)} if use_temporary_index else {}
         try:
-            return shell.run(command, env=environment, stdin=stdin, check=False, timeout=_TIMEOUT)
+            return shell.run(
+                command, env=environment, stdin=stdin, check=False, timeout=_TIMEOUT_SECONDS
+            )
         except CommandFailed as error:
-            message = f"--from: git did not end within {_TIMEOUT} s"
-            raise InvalidSpec(message, todo=[_AS_FILES]) from error
+            message = f"--from: git did not end within {_TIMEOUT_SECONDS} s"
+            raise InvalidSpec(message, todo=[_USE_FILES_ADVICE]) from error
 
 
 def _resolve(path: str) -> Path:

@@ -2,7 +2,7 @@
 
 With `--from REVISION`, kubedrill renders the user's chart as it was at that revision, to compare it
 with the current chart. The directory charts/ is usually not in git, so the copy lacks its
-subcharts. `add_to` takes them from the working tree or the revision, or runs `helm pull`.
+subcharts. `add_subcharts` takes them from the working tree or the revision, or runs `helm pull`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from kubedrill.application.sources import rendering
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 
-_LOCAL = "file://"
+_FILE_SCHEME = "file://"
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
 _EXACT_VERSION = re.compile(r"v?\d+\.\d+\.\d+([-+][\w.+-]+)?", re.ASCII)
 _MAX_DEPTH = 10
@@ -55,9 +55,11 @@ def require_current(chart: Path) -> None:
     for subchart in _list_subcharts(chart):
         archives = _list_archives(subchart, chart)
         problem = ""
-        if archives and subchart.repository.startswith(_LOCAL):
-            source = chart / subchart.repository.removeprefix(_LOCAL)
-            if source.is_dir() and all(_differs(archive, source) for archive in archives):
+        if archives and subchart.repository.startswith(_FILE_SCHEME):
+            source = chart / subchart.repository.removeprefix(_FILE_SCHEME)
+            if source.is_dir() and all(
+                _differs_from_source(archive, source) for archive in archives
+            ):
                 problem = f"differs from {subchart.repository}"
         elif archives and subchart.locked:
             versions = [_read_version(path, subchart).lstrip("v") for path in archives]
@@ -70,7 +72,7 @@ def require_current(chart: Path) -> None:
             )
 
 
-def _differs(archive: Path, source: Path) -> bool:
+def _differs_from_source(archive: Path, source: Path) -> bool:
     """Return whether a packaged chart differs from its source directory.
 
     Only templates and values are compared, because Helm rewrites Chart.yaml. If there is a
@@ -82,7 +84,8 @@ def _differs(archive: Path, source: Path) -> bool:
             for member in tar:
                 name = member.name.partition("/")[2]
                 is_compared = name == "values.yaml" or name.startswith("templates/")
-                if is_compared and (file := tar.extractfile(member)):
+                file = tar.extractfile(member) if is_compared else None
+                if file:
                     packed[source / name] = file.read()
     # Helm reports the broken archive later.
     except (tarfile.TarError, EOFError):
@@ -97,7 +100,7 @@ def _differs(archive: Path, source: Path) -> bool:
     return False
 
 
-def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
+def add_subcharts(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
     """Fill charts/ in the revision's copy of a chart. Yield a note for each assumption made.
 
     Args:
@@ -109,37 +112,41 @@ def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
     # Subcharts that are committed as directories may have dependencies of their own.
     for vendored in sorted(old_chart.glob("charts/*/")):
         if (chart / "charts" / vendored.name / "charts").is_dir():
-            yield from add_to(revision, chart / "charts" / vendored.name, depth + 1)
+            yield from add_subcharts(revision, chart / "charts" / vendored.name, depth + 1)
     for subchart in _list_subcharts(old_chart):
         if not subchart.repository or _is_vendored(subchart, old_chart):
             continue
         (old_chart / "charts").mkdir(exist_ok=True)
-        if subchart.repository.startswith(_LOCAL):
+        if subchart.repository.startswith(_FILE_SCHEME):
             yield from _add_local(revision, chart, subchart, depth)
-            continue
-        version = subchart.locked or subchart.version
-        archive = chart / "charts" / f"{subchart.name}-{version}.tgz"
-        current_archives = _list_archives(subchart, chart)
-        # The old version is only a range, and the dependency is unchanged: reuse today's archive.
-        if (
-            not _EXACT_VERSION.fullmatch(version)
-            and current_archives
-            and subchart in _list_subcharts(chart)
-        ):
-            archive = current_archives[-1]
-            yield f"{revision.name} has no Chart.lock, so {archive.name} stands for both versions"
-        if not archive.is_file():
-            archive = _pull(subchart, revision.name)
-        shutil.copyfile(archive, old_chart / "charts" / archive.name)
+        else:
+            yield from _add_archive(revision, chart, old_chart, subchart)
+
+
+def _add_archive(
+    revision: Revision, chart: Path, old_chart: Path, subchart: Subchart
+) -> Iterator[str]:
+    """Copy a dependency's archive into the old chart, from the current chart or its repository."""
+    version = subchart.locked or subchart.version
+    archive = chart / "charts" / f"{subchart.name}-{version}.tgz"
+    current_archives = _list_archives(subchart, chart)
+    is_range = not _EXACT_VERSION.fullmatch(version)
+    # The old version is only a range, and the dependency is unchanged: reuse today's archive.
+    if is_range and current_archives and subchart in _list_subcharts(chart):
+        archive = current_archives[-1]
+        yield f"{revision.name} has no Chart.lock, so {archive.name} stands for both versions"
+    if not archive.is_file():
+        archive = _pull(subchart, revision.name)
+    shutil.copyfile(archive, old_chart / "charts" / archive.name)
 
 
 def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) -> Iterator[str]:
     """Copy a file:// dependency into the old chart, from the revision if git has it."""
-    source = Path(os.path.normpath(chart / subchart.repository.removeprefix(_LOCAL)))
+    source = Path(os.path.normpath(chart / subchart.repository.removeprefix(_FILE_SCHEME)))
     revision.check_out([str(source)])
     copy = revision.find(str(source))
     if copy:
-        yield from add_to(revision, source, depth + 1)
+        yield from add_subcharts(revision, source, depth + 1)
     elif (source / "Chart.yaml").is_file() and not revision.is_tracked(str(source)):
         copy = str(source)
         yield f"git does not have {subchart.repository}, so it stands for both versions"
@@ -151,16 +158,16 @@ def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) 
 
 
 def _list_subcharts(chart: Path) -> list[Subchart]:
-    locked = _read_entries(chart, "Chart.lock", "requirements.lock")
+    locked = _read_dependencies(chart, "Chart.lock", "requirements.lock")
     subcharts = []
-    for name, repository, version in _read_entries(chart, "Chart.yaml", "requirements.yaml"):
+    for name, repository, version in _read_dependencies(chart, "Chart.yaml", "requirements.yaml"):
         versions = [pinned for locked_name, _, pinned in locked if locked_name == name]
         exact = version if _EXACT_VERSION.fullmatch(version) else next(iter(versions), "")
         subcharts.append(Subchart(name, repository, version, exact))
     return subcharts
 
 
-def _read_entries(chart: Path, *files: str) -> list[tuple[str, str, str]]:
+def _read_dependencies(chart: Path, *files: str) -> list[tuple[str, str, str]]:
     """Return the name, repository and version of each dependency in some files of a chart."""
     entries = []
     for file in files:
@@ -198,17 +205,11 @@ def _pull(subchart: Subchart, revision: str) -> Path:
     version = subchart.locked or subchart.version
     key = sha256(f"{subchart.repository} {version}".encode()).hexdigest()[:16]
     directory = paths.cache() / "subcharts" / f"{subchart.name}-{key}"
-    if archives := sorted(directory.glob("*.tgz")):
+    archives = sorted(directory.glob("*.tgz"))
+    if archives:
         return archives[-1]
     directory.mkdir(parents=True, exist_ok=True)
-    arguments = [f"--version={version}"]
-    # A repository is an alias (@NAME or alias:NAME), an OCI registry, or a plain URL.
-    alias_or_oci = re.fullmatch(r"(?:@|alias:)(.+)|(oci://.+?)/?", subchart.repository)
-    if alias_or_oci:
-        source = alias_or_oci[1] or alias_or_oci[2]
-        arguments += ["--", f"{source}/{subchart.name}"]
-    else:
-        arguments += [f"--repo={subchart.repository}", "--", subchart.name]
+    arguments = [f"--version={version}", *_list_source_arguments(subchart)]
     command = shlex.join(["helm", "pull", f"--destination={directory}", *arguments])
     with tempfile.TemporaryDirectory(dir=directory) as download:
         try:
@@ -221,3 +222,13 @@ def _pull(subchart: Subchart, revision: str) -> Path:
             ) from error
         archive = next(Path(download).glob("*.tgz"))
         return archive.replace(directory / archive.name)
+
+
+def _list_source_arguments(subchart: Subchart) -> list[str]:
+    """Return the arguments of `helm pull` that name a subchart and its repository."""
+    # A repository is an alias (@NAME or alias:NAME), an OCI registry, or a plain URL.
+    match = re.fullmatch(r"(?:@|alias:)(?P<alias>.+)|(?P<oci>oci://.+?)/?", subchart.repository)
+    if match:
+        source = match["alias"] or match["oci"]
+        return ["--", f"{source}/{subchart.name}"]
+    return [f"--repo={subchart.repository}", "--", subchart.name]

@@ -44,8 +44,8 @@ def read(chart: HelmChart, namespace: str, old: Installation, new: Installation)
         # Keep a random field of a pod template as a change, because it really restarts the pods.
         if old_item is not None and not _restarts_pods(item, field):
             _copy_field(old_item, item, field)
-    others = [item for item in new.objects if item.is_never_upgraded or not item.is_of_chart]
-    hooks = [item for item in new.later_hooks if not item.is_of_chart]
+    others = [item for item in new.objects if item.is_never_upgraded or not item.is_from_chart]
+    hooks = [item for item in new.later_hooks if not item.is_from_chart]
     return Installation(
         [*upgraded.objects, *others], new.omissions, [*upgraded.later_hooks, *hooks]
     )
@@ -53,7 +53,7 @@ def read(chart: HelmChart, namespace: str, old: Installation, new: Installation)
 
 def mark_random_secrets(chart: HelmChart, namespace: str, installation: Installation) -> None:
     """Set `random_keys` of each Secret that an upgrade to the same version would change."""
-    items = [item for item in installation.objects if item.is_of_chart]
+    items = [item for item in installation.objects if item.is_from_chart]
     if any(item["kind"] == "Secret" for item in items):
         # Some charts refuse an upgrade unless the passwords are given. They regenerate none.
         with contextlib.suppress(InvalidSpec):

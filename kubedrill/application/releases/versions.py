@@ -104,7 +104,7 @@ def _read_both(sources: Sources) -> Versions:
 
 
 def _read_new(sources: Sources, release: str = "") -> Versions:
-    flag_charts = charts.of_flags(
+    flag_charts = charts.build_from_flags(
         sources.chart,
         sources.values,
         sources.installed,
@@ -135,18 +135,24 @@ def _read_old(
         old = _read_new(sources, new_chart.release if new_chart else "")
         defaults.inventory(old.new.objects, sources.namespace)  # raises if a field has a wrong type
     except InvalidSpec as error:
-        message = f"the old version: {_restore_user_paths(error.what, user_paths or {})}"
-        evidence = [_restore_user_paths(line, user_paths or {}) for line in error.evidence]
-        todo = list(error.todo) or ["correct the files of --from, or leave it out"]
-        if user_paths:
-            todo = [
-                "if it refuses a new value, put a dummy of it into --values that git tracks",
-                "if it is broken, give --from the last revision that worked",
-            ]
-        if any("missing in charts/" in line for line in evidence):
-            todo = ["copy the old chart, run `helm dependency build` there, and give it to --from"]
-        raise InvalidSpec(message, evidence=evidence, todo=todo) from error
+        raise _blame_old_version(error, user_paths or {}) from error
     return old
+
+
+def _blame_old_version(error: InvalidSpec, user_paths: Mapping[str, str]) -> InvalidSpec:
+    """Reword an error so that it names the old version and the user's paths."""
+    message = f"the old version: {_restore_user_paths(error.what, user_paths)}"
+    evidence = [_restore_user_paths(line, user_paths) for line in error.evidence]
+    if any("missing in charts/" in line for line in evidence):
+        todo = ["copy the old chart, run `helm dependency build` there, and give it to --from"]
+    elif user_paths:
+        todo = [
+            "if it refuses a new value, put a dummy of it into --values that git tracks",
+            "if it is broken, give --from the last revision that worked",
+        ]
+    else:
+        todo = list(error.todo) or ["correct the files of --from, or leave it out"]
+    return InvalidSpec(message, evidence=evidence, todo=todo)
 
 
 def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
@@ -176,20 +182,7 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     """Read both versions, the old one from the same paths in a git revision."""
     versions = _read_new(sources)
     paths = [path for path in (sources.chart, *sources.filename) if path not in ("", "-")]
-    if not paths or "-" in sources.filename:
-        raise InvalidSpec(
-            f"--from: there is no file '{name}', and git has no revisions of standard input",
-            todo=["name your files or your chart, or give the old version as a file"],
-        )
-    revision = Revision(name, [*paths, *sources.values])
-    if not any(map(revision.find, paths)):
-        todo = [
-            "for a first release, leave out --from",
-            "if it has moved, give --from a copy of the old version",
-        ]
-        if not sources.chart:
-            todo.append("for rendered files, use --chart")
-        raise InvalidSpec(f"--from: {name} does not have {', '.join(paths)}", todo=todo)
+    revision = _copy_revision(name, paths, sources)
 
     # Map each path to its copy from the revision, or to '' if the revision lacks it. A path that
     # git does not track is used for both versions.
@@ -205,21 +198,49 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     # `user_paths` has the chart only if it was copied from git. That copy lacks its subcharts.
     if chart in user_paths:
         subcharts.require_current(Path(sources.chart).expanduser())
-        notes += subcharts.add_to(revision, Path(sources.chart).expanduser().resolve())
-    filename = [copies[path] for path in sources.filename if copies[path]]
-    values = [copies[path] for path in sources.values if copies[path]]
-    old_sources = Sources(filename, namespace=sources.namespace)
-    if chart:
-        old_sources = replace(sources, filename=filename, chart=chart, values=values)
-    old = _read_old(old_sources, versions.chart, user_paths)
-    # Messages should name the user's paths, not the temporary copies.
-    for item in (*old.new.objects, *old.new.later_hooks):
-        item.file = _restore_user_paths(item.file, user_paths)
-        item.source = _restore_user_paths(item.source, user_paths)
-        item.revision = name
+        notes += subcharts.add_subcharts(revision, Path(sources.chart).expanduser().resolve())
+    old = _read_old(_point_to_copies(sources, copies), versions.chart, user_paths)
+    _label_with_origin(old.new, name, user_paths)
     # The chart holds on to the revision, whose temporary files are deleted when it is collected.
     old_chart = replace(old.chart, owner=revision) if old.chart else None
     return replace(versions, old=old.new._replace(omissions=[]), old_chart=old_chart, notes=notes)
+
+
+def _copy_revision(name: str, paths: Sequence[str], sources: Sources) -> Revision:
+    """Copy the paths and values files from a git revision, which must have one of the paths."""
+    if not paths or "-" in sources.filename:
+        raise InvalidSpec(
+            f"--from: there is no file '{name}', and git has no revisions of standard input",
+            todo=["name your files or your chart, or give the old version as a file"],
+        )
+    revision = Revision(name, [*paths, *sources.values])
+    if not any(revision.find(path) for path in paths):
+        todo = [
+            "for a first release, leave out --from",
+            "if it has moved, give --from a copy of the old version",
+        ]
+        if not sources.chart:
+            todo.append("for rendered files, use --chart")
+        raise InvalidSpec(f"--from: {name} does not have {', '.join(paths)}", todo=todo)
+    return revision
+
+
+def _point_to_copies(sources: Sources, copies: Mapping[str, str]) -> Sources:
+    """Return the sources with each path replaced by its copy. Drop paths that have no copy."""
+    chart = copies.get(sources.chart, "")
+    files = [copies[path] for path in sources.filename if copies[path]]
+    if not chart:
+        return Sources(files, namespace=sources.namespace)
+    values = [copies[path] for path in sources.values if copies[path]]
+    return replace(sources, filename=files, chart=chart, values=values)
+
+
+def _label_with_origin(old: Installation, revision: str, user_paths: Mapping[str, str]) -> None:
+    """Make messages about the objects name the revision and the user's paths, not the copies."""
+    for item in (*old.objects, *old.later_hooks):
+        item.file = _restore_user_paths(item.file, user_paths)
+        item.source = _restore_user_paths(item.source, user_paths)
+        item.revision = revision
 
 
 def _require_no_workload(untracked: Sequence[str], new: Installation) -> None:

@@ -52,8 +52,8 @@ class DryApi:
 
     def respond(self, path: str) -> Object | None:
         """Return the body for a path; None if there is nothing."""
-        steps = [unquote(step) for step in path.strip("/").split("/")]
-        match steps:
+        segments = [unquote(segment) for segment in path.strip("/").split("/")]
+        match segments:
             case ["version"]:
                 major, minor, _ = self._version.split(".")
                 return {"gitVersion": f"v{self._version}", "major": major, "minor": minor}
@@ -79,34 +79,31 @@ class DryApi:
             for group, entries in versions.items()
         ]
 
-    def _read(self, api_version: str, steps: Sequence[str]) -> Object | None:
+    def _read(self, api_version: str, segments: Sequence[str]) -> Object | None:
         """Return the resource list of an API version, a list of objects, or one object.
 
         Args:
-            steps: the URL's segments after the version: [namespaces, NAMESPACE,] RESOURCE [, NAME].
+            segments: the URL's segments after the version: [namespaces, NAMESPACE,] RESOURCE [,
+                NAME].
         """
         if api_version not in self._kinds:
             return None
         # Clients treat an API version without any kind as an error, so 'Status' is a placeholder.
         kinds = {name_resource(kind): kind for kind in self._kinds[api_version] or ["Status"]}
-        if not steps:
-            resources = [
-                {"name": name, "kind": kind, "namespaced": True, "verbs": ["get", "list"]}
-                for name, kind in kinds.items()
-            ]
-            return {"kind": "APIResourceList", "groupVersion": api_version, "resources": resources}
+        if not segments:
+            return _build_resource_list(api_version, kinds)
         namespace = ""
-        if steps[0] == "namespaces" and len(steps) > 2:
-            _, namespace, *steps = steps
-        # `name` is a list: empty for a list request, and otherwise the one name.
-        resource, *name = steps
+        if segments[0] == "namespaces" and len(segments) > 2:
+            _, namespace, *segments = segments
+        # `names` is empty for a list request, and otherwise has the one name.
+        resource, *names = segments
         items = []
         for item in self._stored:
             is_in_namespace = namespace in ("", item["metadata"]["namespace"])
-            has_name = name in ([], [item["metadata"].get("name")])
+            has_name = not names or names == [item["metadata"].get("name")]
             if item["kind"] == kinds.get(resource) and is_in_namespace and has_name:
                 items.append(_as_stored(item))
-        if name:
+        if names:
             return items[0] if items else None
         return {"apiVersion": api_version, "kind": f"{kinds.get(resource)}List", "items": items}
 
@@ -140,6 +137,14 @@ class DryApi:
                 yield f"http://127.0.0.1:{server.server_port}{prefix}"
             finally:
                 server.shutdown()
+
+
+def _build_resource_list(api_version: str, kinds_by_resource: dict[str, str]) -> Object:
+    resources = [
+        {"name": name, "kind": kind, "namespaced": True, "verbs": ["get", "list"]}
+        for name, kind in kinds_by_resource.items()
+    ]
+    return {"kind": "APIResourceList", "groupVersion": api_version, "resources": resources}
 
 
 def _group_kinds(api_versions: Sequence[str]) -> dict[str, list[str]]:

@@ -25,18 +25,18 @@ MAX_FILES = 5000
 # The name of standard input in messages.
 STDIN = "standard input"
 # A rendered chart has no file, so its `ManifestFile.name` is this prefix and the chart's path.
-OF_CHART = "helm template "
+CHART_PREFIX = "helm template "
 # The name of the settings file of `rehearse`. It may lie among the manifests, and is skipped.
-SETTINGS = "rehearse.yaml"
+SETTINGS_FILE = "rehearse.yaml"
 # The first line of the kustomize component in which `checkup` writes its suggested fixes.
-FIXES = "# Written by kubedrill checkup."
-NO_OBJECT = "no Kubernetes object: it needs apiVersion and kind"
-CORRECT_IT = "correct the file, or leave it out"
+FIXES_HEADER = "# Written by kubedrill checkup."
+NO_OBJECT_MESSAGE = "no Kubernetes object: it needs apiVersion and kind"
+CORRECTION_ADVICE = "correct the file, or leave it out"
 
 _STDIN_PATH = "-"
 _SUFFIXES = (".yaml", ".yml", ".json")
-_RENDER_KUSTOMIZATION = "name its directory alone, so that `kubectl kustomize` renders it"
-_RENDER_CHART = "name a chart with --chart, or pass the output of `helm template` as '-'"
+_KUSTOMIZATION_ADVICE = "name its directory alone, so that `kubectl kustomize` renders it"
+_CHART_ADVICE = "name a chart with --chart, or pass the output of `helm template` as '-'"
 
 
 @dataclass(frozen=True)
@@ -60,8 +60,8 @@ class ManifestFile:
         try:
             documents = parsing.parse(self.text)
         except parsing.Unreadable as error:
-            raise _invalid(self, error.line, str(error)) from None
-        return [document for document in documents if not _is_helms_remark(document.value)]
+            raise _build_file_error(self, error.line, str(error)) from None
+        return [document for document in documents if not _is_oci_header(document.value)]
 
 
 def read(
@@ -91,7 +91,7 @@ def read(
 
 def split_chart(chart: HelmChart, text: str) -> list[ManifestFile]:
     """Return a manifest for each object that Helm has printed."""
-    name = f"{OF_CHART}{chart.path}"
+    name = f"{CHART_PREFIX}{chart.path}"
     pieces = re.split(r"^---\n(?=# Source: )", text, flags=re.MULTILINE)
     return [
         _get_cached_manifest(name, f"{piece.strip()}\n", tuple(chart.versions)) for piece in pieces
@@ -123,25 +123,25 @@ class _Reader:
         else:
             for file in self._find_files(path):
                 # Read one byte more than is allowed, to detect a file that exceeds the limit.
-                self.add_data(_name_path(file), _read_bytes(file, self._bytes_left + 1))
+                self.add_data(_describe_path(file), _read_bytes(file, self._bytes_left + 1))
         if len(self.manifests) == count_before:
             suffixes = ", ".join(_SUFFIXES)
             raise InvalidSpec(
-                f"there is no Kubernetes object in {_name_path(path)}",
+                f"there is no Kubernetes object in {_describe_path(path)}",
                 todo=[f"name a file, or a directory with files that end with {suffixes}"],
             )
 
     def add_data(self, name: str, data: bytes, source: str = "") -> None:
         """Add the content of one file, unless it has no document."""
-        self._count(name, len(data))
+        self._enforce_size_limits(name, len(data))
         self._append(ManifestFile(name, config_file.decoded(data, name), source))
 
     def add(self, manifest: ManifestFile) -> None:
         """Add a part of a rendered chart, unless it has no document."""
-        self._count(manifest.name, len(manifest.text))
+        self._enforce_size_limits(manifest.name, len(manifest.text))
         self._append(manifest)
 
-    def _count(self, name: str, size: int) -> None:
+    def _enforce_size_limits(self, name: str, size: int) -> None:
         self._bytes_left -= size
         if self._bytes_left < 0 or len(self.manifests) == MAX_FILES:
             limits = f"{MAX_MIB} MiB and {MAX_FILES} files"
@@ -155,7 +155,7 @@ class _Reader:
             _require_object(manifest, document)
             self._values_left -= document.size
             if self._values_left < 0:
-                raise _invalid(manifest, document.line, parsing.TOO_MANY)
+                raise _build_file_error(manifest, document.line, parsing.TOO_MANY_VALUES_MESSAGE)
         if manifest.documents:
             self.manifests.append(manifest)
 
@@ -172,12 +172,12 @@ class _Reader:
                 yield from self._find_files(str(entry))
 
 
-def _name_path(path: str) -> str:
+def _describe_path(path: str) -> str:
     return STDIN if path == _STDIN_PATH else path
 
 
 def _may_hold_manifests(entry: Path) -> bool:
-    if entry.name in (".git", SETTINGS):
+    if entry.name in (".git", SETTINGS_FILE):
         return False
     is_broken_link = not entry.exists()
     has_suffix = any(suffix in entry.name.lower() for suffix in _SUFFIXES)
@@ -197,7 +197,7 @@ def _why_skipped(entry: Path) -> str:
 def _holds_fixes(directory: Path) -> bool:
     """Return whether a directory is a kustomize component that `checkup` has written."""
     file = directory / "kustomization.yaml"
-    return file.is_file() and _read_bytes(str(file), len(FIXES)) == FIXES.encode()
+    return file.is_file() and _read_bytes(str(file), len(FIXES_HEADER)) == FIXES_HEADER.encode()
 
 
 def _read_bytes(path: str, limit: int) -> bytes:
@@ -212,7 +212,7 @@ def _read_bytes(path: str, limit: int) -> bytes:
         raise InvalidSpec(what, evidence=[error.strerror or str(error)], todo=todo) from error
 
 
-def _is_helms_remark(value: object) -> bool:
+def _is_oci_header(value: object) -> bool:
     """Return whether a document is the header that Helm prints for a chart from an OCI registry."""
     return isinstance(value, dict) and value.keys() == {"Pulled", "Digest"}
 
@@ -233,18 +233,18 @@ def _require_object(manifest: ManifestFile, document: parsing.ParsedValue) -> No
         is_kustomization = Path(manifest.name).stem.lower() == "kustomization"
     if is_kustomization:
         why = "a kustomization is no manifest"
-        raise _invalid(manifest, document.line, why, _RENDER_KUSTOMIZATION)
+        raise _build_file_error(manifest, document.line, why, _KUSTOMIZATION_ADVICE)
     if not is_object(document.value):
-        raise _invalid(manifest, document.line, NO_OBJECT)
+        raise _build_file_error(manifest, document.line, NO_OBJECT_MESSAGE)
 
 
-def _invalid(manifest: ManifestFile, line: int, why: str, todo: str = "") -> InvalidSpec:
+def _build_file_error(manifest: ManifestFile, line: int, why: str, todo: str = "") -> InvalidSpec:
     """Return the error for a place in a file."""
-    if manifest.name.startswith(OF_CHART):
+    if manifest.name.startswith(CHART_PREFIX):
         template = manifest.text.partition("\n")[0].removeprefix("# Source: ")
         return InvalidSpec(f"{template}: {why}", todo=["correct the template, or its values"])
     if not todo:
-        todo = _RENDER_CHART if _belongs_to_chart(manifest) else CORRECT_IT
+        todo = _CHART_ADVICE if _belongs_to_chart(manifest) else CORRECTION_ADVICE
     return InvalidSpec(f"{manifest.name}, line {line}: {why}", todo=[todo])
 
 

@@ -19,14 +19,14 @@ import yaml
 # The limit on keys and values in all files, counting each use of an alias. Argo CD with its CRDs
 # needs a tenth of it.
 MAX_VALUES = 1_000_000
-TOO_MANY = f"manifests may have {MAX_VALUES} values in all, with aliases expanded"
+TOO_MANY_VALUES_MESSAGE = f"manifests may have {MAX_VALUES} values in all, with aliases expanded"
 # Deeper than any object of Kubernetes, and far from what overflows Python's stack.
 MAX_DEPTH = 200
-UNRENDERED = "a template that was not rendered"
+UNRENDERED_MESSAGE = "a template that was not rendered"
 
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 # The unquoted words that kubectl reads as a boolean or as null (resolve.go in go-yaml 2).
-_WORDS = {
+_KEYWORD_VALUES = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"), True),
     **dict.fromkeys(("n", "N", "no", "No", "NO", "off", "Off", "OFF"), False),
     **dict.fromkeys(("true", "True", "TRUE"), True),
@@ -44,7 +44,7 @@ _NOT_SPACE = re.compile(r"\S")
 # A line with a template's braces outside of quotes and comments.
 _TEMPLATE_LINE = re.compile(r"[\s-]*([^\s#'\"]+:\s+[^#'\"]*)?\{\{")
 # The parser may report an error up to this many lines after the template braces that caused it.
-_LINES_LATE = 3
+_MAX_ERROR_LAG_LINES = 3
 
 
 class Unreadable(ValueError):
@@ -93,7 +93,7 @@ def parse(text: str) -> list[ParsedValue]:
         try:
             _read_yaml(text, tree)
         except yaml.YAMLError as error:
-            raise _explain(text, error) from None
+            raise _convert_yaml_error(text, error) from None
     return [document for document in tree.documents if document.value is not None]
 
 
@@ -112,47 +112,47 @@ class _Tree:
     def __init__(self) -> None:
         self.documents: list[ParsedValue] = []
         self._anchors: dict[str | None, ParsedValue] = {}
-        self._open: list[_OpenCollection] = []
+        self._open_collections: list[_OpenCollection] = []
         self._size = 0
 
     def begin(self, line: int, anchor: str | None = None, *, is_mapping: bool) -> None:
         node = ParsedValue(Fields(line) if is_mapping else [], line, depth=1)
-        self._count(node, line)
+        self._enforce_limits(node, line)
         # An alias inside this collection would refer to the collection itself. Forget any earlier
         # anchor of the same name, so that such an alias is an error.
         self._anchors.pop(anchor, None)
-        self._open.append(_OpenCollection(node, anchor))
+        self._open_collections.append(_OpenCollection(node, anchor))
 
     def end(self) -> None:
-        ended = self._open.pop()
+        ended = self._open_collections.pop()
         self._attach(ended.node, ended.anchor)
 
     def add_scalar(self, value: object, line: int, anchor: str | None = None) -> None:
         node = ParsedValue(value, line)
-        self._count(node, line)
+        self._enforce_limits(node, line)
         self._attach(node, anchor)
 
     def add_alias(self, anchor: str | None, line: int) -> None:
         if anchor not in self._anchors:
             raise Unreadable(line, f"the alias *{anchor} has no complete anchor before it")
-        self._count(self._anchors[anchor], line)
+        self._enforce_limits(self._anchors[anchor], line)
         self._attach(self._anchors[anchor], None)
 
-    def _count(self, node: ParsedValue, line: int) -> None:
+    def _enforce_limits(self, node: ParsedValue, line: int) -> None:
         self._size += node.size
         if self._size > MAX_VALUES:
-            raise Unreadable(line, TOO_MANY)
-        if len(self._open) + node.depth > MAX_DEPTH:
+            raise Unreadable(line, TOO_MANY_VALUES_MESSAGE)
+        if len(self._open_collections) + node.depth > MAX_DEPTH:
             raise Unreadable(line, f"nested more than {MAX_DEPTH} levels deep")
 
     def _attach(self, node: ParsedValue, anchor: str | None) -> None:
         """Add a finished value to its parent. In a mapping, keys and values arrive alternately."""
         if anchor:
             self._anchors[anchor] = node
-        if not self._open:
+        if not self._open_collections:
             self.documents.append(node)
             return
-        parent = self._open[-1]
+        parent = self._open_collections[-1]
         parent.node.size += node.size
         parent.node.depth = max(parent.node.depth, node.depth + 1)
         if isinstance(parent.node.value, list):
@@ -166,7 +166,7 @@ class _Tree:
 
 def _set_field(fields: Fields, key: ParsedValue, value: Any) -> None:
     if isinstance(key.value, dict | list):  # YAML reads {{ name }} as a mapping in a key's place
-        raise Unreadable(key.line, UNRENDERED)
+        raise Unreadable(key.line, UNRENDERED_MESSAGE)
     if key.value == "<<" and isinstance(value, dict | list):
         _merge_fields(fields, value if isinstance(value, list) else [value], key.line)
         return
@@ -239,8 +239,8 @@ def _resolve_scalar(event: yaml.ScalarEvent, line: int) -> object:
 
 def _resolve_plain(text: str) -> object:
     """Convert an unquoted scalar to a boolean, null or number, or else return it as a string."""
-    if text in _WORDS:
-        return _WORDS[text]
+    if text in _KEYWORD_VALUES:
+        return _KEYWORD_VALUES[text]
     if text[0] not in "0123456789+-.":
         return text
     digits = text.replace("_", "")
@@ -254,14 +254,14 @@ def _resolve_plain(text: str) -> object:
     return int(number) if number.is_integer() else number
 
 
-def _explain(text: str, error: yaml.YAMLError) -> Unreadable:
+def _convert_yaml_error(text: str, error: yaml.YAMLError) -> Unreadable:
     """Convert PyYAML's error, and blame an unrendered template if there are braces nearby."""
     mark = getattr(error, "problem_mark", None)
     # An error about a character has only its offset.
     index = mark.line if mark else text.count("\n", 0, getattr(error, "position", 0))
     lines = text.splitlines()[: index + 1]
-    for suspect in range(max(0, len(lines) - 1 - _LINES_LATE), len(lines)):
+    for suspect in range(max(0, len(lines) - 1 - _MAX_ERROR_LAG_LINES), len(lines)):
         if _TEMPLATE_LINE.match(lines[suspect]):
-            return Unreadable(suspect + 1, UNRENDERED)
+            return Unreadable(suspect + 1, UNRENDERED_MESSAGE)
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
     return Unreadable(index + 1, f"not YAML: {problem}")

@@ -45,7 +45,7 @@ clusters: [{{name: dry, cluster: {{server: "{url}"}}}}]
 # Lines of Helm's output about flags that the user cannot control. They are left out of errors.
 _REMARKS_ON_FLAGS = ("Flag --validate has been deprecated", "Use --debug flag")
 # Seconds. A kustomization may clone its bases.
-_TIMEOUT = 120
+_TIMEOUT_SECONDS = 120
 _QUOTED_LINES = 10
 
 
@@ -130,41 +130,58 @@ def _dry_run(
     # Without --namespace, Helm would use the namespace from the user's environment.
     namespace = namespace or "default"
     arguments = [*command, f"--namespace={namespace}", *list_arguments(chart)]
-    release = {
+    releases = [_build_installed_release(chart, namespace, revision)] if revision else []
+    version = chart.kubernetes or versions.exact(versions.newest_minor())
+    api = DryApi(version, chart.api_versions, stored, unlisted)
+    upgrade_words = "the upgrade to " if revision else ""
+    failure_message = f"Helm cannot render {upgrade_words}the chart {chart.path}"
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory, api.serving() as url:
+        environment = _prepare_helm_environment(directory, url, releases)
+        try:
+            return run_helm(arguments, failure_message, environment)
+        except InvalidSpec as error:
+            # The chart may `lookup` a kind that production has and the fake server lacks. In that
+            # case, try again below with the kind added, but without any objects of it.
+            kind = _find_unknown_kind(error)
+            if not kind or kind in unlisted:
+                raise
+    return _dry_run(command, chart, namespace, stored, revision, [*unlisted, kind])
+
+
+def _build_installed_release(chart: HelmChart, namespace: str, revision: int) -> Object:
+    """Return Helm's record of a deployed release, which `helm upgrade` needs to find."""
+    return {
         "name": chart.release,
         "namespace": namespace,
         "version": revision,
         "info": {"status": "deployed"},
         "chart": {"metadata": {"name": chart.release, "version": "0.0.0"}},
     }
-    version = chart.kubernetes or versions.exact(versions.newest_minor())
-    api = DryApi(version, chart.api_versions, stored, unlisted)
-    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory, api.serving() as url:
-        kubeconfig = Path(directory, "kubeconfig")
-        releases = Path(directory, "releases")
-        kubeconfig.touch(0o600)
-        kubeconfig.write_text(_KUBECONFIG.format(url=url))
-        releases.write_text(json.dumps([release] if revision else []))
-        environment = {
-            **dict.fromkeys(OVERRIDES, ""),
-            "HELM_DRIVER": "memory",
-            "HELM_MEMORY_DRIVER_DATA": str(releases),
-            "KUBECONFIG": str(kubeconfig),
-            "KUBECACHEDIR": directory,
-        }
-        failure_message = (
-            f"Helm cannot render {'the upgrade to ' if revision else ''}the chart {chart.path}"
-        )
-        try:
-            return run_helm(arguments, failure_message, environment)
-        except InvalidSpec as error:
-            # The chart may `lookup` a kind that production has and the fake server lacks. In that
-            # case, try again below with the kind added, but without any objects of it.
-            unknown_kind = _UNKNOWN_KIND.search(" ".join(error.evidence))
-            kind = f"{unknown_kind[1].lstrip('/')}/{unknown_kind[2]}" if unknown_kind else ""
-            if not kind or kind in unlisted:
-                raise
-    return _dry_run(command, chart, namespace, stored, revision, [*unlisted, kind])
+
+
+def _prepare_helm_environment(directory: str, url: str, releases: list[Object]) -> dict[str, str]:
+    """Write a kubeconfig for `url` and Helm's releases. Return the variables that select them."""
+    kubeconfig = Path(directory, "kubeconfig")
+    releases_file = Path(directory, "releases")
+    kubeconfig.touch(0o600)
+    kubeconfig.write_text(_KUBECONFIG.format(url=url))
+    releases_file.write_text(json.dumps(releases))
+    return {
+        **dict.fromkeys(OVERRIDES, ""),
+        "HELM_DRIVER": "memory",
+        "HELM_MEMORY_DRIVER_DATA": str(releases_file),
+        "KUBECONFIG": str(kubeconfig),
+        "KUBECACHEDIR": directory,
+    }
+
+
+def _find_unknown_kind(error: InvalidSpec) -> str:
+    """Return APIVERSION/KIND if Helm failed to look up an unknown kind; otherwise ''."""
+    match = _UNKNOWN_KIND.search(" ".join(error.evidence))
+    if not match:
+        return ""
+    api_version, kind = match.groups()
+    return f"{api_version.lstrip('/')}/{kind}"
 
 
 def list_arguments(chart: HelmChart) -> list[str]:
@@ -173,15 +190,15 @@ def list_arguments(chart: HelmChart) -> list[str]:
     flags = []
     for name in chart.values:
         # Helm parses this flag as CSV, so the path is quoted in case it contains a comma.
-        flags += ["--values", '"{}"'.format(_absolute(name).replace('"', '""'))]
+        flags += ["--values", '"{}"'.format(_make_absolute(name).replace('"', '""'))]
     flags += [f"--set={setting}" for setting in chart.settings]
-    return [*flags, "--", chart.release, _absolute(chart.path)]
+    return [*flags, "--", chart.release, _make_absolute(chart.path)]
 
 
 def identify(chart: HelmChart) -> HelmChart:
     """Return the chart with `versions` filled in, and `release` defaulted to the chart's name."""
     _require_chart(chart)
-    metadata = dict(_CHART_FIELD.findall(_show(chart, "chart")))
+    metadata = dict(_CHART_FIELD.findall(_run_helm_show(chart, "chart")))
     release = chart.release or metadata.get("name", "release").lower()
     numbers = [metadata[key] for key in ("version", "appVersion") if key in metadata]
     return replace(chart, release=release, versions=numbers)
@@ -190,15 +207,15 @@ def identify(chart: HelmChart) -> HelmChart:
 def read_defaults(chart: HelmChart) -> object:
     """Return the content of a chart's values.yaml; None if it has none that can be read."""
     try:
-        documents = parsing.parse(_show(chart, "values"))
+        documents = parsing.parse(_run_helm_show(chart, "values"))
     except parsing.Unreadable:
         return None
     return documents[0].value if documents else None
 
 
-def _show(chart: HelmChart, part: str) -> str:
+def _run_helm_show(chart: HelmChart, part: str) -> str:
     what = f"Helm cannot render the chart {chart.path}"
-    return run_helm(["show", part, _absolute(chart.path)], what)
+    return run_helm(["show", part, _make_absolute(chart.path)], what)
 
 
 def run_helm(
@@ -206,10 +223,10 @@ def run_helm(
     what: str,
     environment: Mapping[str, str] | None = None,
     *,
-    timeout: float = _TIMEOUT,
+    timeout: float = _TIMEOUT_SECONDS,
 ) -> str:
     """Run Helm, and return its output. If it fails, raise InvalidSpec with the message `what`."""
-    return _run([find_helm(), *arguments], what, environment, timeout)
+    return _run_tool([find_helm(), *arguments], what, environment, timeout)
 
 
 def _require_chart(chart: HelmChart) -> None:
@@ -237,20 +254,20 @@ def render_kustomization(file: Path) -> str:
     """Return what `kubectl apply --kustomize` would create."""
     from kubedrill.host import kubectl
 
-    command = [kubectl.program(), "kustomize", _absolute(str(file.parent))]
-    return _run(command, f"kubectl cannot render {file}")
+    command = [kubectl.program(), "kustomize", _make_absolute(str(file.parent))]
+    return _run_tool(command, f"kubectl cannot render {file}")
 
 
-def _absolute(path: str) -> str:
+def _make_absolute(path: str) -> str:
     """Return an absolute path, which no tool can mistake for a flag, URL or repository."""
     return str(Path(path).expanduser().absolute())
 
 
-def _run(
+def _run_tool(
     command: Sequence[str],
     what: str,
     environment: Mapping[str, str] | None = None,
-    timeout: float = _TIMEOUT,
+    timeout: float = _TIMEOUT_SECONDS,
 ) -> str:
     try:
         result = shell.run(command, env=environment or {}, check=False, timeout=timeout)
@@ -265,9 +282,9 @@ def _run(
 
 def find_helm() -> str:
     """Return the path of the user's Helm. If there is none, download the one from conda-forge."""
-    users_own = shutil.which("helm")
-    if users_own:
-        return users_own
+    installed_helm = shutil.which("helm")
+    if installed_helm:
+        return installed_helm
     # These imports are slow, and a check-up of plain files needs none of them.
     from kubedrill.host import processor
     from kubedrill.images.prebuilt import conda_forge, pinned

@@ -13,11 +13,11 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 
-RELIST = (
+STALE_CACHE_ADVICE = (
     "restore etcd with `etcdutl snapshot restore --bump-revision 1000000000 --mark-compacted`, "
     "or restart every controller after a restore"
 )
-MAY_HANG = (
+HANGING_REQUEST_ADVICE = (
     "your watches are open again, so your controller may hang in another request, on a connection "
     "from before the fault; fix: give every request a timeout"
 )
@@ -34,7 +34,7 @@ class Symptom(StrEnum):
 
 
 _REOPEN = "open a watch again after every end or error"
-_FOR_ANY_CLIENT = {
+_GENERAL_FIXES = {
     Symptom.SILENT: f"give each request a timeout in the client or HTTP/2 pings, and {_REOPEN}",
     Symptom.GAVE_UP: f"{_REOPEN}, without a limit on the tries",
     Symptom.LOOPS: (
@@ -43,14 +43,17 @@ _FOR_ANY_CLIENT = {
     Symptom.NO_POLL: "give each request a timeout in the client, and go on after every error",
     Symptom.NO_SUCCESSOR: "run two pods, and let the new leader open all watches",
 }
-_KOPF = "set settings.watching.client_timeout = 60 and settings.networking.request_timeout = 30"
+_KOPF_TIMEOUTS = (
+    "set settings.watching.client_timeout = 60 and settings.networking.request_timeout = 30"
+)
 # By symptom, and then by a pattern for the user agent. The pattern '$' matches an empty agent.
-_FOR_LIBRARIES = {
+_LIBRARY_FIXES = {
     Symptom.SILENT: {
+        # Versions of kopf before 1.44.
         r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": (
-            f"upgrade kopf to 1.44.0 or later, or {_KOPF}"
+            f"upgrade kopf to 1.44.0 or later, or {_KOPF_TIMEOUTS}"
         ),
-        r"kopf/": _KOPF,
+        r"kopf/": _KOPF_TIMEOUTS,
         r"OpenAPI-Generator/.*/python": (
             "pass _request_timeout=60 to Watch.stream and to every other call, "
             "and open the watch again in a loop"
@@ -70,7 +73,7 @@ _FOR_LIBRARIES = {
 
 def find_remedy(symptom: Symptom, agent: str) -> str:
     """Return the fix for the library with this user agent, or else the general fix."""
-    for pattern, remedy in _FOR_LIBRARIES.get(symptom, {}).items():
+    for pattern, remedy in _LIBRARY_FIXES.get(symptom, {}).items():
         if re.match(pattern, agent):
             return remedy
-    return _FOR_ANY_CLIENT[symptom]
+    return _GENERAL_FIXES[symptom]

@@ -18,13 +18,18 @@ from typing import ClassVar, get_args
 
 from pydantic import TypeAdapter
 
-from kubedrill.judge.findings.controller_advice import MAY_HANG, RELIST, Symptom, find_remedy
+from kubedrill.judge.findings.controller_advice import (
+    HANGING_REQUEST_ADVICE,
+    STALE_CACHE_ADVICE,
+    Symptom,
+    find_remedy,
+)
 from kubedrill.results.run import CellState, Requirement, Run
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")
 REACTION_COLUMNS = ("reaction", "before the fault", "after it")
 _UNMEASURED = "not measured"
-_MARKS = {"failed": ": FAIL", "undecided": ": UNDECIDED", "known": ": known"}
+_STATE_SUFFIXES = {"failed": ": FAIL", "undecided": ": UNDECIDED", "known": ": known"}
 
 
 class NoEvidence(StrEnum):
@@ -116,7 +121,7 @@ class ControllerRow:
         kinds = _join_names(pod.kinds)
         if pod.is_stale:
             problem = f"kept its cache of {kinds} from before the restore{others}"
-            return f"{pod.name} {problem}; fix: {RELIST}"
+            return f"{pod.name} {problem}; fix: {STALE_CACHE_ADVICE}"
         verb = "lists" if pod.symptom is Symptom.NO_POLL else "watches"
         objects = " with ".join(filter(None, [kinds, pod.selectors]))
         waited = max(self.limit, self.known)
@@ -225,9 +230,9 @@ class ReactionTime:
 
 
 Observation = ControllerRow | Unmeasured | RestartCount | ReactionTime
-_TYPES: dict[str, type[Observation]] = {kind.KIND: kind for kind in get_args(Observation)}
+_TYPES_BY_KIND: dict[str, type[Observation]] = {kind.KIND: kind for kind in get_args(Observation)}
 # Templates for the text of a requirement, by the kind of observation.
-_WANTED = {
+_REQUIREMENT_TEXTS = {
     "controller": "{name} watches again within {limit:g} s",
     "unmeasured": "{name} is measured",
     "restarts": "{name} restarts at most {limit} times",
@@ -239,7 +244,7 @@ def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
     fields = TypeAdapter(type(observation)).dump_python(observation, mode="json")
     rule = {"kind": observation.KIND, **fields}
-    text = _WANTED[observation.KIND].format(**rule)
+    text = _REQUIREMENT_TEXTS[observation.KIND].format(**rule)
     requirement = Requirement(text, observation.describe(), observation.is_ok, rule)
     if isinstance(observation, Unmeasured) and observation.is_ok:
         return replace(requirement, text=f"{text}, or another workload is")
@@ -249,12 +254,12 @@ def as_requirement(observation: Observation) -> Requirement:
     return requirement
 
 
-def read(requirements: Iterable[Requirement]) -> list[Observation]:
+def read_observations(requirements: Iterable[Requirement]) -> list[Observation]:
     """Return the observations among the requirements of a run."""
     return [
-        TypeAdapter(_TYPES[item.kind]).validate_python(item.rule)
+        TypeAdapter(_TYPES_BY_KIND[item.kind]).validate_python(item.rule)
         for item in requirements
-        if item.kind in _TYPES
+        if item.kind in _TYPES_BY_KIND
     ]
 
 
@@ -262,17 +267,20 @@ def list_verdicts(requirements: Iterable[Requirement]) -> list[tuple[Observation
     """Return the observations among the requirements of a run, each with its state."""
     verdicts: list[tuple[Observation, CellState]] = []
     for requirement in requirements:
-        for item in read([requirement]):
-            state: CellState = "ok"
-            if not requirement.ok:
-                state = "undecided" if requirement.undecided else "failed"
-            elif isinstance(item, Unmeasured):
-                state = "not measured"
-            elif not isinstance(item, RestartCount) and (item.after or 0) > item.limit:
-                # The limit was exceeded, and the requirement is met only thanks to the baseline.
-                state = "known"
-            verdicts.append((item, state))
+        for observation in read_observations([requirement]):
+            verdicts.append((observation, _choose_state(requirement, observation)))
     return verdicts
+
+
+def _choose_state(requirement: Requirement, observation: Observation) -> CellState:
+    if not requirement.ok:
+        return "undecided" if requirement.undecided else "failed"
+    if isinstance(observation, Unmeasured):
+        return "not measured"
+    if not isinstance(observation, RestartCount) and (observation.after or 0) > observation.limit:
+        # The limit was exceeded, and the requirement is met only thanks to the baseline.
+        return "known"
+    return "ok"
 
 
 def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
@@ -280,7 +288,7 @@ def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
 
     A rehearsal (a test of the user's application) can run further drills after its main run.
     """
-    on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES)
+    on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES_BY_KIND)
     by_drill = {run.drill: on_controllers} if on_controllers else {}
     return {**by_drill, **run.later_controllers}
 
@@ -301,16 +309,16 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
             cells = list(item.list_cells())
             # The cells of the time and of the restarts each get their verdict.
             time_column, restarts_column = 2, 3
-            cells[time_column] += _MARKS.get(state, "")
+            cells[time_column] += _STATE_SUFFIXES.get(state, "")
             if isinstance(item, ControllerRow):
-                cells[restarts_column] += _MARKS.get(restarts.get(item.name, "ok"), "")
+                cells[restarts_column] += _STATE_SUFFIXES.get(restarts.get(item.name, "ok"), "")
             tables.setdefault((title, *other_columns), []).append(cells)
     return list(tables.items())
 
 
 def describe_pass(requirements: Iterable[Requirement]) -> str:
     """Summarize a passed run by its slowest controller; return '' if it measured none."""
-    observations = read(requirements)
+    observations = read_observations(requirements)
     rows = [item for item in observations if isinstance(item, ControllerRow)]
     if not rows:
         return ""
@@ -319,21 +327,23 @@ def describe_pass(requirements: Iterable[Requirement]) -> str:
     if len(names) > 1:
         count = "both" if len(names) == 2 else f"all {len(names)}"
         text = f"{count} controllers watch again; as the last, {text}"
-    unseen = sorted({item.name for item in observations if isinstance(item, Unmeasured)} - names)
-    return f"{text}; {_UNMEASURED}: {_join_names(unseen)}" if unseen else text
+    unmeasured = sorted(
+        {item.name for item in observations if isinstance(item, Unmeasured)} - names
+    )
+    return f"{text}; {_UNMEASURED}: {_join_names(unmeasured)}" if unmeasured else text
 
 
 def sum_up(requirements: Sequence[Requirement]) -> str:
     """Return the verdict on the controllers alone, in one line."""
     verdicts = list_verdicts(requirements)
-    for worst in ("failed", "undecided"):
-        if with_state := [item for item, state in verdicts if state == worst]:
-            others = (
-                f"; also: {_join_names([item.name for item in with_state[1:]])}"
-                if with_state[1:]
-                else ""
-            )
-            return f"controllers{_MARKS[worst]}: {with_state[0].describe()}{others}"
+    for bad_state in ("failed", "undecided"):
+        observations = [item for item, state in verdicts if state == bad_state]
+        if observations:
+            first, *others = observations
+            line = f"controllers{_STATE_SUFFIXES[bad_state]}: {first.describe()}"
+            if others:
+                line += f"; also: {_join_names([item.name for item in others])}"
+            return line
     return f"controllers: PASS: {describe_pass(requirements) or 'each reaction came in time'}"
 
 
@@ -347,7 +357,7 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
             f"{untested}, and a controller can watch and still hang; "
             "add one to `reactions` in rehearse.yaml"
         )
-    return MAY_HANG if any(reaction.after is None for reaction in reactions) else ""
+    return HANGING_REQUEST_ADVICE if any(reaction.after is None for reaction in reactions) else ""
 
 
 def _describe_limit(timed: ControllerRow | ReactionTime) -> str:

@@ -15,7 +15,15 @@ from itertools import combinations, zip_longest
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.measurement import Measurement, from_stored, to_stored
-from kubedrill.results.run import Failover, Holder, ProbeInfo, Requirement, Run, Sample, Window
+from kubedrill.results.run import (
+    AddressHolder,
+    Failover,
+    ProbeInfo,
+    Requirement,
+    Run,
+    Sample,
+    Window,
+)
 
 # The probes that use the endpoint, with the titles of their columns.
 PROBES = {"api-read": "new connections", "api-read-kept": "kept connections", "watch": "watches"}
@@ -76,17 +84,21 @@ def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirem
 
 def find(run: Run, requirement: Requirement) -> Failover | None:
     """Return the failover that a requirement limits, if any."""
-    return next((item for item in run.failovers if list_limits([requirement], item.when)), None)
+    for failover in run.failovers:
+        if list_limits([requirement], failover.when):
+            return failover
+    return None
 
 
-def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list[str]:
+def list_conflicts(holders: Sequence[AddressHolder], excused: Sequence[Window]) -> list[str]:
     """Describe each period in which two nodes held the virtual IP, except in `excused` periods."""
     conflicts = []
     for first, second in combinations(holders, 2):
         start = max(first.start, second.start)
         end = min(first.end, second.end)
-        # `together` returns the seconds by which the two periods overlap.
-        excused_seconds = sum(outages.together([(start, end)], [window]) for window in excused)
+        excused_seconds = sum(
+            outages.measure_longest_overlap([(start, end)], [window]) for window in excused
+        )
         seconds = end - start - excused_seconds
         if seconds > _HANDOVER_SECONDS:
             conflicts.append(f"{first.node} and {second.node} both held it for {seconds:.0f} s")
@@ -95,5 +107,7 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
 
 def describe_states(states: Collection[str]) -> str:
     """Return the verdict for one line of the table: the worst state among its limits."""
-    words = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
-    return next((words[state] for state in words if state in states), "no limit")
+    for state, word in (("not met", "FAIL"), ("undecided", "undecided"), ("met", "PASS")):
+        if state in states:
+            return word
+    return "no limit"

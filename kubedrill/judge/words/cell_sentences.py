@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from kubedrill.judge import failures
 from kubedrill.judge.limit_words import LIMITS
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.judge.words.requirement_sentences import is_lasting, seconds
+from kubedrill.judge.words.requirement_sentences import format_seconds, is_lasting
 from kubedrill.results.run import Cell, Run
 
 # Kinds of limits in `Cell.limits` and `Cell.missed`, in addition to the limits on requests.
@@ -25,9 +25,9 @@ CONTROLLER = "controller"  # the controller works again; the cell's first note h
 VERIFY = "--verify"
 COMPLETES = "the event ends"
 # The kinds of rows that send no real request, each with what it tests instead.
-SHALLOW = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
+SHALLOW_KINDS = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
 _LIMITS = LIMITS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
-_BRIEF = {
+_BRIEF_LIMITS = {
     DOWNTIME: "{:g} s",
     FAILURES: "{:g} %",
     LATENCY: "p99 of {:g} ms",
@@ -35,15 +35,17 @@ _BRIEF = {
 }
 
 
-def verdict(run: Run) -> str:
-    """Return the worst that clients saw, and what was allowed."""
+def describe_verdict(run: Run) -> str:
+    """Return the sentence of the verdict: the worst impact on clients, and its limit."""
     if run.verdict == "failed":
         return _describe_failure(run.cells)
     if run.verdict == "inconclusive":
         return _describe_doubt(run.cells)
     left_out = f"left out: {', '.join(run.left_out)}" if run.left_out else ""
-    shallow_cells = [cell for cell in run.cells if cell.kind in SHALLOW]
-    rows = dict.fromkeys(f"{cell.service} (only {SHALLOW[cell.kind]})" for cell in shallow_cells)
+    shallow_cells = [cell for cell in run.cells if cell.kind in SHALLOW_KINDS]
+    rows = dict.fromkeys(
+        f"{cell.service} (only {SHALLOW_KINDS[cell.kind]})" for cell in shallow_cells
+    )
     shallow = f"not tested with real requests: {', '.join(rows)}" if rows else ""
     return "; ".join(filter(None, [_describe_pass(run.cells), shallow, left_out]))
 
@@ -62,27 +64,27 @@ def _describe_pass(cells: Sequence[Cell]) -> str:
     if not harmed:
         return f"no {subject} failed during {events}"
     limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.limits]
-    worst = max(limited or harmed, key=lambda cell: (outage(cell), cell.failed))
+    worst = max(limited or harmed, key=lambda cell: (find_outage_seconds(cell), cell.failed))
     lasting = _describe_lasting(worst, harmed)
     if worst.state == "known":
         return f"{_describe_harm(worst)}, which is not much worse than in the baseline{lasting}"
     return f"at worst, {_describe_harm(worst)}{_describe_allowed(worst)}{lasting}"
 
 
-def _describe_lasting(named: Cell, cells: Sequence[Cell]) -> str:
+def _describe_lasting(described_cell: Cell, cells: Sequence[Cell]) -> str:
     """Return a clause on the cell whose failures went on longest beyond its outage, or ''.
 
     Args:
-        named: the cell that the sentence already describes.
+        described_cell: the cell that the sentence already describes.
     """
     by_length = sorted(cells, key=lambda cell: -(cell.recovery or 0))
     cell = next(filter(_is_lasting, by_length), None)
     # A sentence about a limit on recovery time already says how long requests failed.
-    if cell is None or (cell is named and main_limit(cell) == RECOVERY_TIME):
+    if cell is None or (cell is described_cell and find_main_limit(cell) == RECOVERY_TIME):
         return ""
-    where = "" if cell is named else f" to {cell.service} during {cell.event}"
+    where = "" if cell is described_cell else f" to {cell.service} during {cell.event}"
     how = "kept failing until" if cell.has_recovered else "were still failing"
-    return f"; requests{where} {how} {seconds(cell.recovery or 0)} after the fault"
+    return f"; requests{where} {how} {format_seconds(cell.recovery or 0)} after the fault"
 
 
 def _is_lasting(cell: Cell) -> bool:
@@ -97,10 +99,10 @@ def _describe_failure(cells: Sequence[Cell]) -> str:
     failed = [cell for cell in cells if cell.state == "failed"]
     # Prefer the event 'release', because a broken release causes the failures that follow it.
     primary = [cell for cell in failed if cell.event == "release"] or failed
-    of_services = [cell for cell in primary if cell.kind != CHECK]
-    if not of_services:
+    service_cells = [cell for cell in primary if cell.kind != CHECK]
+    if not service_cells:
         return _describe_failed_check(primary[0], cells)
-    worst = _find_worst(of_services)
+    worst = _find_worst(service_cells)
     parts = [
         f"{_describe_harm(worst)}{_describe_allowed(worst)}{_describe_lasting(worst, [worst])}"
     ]
@@ -132,11 +134,11 @@ def _describe_doubt(cells: Sequence[Cell]) -> str:
 
 def _find_worst(cells: Sequence[Cell]) -> Cell:
     """Return the cell with the longest outage in the first row, the Service nearest to clients."""
-    of_first_row = [cell for cell in cells if cell.service == cells[0].service]
-    return max(of_first_row, key=lambda cell: cell.downtime)
+    first_row_cells = [cell for cell in cells if cell.service == cells[0].service]
+    return max(first_row_cells, key=lambda cell: cell.downtime)
 
 
-def outage(cell: Cell) -> float:
+def find_outage_seconds(cell: Cell) -> float:
     """Return a cell's longest outage in seconds; 0 if a count of failures describes it better.
 
     That is the case for an outage under a second, for requests that randomly went to a crashed
@@ -167,11 +169,11 @@ def _describe_harm(cell: Cell) -> str:
     # Without a limit, the cell is from a drill, whose measurement ends when it undoes the fault.
     if unrecovered and cell.state == "no limit":
         unrecovered += " before the undo"
-    if main_limit(cell) == RECOVERY_TIME:
-        recovery = seconds(cell.recovery or 0)
+    if find_main_limit(cell) == RECOVERY_TIME:
+        recovery = format_seconds(cell.recovery or 0)
         return f"{cell.service} kept failing for {recovery} {during}{unrecovered}"
-    if outage(cell):
-        return f"{cell.service} was down for {seconds(cell.downtime)} {during}{unrecovered}"
+    if find_outage_seconds(cell):
+        return f"{cell.service} was down for {format_seconds(cell.downtime)} {during}{unrecovered}"
     return f"{cell.service} lost {cell.failed} of {cell.requests} requests {during}"
 
 
@@ -186,20 +188,20 @@ def _describe_check(cell: Cell) -> str:
 
 def _describe_allowed(cell: Cell) -> str:
     """Return ' (allowed: ...)' for a cell, in the unit that `_describe_harm` uses."""
-    kind = main_limit(cell)
+    kind = find_main_limit(cell)
     if cell.kind == CHECK or cell.missed in ((CONTAINERS,), (CONTROLLER,)):
         return ""
-    if not kind or cell.state == "no limit":  # reports of e010544 have no limits
+    if not kind or cell.state == "no limit":  # some older reports store no limits
         return "" if cell.state in ("failed", "undecided") else " (no limit was set)"
     limit = describe_briefly(kind, cell.limits[kind])
-    if not outage(cell) and not cell.limits[kind]:
+    if not find_outage_seconds(cell) and not cell.limits[kind]:
         limit = "none"
-    elif not outage(cell) and kind == DOWNTIME:
+    elif not find_outage_seconds(cell) and kind == DOWNTIME:
         limit = f"an outage of {limit}"
     return f" (allowed: {limit})"
 
 
-def main_limit(cell: Cell) -> str:
+def find_main_limit(cell: Cell) -> str:
     """Return the kind of the limit on a cell's requests that matters most; '' if it has none."""
     kinds = (*cell.missed, DOWNTIME, RECOVERY_TIME, FAILURES, LATENCY, RECOVERY)
     return next((kind for kind in kinds if kind in cell.limits and kind != CONTAINERS), "")
@@ -211,7 +213,7 @@ def describe_briefly(kind: str, limit: float) -> str:
         return f"until {limit:g} s after the node is NotReady"
     if kind == FAILURES and not limit:
         return "0 s"
-    return _BRIEF[kind].format(_in_shown_unit(kind, limit))
+    return _BRIEF_LIMITS[kind].format(_in_shown_unit(kind, limit))
 
 
 def describe_limits(limits: Mapping[str, float]) -> str:

@@ -13,46 +13,48 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.results.run import OWN, ProbeFigures, Run
+from kubedrill.results.run import USER_PROBE_PREFIX, ProbeFigures, Run
 
 # The name of the drill that only measures. All its probes matter, although they have no limits.
 MEASURE = "measure"
 
 
-def failed(figures: ProbeFigures) -> str:
+def describe_failures(figures: ProbeFigures) -> str:
     """Return how many requests of a probe had no good response, and its longest outage."""
     return f"{figures.bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
 
 
-def bare(run: Run) -> str:
+def read_bare_reason(run: Run) -> str:
     """Return the reason of a run without its notes."""
     return run.bare_reason if run.notes else run.reason
 
 
 def add_notes(run: Run, new_notes: Sequence[str]) -> Run:
     """Return a run with further notes."""
-    return _compose(run, bare(run), [*run.notes, *new_notes])
+    return _set_reason(run, read_bare_reason(run), [*run.notes, *new_notes])
 
 
-def noted(run: Run) -> Run:
+def note_failed_requests(run: Run) -> Run:
     """Return a run with a new note on failed requests. Its reason must not have notes yet."""
     note = _describe_failed_requests(run)
-    notes = _other_notes(run)
+    notes = _list_other_notes(run)
     if note:
         notes.append(note)
-    return _compose(replace(run, failed_requests=note), run.reason, notes)
+    return _set_reason(replace(run, failed_requests=note), run.reason, notes)
 
 
 def drop_failed_requests(run: Run) -> Run:
     """Return a run without the note on failed requests, for a report that shows them in a table."""
-    return _compose(replace(run, failed_requests=""), bare(run), _other_notes(run))
+    return _set_reason(
+        replace(run, failed_requests=""), read_bare_reason(run), _list_other_notes(run)
+    )
 
 
-def _other_notes(run: Run) -> list[str]:
+def _list_other_notes(run: Run) -> list[str]:
     return [note for note in run.notes if note != run.failed_requests]
 
 
-def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
+def _set_reason(run: Run, reason: str, notes: Sequence[str]) -> Run:
     return replace(
         run,
         reason="; ".join([reason, *notes]),
@@ -64,13 +66,15 @@ def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
 def _describe_failed_requests(run: Run) -> str:
     """Return a note on the probes that had failed requests, unless the reason names them already.
 
-    Only probes of the user's Services (prefix OWN) and probes with a limit are listed.
+    Only probes of the user's Services and probes with a limit are listed.
     """
-    titles = {probe.name: probe.title for probe in run.lanes if probe.name.startswith(OWN)}
+    titles = {
+        probe.name: probe.title for probe in run.lanes if probe.name.startswith(USER_PROBE_PREFIX)
+    }
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []
     for figures in run.figures:
         matters = figures.lane in {*titles, *limited} or run.drill == MEASURE
         if matters and figures.bad and figures.lane not in run.lanes_in_reason:
-            parts.append(f"{titles.get(figures.lane, figures.lane)} ({failed(figures)})")
+            parts.append(f"{titles.get(figures.lane, figures.lane)} ({describe_failures(figures)})")
     return f"failed requests in the whole run: {', '.join(parts)}" if parts else ""

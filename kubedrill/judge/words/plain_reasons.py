@@ -27,7 +27,7 @@ _ERROR_CLASS = re.compile(r"(?<=last seen: )[A-Z][a-z]+(?:[A-Z][a-z]+)+: ")
 _RAW_EVIDENCE = re.compile(r"(?<=the API does not respond\n    ).*(Error\(|Pool\(|\[SSL|\[Errno).*")
 
 
-def reworded(reason: str) -> str:
+def reword_reason(reason: str) -> str:
     """Return a stored reason, or a part of one, as a person reads it."""
     reason = _ERROR_CLASS.sub("", reason.strip())
     reason = _RAW_EVIDENCE.sub(lambda raw: connection_errors.plain(raw[0]), reason)
@@ -37,7 +37,7 @@ def reworded(reason: str) -> str:
     timed_out = _TIMED_OUT.match(reason)
     if timed_out is None:
         return reason
-    awaited = stored_words.current(timed_out["awaited"])
+    awaited = stored_words.modernize(timed_out["awaited"])
     is_noun_phrase = awaited.startswith(_NOUN_PHRASES)
     wait = f"waiting for {awaited}" if is_noun_phrase else wait_words.for_state(awaited)
     gave_up = f"gave up after {timed_out['limit']} s of {wait}"

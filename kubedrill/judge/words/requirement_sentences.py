@@ -25,7 +25,15 @@ from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import plain_reasons
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
-from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run
+from kubedrill.results.run import (
+    USER_PROBE_PREFIX,
+    Gap,
+    ProbeFigures,
+    Recovery,
+    Requirement,
+    Run,
+    find_longest_window,
+)
 from kubedrill.terminal.console import several
 
 # Probes whose display names take a plural verb: 'API reads were down'.
@@ -41,7 +49,7 @@ _PLURAL_PROBES = (
 # A period whose name begins like this can follow a verb directly, without 'during'.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
 _PAST = {"is": "was", "are": "were", "has": "had"}
-_ALLOWED = {
+_LIMIT_FORMATS = {
     "failures": "{:g} % failed",
     "latency": "p99 of {:g} ms",
     RECOVERY_TIME: "recovery {:g} s",
@@ -57,20 +65,22 @@ _IMPRECISE_SECONDS = 2
 _AFTER_UNDO = "after undo"
 
 
-def subject(run: Run, probe: str) -> str:
+def name_target(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
     titles = {info.name: info.title for info in run.lanes}
-    # The prefix OWN marks the probes of Services. All other probes are built in.
-    if not probe.startswith(OWN):
+    # The prefix USER_PROBE_PREFIX marks the probes of Services. All other probes are built in.
+    if not probe.startswith(USER_PROBE_PREFIX):
         title = titles.get(probe, probe)
-        return probe_names.NAMES.get(probe) or shorten_nodes(run, stored_words.current(title))
+        return probe_names.DISPLAY_NAMES.get(probe) or shorten_nodes(
+            run, stored_words.modernize(title)
+        )
     targets = {}
     for name, title in titles.items():
-        if name.startswith(OWN):
+        if name.startswith(USER_PROBE_PREFIX):
             targets[name] = re.sub(r" from (pods|your machine|this \w+)$", "", title)
     target = targets.get(probe, probe)
-    service = _without_port(target)
-    all_services = [_without_port(other) for other in targets.values()]
+    service = _strip_port_and_path(target)
+    all_services = [_strip_port_and_path(other) for other in targets.values()]
     # Port and path are shown only if they tell two probes of one Service apart.
     return service if all_services.count(service) == 1 else target
 
@@ -88,17 +98,17 @@ def shorten_nodes(run: Run, text: str) -> str:
     return "".join([re.sub(node, "", words), *command])
 
 
-def is_users(run: Run, probe: str) -> bool:
+def is_user_probe(run: Run, probe: str) -> bool:
     """Return whether a probe calls a user's Service, not a test Service in namespace `drill`."""
-    return probe.startswith(OWN) and not subject(run, probe).startswith("drill/")
+    return probe.startswith(USER_PROBE_PREFIX) and not name_target(run, probe).startswith("drill/")
 
 
-def _without_port(name: str) -> str:
+def _strip_port_and_path(name: str) -> str:
     service = re.fullmatch(r"([a-z0-9-]+/[a-z0-9-]+)(:\d+(:grpc)?)?(/\S*)?", name)
     return service[1] if service else name
 
 
-def seconds(value: float, limit: float | None = None) -> str:
+def format_seconds(value: float, limit: float | None = None) -> str:
     """Format a time with one decimal, or with two if it would look like 0 or like its limit."""
     rounded = round(value, 1)
     is_misleading = rounded in (0, limit) and value != rounded
@@ -109,20 +119,21 @@ def requirement(run: Run, item: Requirement) -> str:
     """Return what was measured and what was allowed. If that is undecided, also say why."""
     figures = find_figures(run, item)
     if figures and item.kind in ("gap", "no-failure"):
-        measured, count = _describe_downtime(run, item, figures)
+        measured, count_suffix = _describe_downtime(run, item, figures)
     elif item.kind == RECOVERY_TIME:
-        measured, count = _describe_recovery_limit(run, item)
+        measured, count_suffix = _describe_recovery_limit(run, item)
     else:
         measured = _describe_other_kind(run, item)
-        count = ""
-    doubt = plain_reasons.reworded(read_doubt(item)) if item.state == "undecided" else ""
-    if explanation := item.found.get("explanation"):
-        return f"{measured}{count}; {explanation}"
+        count_suffix = ""
+    doubt = plain_reasons.reword_reason(read_doubt(item)) if item.state == "undecided" else ""
+    explanation = item.found.get("explanation")
+    if explanation:
+        return f"{measured}{count_suffix}; {explanation}"
     if not doubt or doubt in measured:
-        return f"{measured}{count}"
+        return f"{measured}{count_suffix}"
     between = item.rule.get("between")
     if figures and between and figures.until is not None and between[0] >= figures.until:
-        return f"no request was sent to {subject(run, figures.lane)}{when(item)}"
+        return f"no request was sent to {name_target(run, figures.lane)}{describe_period(item)}"
     return f"{measured}, but {doubt}"
 
 
@@ -136,33 +147,35 @@ def list_outages(run: Run, item: Requirement) -> list[Gap]:
     figures = find_figures(run, item)
     if not figures:
         return []
-    return [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad]
+    return [
+        gap for gap in outages.list_gaps_in_period(figures, item.rule.get("between")) if gap.bad
+    ]
 
 
-def outage(run: Run, item: Requirement) -> float:
+def find_outage_seconds(run: Run, item: Requirement) -> float:
     """Return the seconds of the longest of `list_outages`."""
     return max((gap.measured for gap in list_outages(run, item)), default=0.0)
 
 
-def when(item: Requirement) -> str:
+def describe_period(item: Requirement) -> str:
     """Return the part of the run for which a requirement holds, after a space; '' for all of it."""
     part = str(item.rule.get("when") or "")
     if part.startswith(_ADVERBIAL):
-        return f" {in_past(part)}"
+        return f" {to_past_tense(part)}"
     return f' during "{part}"' if part else ""
 
 
-def in_past(text: str) -> str:
+def to_past_tense(text: str) -> str:
     """Return a state in the past tense: 'one member was down'."""
     return " ".join(_PAST.get(word, word) for word in text.split(" "))
 
 
-def allowed(item: Requirement) -> str:
+def describe_allowed(item: Requirement) -> str:
     """Return the limit of a requirement on a probe: '3 s'."""
     limit = item.rule.get("at_most", 0)
     if item.kind == "latency":
         limit *= 1000
-    return _ALLOWED.get(item.kind, "{:g} s").format(limit)
+    return _LIMIT_FORMATS.get(item.kind, "{:g} s").format(limit)
 
 
 def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
@@ -171,12 +184,12 @@ def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tu
     between = item.rule.get("between")
     subject_was = _subject_with_verb(run, figures.lane)
     if not gaps:
-        count = "" if between else f"; {_describe_failed(figures)}"
-        return f"{subject_was} never down{when(item)}", count
+        count_suffix = "" if between else f"; {_describe_failed(figures)}"
+        return f"{subject_was} never down{describe_period(item)}", count_suffix
     longest = max(gaps, key=lambda gap: gap.measured)
     length = _describe_length(figures, longest.start, longest.end, item.rule.get("at_most"))
-    sentence = f"{subject_was} {length}{when(item)} (allowed: {allowed(item)})"
-    lasting = describe_lasting(recoveries_in(figures, between), longest.measured)
+    sentence = f"{subject_was} {length}{describe_period(item)} (allowed: {describe_allowed(item)})"
+    lasting = describe_lasting(list_fault_recoveries(figures, between), longest.measured)
     if between and figures.gaps:
         failed = sum(gap.bad for gap in gaps)
         return sentence, f"{lasting}; {several(failed, 'request')} failed then"
@@ -187,30 +200,30 @@ def _describe_length(
     figures: ProbeFigures, start: float, end: float, limit: float | None = None
 ) -> str:
     how = "still down at the end, after" if figures.is_unfinished(end) else "down for"
-    return f"{how} {seconds(end - start, limit)}"
+    return f"{how} {format_seconds(end - start, limit)}"
 
 
 def _describe_recovery_limit(run: Run, item: Requirement) -> tuple[str, str]:
     """Return a sentence on a recovery, and an optional suffix that counts the failures."""
-    target = subject(run, item.rule["lane"])
+    target = name_target(run, item.rule["lane"])
     values = item.found
     limit = f"(allowed: {item.rule['at_most']:g} s)"
-    count = f"; {values['failed']} of {values['sent']} requests failed then"
+    count_suffix = f"; {values['failed']} of {values['sent']} requests failed then"
     # A 'measured' value of None means that the requests never recovered.
     if values["measured"] is None and not values["at_least"]:
-        return f"{target} showed no recovery{when(item)} {limit}", count
+        return f"{target} showed no recovery{describe_period(item)} {limit}", count_suffix
     if values["measured"] is None:
-        failing = f"{seconds(values['at_least'])}{when(item)}"
+        failing = f"{format_seconds(values['at_least'])}{describe_period(item)}"
         return (
             f"{target} kept failing for {failing}, {_describe_open_end(run, item)} {limit}",
-            count,
+            count_suffix,
         )
     if not values["measured"]:
         lone = ", apart from one lone timeout" if values["failed"] else ""
-        return f"{target} needed no recovery{when(item)}{lone}", count
-    failing = seconds(values["measured"], item.rule["at_most"])
+        return f"{target} needed no recovery{describe_period(item)}{lone}", count_suffix
+    failing = format_seconds(values["measured"], item.rule["at_most"])
     verb = "recovered in" if item.ok else "kept failing for"
-    return f"{target} {verb} {failing}{when(item)} {limit}", count
+    return f"{target} {verb} {failing}{describe_period(item)} {limit}", count_suffix
 
 
 def _describe_open_end(run: Run, item: Requirement) -> str:
@@ -222,7 +235,7 @@ def _describe_open_end(run: Run, item: Requirement) -> str:
     return "and did not recover"
 
 
-def recoveries_in(figures: ProbeFigures, between: Sequence[float] | None) -> list[Recovery]:
+def list_fault_recoveries(figures: ProbeFigures, between: Sequence[float] | None) -> list[Recovery]:
     """Return the recoveries of a probe from the faults in a part of the run; None is all of it."""
     start, end = between or (-math.inf, math.inf)
     return [
@@ -234,17 +247,17 @@ def recoveries_in(figures: ProbeFigures, between: Sequence[float] | None) -> lis
 
 def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = None) -> str:
     """Return the longest recovery of a probe in few words; '' if an older version measured none."""
-    from_faults = recoveries_in(figures, between)
+    from_faults = list_fault_recoveries(figures, between)
     worst = recoveries.find_longest(from_faults)
     if worst is None:
         return "" if figures.bad else "0 s"
     if worst.seconds is None:
         return _describe_unrecovered(figures, worst)
-    words = seconds(worst.seconds) if worst.seconds else "0 s"
+    words = format_seconds(worst.seconds) if worst.seconds else "0 s"
     undo = recoveries.find_longest(item for item in figures.recoveries if item.after == "undo")
     # If the faults themselves caused no failures but an undo did, report the undo.
     if not worst.seconds and not between and undo and undo.seconds != 0:
-        length = _describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)
+        length = _describe_missing(undo) if undo.seconds is None else format_seconds(undo.seconds)
         words = f"undo: {length}"
     upper_bound = max(recoveries.as_measurement(item).at_most for item in from_faults)
     if upper_bound > worst.seconds + _IMPRECISE_SECONDS:
@@ -260,7 +273,9 @@ def _describe_unrecovered(figures: ProbeFigures, unfinished: Recovery) -> str:
         return _describe_missing(unfinished)
     following = later[0]
     # A few failures just before the end do not take a recovery back.
-    is_back = following.seconds is not None or following.good_in_a_row >= recoveries.CALM
+    is_back = (
+        following.seconds is not None or following.good_in_a_row >= recoveries.SUCCESSES_NEEDED
+    )
     return _AFTER_UNDO if is_back else _describe_missing(following)
 
 
@@ -294,10 +309,10 @@ def describe_lasting(candidates: Sequence[Recovery], longest_outage: float) -> s
         return ""
     how = "were still failing" if worst.seconds is None else "kept failing until"
     since = "the fault" if worst.fault else "the first one"
-    return f", but requests {how} {seconds(worst.lasted)} after {since}"
+    return f", but requests {how} {format_seconds(worst.lasted)} after {since}"
 
 
-def without_limit(run: Run, figures: ProbeFigures) -> str:
+def describe_unlimited_probe(run: Run, figures: ProbeFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
     if not figures.bad:
         return f"{_subject_with_verb(run, figures.lane)} never down; {_describe_failed(figures)}"
@@ -306,15 +321,15 @@ def without_limit(run: Run, figures: ProbeFigures) -> str:
 
 def describe_longest(run: Run, figures: ProbeFigures, remark: str = "") -> str:
     """Describe the longest outage of a probe, and failures that outlasted it."""
-    start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
-    lasting = describe_lasting(recoveries_in(figures, None), figures.longest)
+    start, end = find_longest_window(figures.windows)
+    lasting = describe_lasting(list_fault_recoveries(figures, None), figures.longest)
     length = _describe_length(figures, start, end)
     return f"{_subject_with_verb(run, figures.lane)} {length}{remark}{lasting}"
 
 
 def _subject_with_verb(run: Run, probe: str) -> str:
     verb = "were" if probe in _PLURAL_PROBES else "was"
-    return f"{subject(run, probe)} {verb}"
+    return f"{name_target(run, probe)} {verb}"
 
 
 def _describe_failed(figures: ProbeFigures) -> str:
@@ -324,29 +339,25 @@ def _describe_failed(figures: ProbeFigures) -> str:
 def _describe_other_kind(run: Run, item: Requirement) -> str:
     """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
     # The list has one element if the requirement is about a controller, and is otherwise empty.
-    for observation in controllers.read([item]):
+    for observation in controllers.read_observations([item]):
         return observation.describe()
     values = read_found(item)
     sentence = _describe_values(run, item, values) if values else ""
     if sentence or item.ok:
         return sentence or item.text
-    measured = stored_words.current(item.measured) if item.kind else item.measured
+    measured = stored_words.modernize(item.measured) if item.kind else item.measured
     return f"expected: {item.text}; saw: {' '.join(measured.split())}"
 
 
 def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
-    target = subject(run, item.rule.get("lane", ""))
     if item.kind == "failures":
-        lost = f"{target} lost {values['failed']:.0f} of {values['sent']:.0f} requests{when(item)}"
-        return f"{lost}, which is {values['measured']:.1f} % (allowed: {item.rule['at_most']:g} %)"
+        return _describe_failed_percentage(run, item, values)
     if item.kind == "latency":
-        limit = f"{when(item)} (allowed: {allowed(item)})"
-        if values["measured"] is None:
-            return f"{values['failed']:.0f} of the requests to {target} got no good response{limit}"
-        return f"the p99 latency of {target} was {milliseconds(values['measured'])}{limit}"
+        return _describe_latency(run, item, values)
     if item.kind == "within":
         occasion, colon, state = values["what"].rpartition(": ")
-        took = f"it took {seconds(values['measured'], values['limit'])} until {in_past(state)}"
+        duration = format_seconds(values["measured"], values["limit"])
+        took = f"it took {duration} until {to_past_tense(state)}"
         return f"{occasion}{colon}{took} (allowed: {values['limit']:g} s)"
     if item.kind == "writes" and values["lost"]:
         return (
@@ -369,3 +380,18 @@ def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> 
     if item.kind == "answered":
         return f"no request ever succeeded for: {', '.join(values['titles'])}"
     return ""
+
+
+def _describe_failed_percentage(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
+    target = name_target(run, item.rule.get("lane", ""))
+    period = describe_period(item)
+    lost = f"{target} lost {values['failed']:.0f} of {values['sent']:.0f} requests{period}"
+    return f"{lost}, which is {values['measured']:.1f} % (allowed: {item.rule['at_most']:g} %)"
+
+
+def _describe_latency(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
+    target = name_target(run, item.rule.get("lane", ""))
+    limit = f"{describe_period(item)} (allowed: {describe_allowed(item)})"
+    if values["measured"] is None:
+        return f"{values['failed']:.0f} of the requests to {target} got no good response{limit}"
+    return f"the p99 latency of {target} was {milliseconds(values['measured'])}{limit}"

@@ -19,7 +19,6 @@ from kubedrill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import requirement as requirement
-from kubedrill.judge.words.requirement_sentences import subject as subject
 from kubedrill.results import old_requirements
 from kubedrill.results.run import Requirement, Run
 
@@ -31,10 +30,10 @@ def headline(run: Run) -> str:
 
 def verdict(run: Run) -> str:
     """Return why a drill or a rehearsal has its verdict, in one line without the verdict's name."""
-    return _list_lines(run)[0] + _name_substitute(run)
+    return _list_lines(run)[0] + _describe_substitutes(run)
 
 
-def _name_substitute(run: Run) -> str:
+def _describe_substitutes(run: Run) -> str:
     """Return a remark if the cluster's version or network plugin differs from the imported one.
 
     A cluster's configuration can be imported from the user's file or from an existing cluster.
@@ -71,9 +70,12 @@ def _list_lines(run: Run) -> list[str]:
         return [first, *others]
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.
     missed_by_agents = lost_agents.find_missed(run)
-    if missed_by_agents and first != (cause := requirement(run, missed_by_agents)):
-        further = [line for line in others if line != f"also: {cause}"]
-        first, others = cause, [f"also: {first}", *further]
+    if missed_by_agents:
+        root_cause = requirement(run, missed_by_agents)
+        if first != root_cause:
+            further = [line for line in others if line != f"also: {root_cause}"]
+            others = [f"also: {first}", *further]
+            first = root_cause
     has_given_up = bool(run.ended) and any(step.kind == "fail" for step in run.steps)
     if missed_by_agents or (has_given_up and not run.by_requirements):
         first = "; ".join(filter(None, [worst_outage.describe(run), first]))
@@ -90,22 +92,34 @@ def _list_reasons(run: Run) -> list[str]:
     if controller_sentence and all(cell.kind == "pods" for cell in run.cells):
         return [controller_sentence]
     if controller_sentence or run.by_cells:
-        return ["; ".join(filter(None, [cell_sentences.verdict(run), controller_sentence]))]
+        return [
+            "; ".join(filter(None, [cell_sentences.describe_verdict(run), controller_sentence]))
+        ]
     if run.verdict == "passed":
         return [_describe_pass(run)]
-    if not (run.by_requirements or run.ended) and (lines := _describe_later_controllers(run)):
-        return lines
+    if not (run.by_requirements or run.ended):
+        controller_lines = _describe_later_controllers(run)
+        if controller_lines:
+            return controller_lines
     missed = list_unmet(run)
     if missed and old_requirements.is_decided_by_requirements(run):
         return _describe_missed(run, missed)
-    reason = notes.bare(run)
+    return _describe_stored_reason(run, missed)
+
+
+def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
+    """Return the lines of the run's own reason, followed by a line for each unmet requirement."""
+    reason = notes.read_bare_reason(run)
     # Skip AWAKE (the host slept) and ANSWERED (a probe never worked): `reason` includes them.
     others = [
         f"also: {requirement(run, item)}" for item in missed if item.kind not in (AWAKE, ANSWERED)
     ]
+    # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
-        return [f"this precondition does not hold: {reason}", *others]  # of `Lab.assume_true`
-    return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
+        return [f"this precondition does not hold: {reason}", *others]
+    return [*plain_reasons.reword_reason(reason).splitlines(), *others] or [
+        "no reason was recorded"
+    ]
 
 
 def _describe_later_controllers(run: Run) -> list[str]:
@@ -139,10 +153,10 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
 
 def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
     """Return a sort key that prefers requirements that decide the verdict, then user Services."""
-    is_others = not words.is_users(run, item.rule.get("lane", ""))
+    is_built_in_probe = not words.is_user_probe(run, item.rule.get("lane", ""))
     if run.verdict == "failed":
-        return item.state != "not met", not item.proven, is_others
-    return item.state != "undecided", item.kind not in (AWAKE, ANSWERED), is_others
+        return item.state != "not met", not item.proven, is_built_in_probe
+    return item.state != "undecided", item.kind not in (AWAKE, ANSWERED), is_built_in_probe
 
 
 def _describe_pass(run: Run) -> str:
@@ -158,10 +172,10 @@ def _describe_pass(run: Run) -> str:
     if not limits:
         return _describe_all_met(run)
     worst = _find_worst(run, limits)
-    if not words.outage(run, worst) and len(run.requirements) > 1:
+    if not words.find_outage_seconds(run, worst) and len(run.requirements) > 1:
         sentence = _describe_all_met(run)
         if worst.kind == "no-failure":
-            sentence += f", and {subject(run, worst.rule['lane'])} lost no request"
+            sentence += f", and {name_target(run, worst.rule['lane'])} lost no request"
         return sentence
     sentence = requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
@@ -172,12 +186,12 @@ def _describe_pass(run: Run) -> str:
 
 def _describe_user_services(run: Run, limits: list[Requirement]) -> list[str]:
     """Return a sentence on the user's worst Service, and one on another whose failures lasted."""
-    watched = [figures for figures in run.figures if words.is_users(run, figures.lane)]
+    watched = [figures for figures in run.figures if words.is_user_probe(run, figures.lane)]
     if not watched and run.drill == notes.MEASURE:
         watched = list(run.figures)
     if not watched:
         return []
-    user_limits = [item for item in limits if words.is_users(run, item.rule["lane"])]
+    user_limits = [item for item in limits if words.is_user_probe(run, item.rule["lane"])]
     if user_limits:
         worst = _find_worst(run, user_limits)
         sentences = [requirement(run, worst)]
@@ -185,22 +199,26 @@ def _describe_user_services(run: Run, limits: list[Requirement]) -> list[str]:
         described_probe = worst.rule["lane"] if worst.kind in ("gap", RECOVERY_TIME) else ""
     else:
         longest = max(watched, key=lambda figures: figures.longest)
-        sentences = [words.without_limit(run, longest)]
+        sentences = [words.describe_unlimited_probe(run, longest)]
         described_probe = longest.lane
     for figures in watched:
-        is_lasting = words.describe_lasting(words.recoveries_in(figures, None), figures.longest)
+        is_lasting = words.describe_lasting(
+            words.list_fault_recoveries(figures, None), figures.longest
+        )
         if is_lasting and figures.lane != described_probe:
-            return [*sentences, words.without_limit(run, figures)]
+            return [*sentences, words.describe_unlimited_probe(run, figures)]
     return sentences
 
 
 def _find_worst(run: Run, limits: list[Requirement]) -> Requirement:
-    return max(limits, key=lambda item: (words.outage(run, item), item.found.get("failed", 0)))
+    return max(
+        limits, key=lambda item: (words.find_outage_seconds(run, item), item.found.get("failed", 0))
+    )
 
 
 def _describe_all_met(run: Run) -> str:
     if not run.requirements:
-        return notes.bare(run)
+        return notes.read_bare_reason(run)
     if len(run.requirements) == 1:
         return requirement(run, run.requirements[0])
     return f"the cluster met all {len(run.requirements)} requirements of {run.drill}"

@@ -18,7 +18,7 @@ _CLIENT_PROBES = ("pod-service", "address", "pod-dns", "api-write", "api-read", 
 def describe(run: Run) -> str:
     """Return a clause on the longest failures, or ''. The user's Services come first."""
     with_outage = [figures for figures in run.figures if figures.windows]
-    user_probes = [figures for figures in with_outage if words.is_users(run, figures.lane)]
+    user_probes = [figures for figures in with_outage if words.is_user_probe(run, figures.lane)]
     drill_probes = [figures for figures in with_outage if figures.lane in _CLIENT_PROBES]
     worst = max(user_probes or drill_probes, key=_count_failing_seconds, default=None)
     return words.describe_longest(run, worst) if worst else ""
@@ -27,7 +27,7 @@ def describe(run: Run) -> str:
 def _count_failing_seconds(figures: ProbeFigures) -> float:
     """Return for how long requests kept failing, even if some succeeded in between."""
     seconds = [figures.longest]
-    for recovery in words.recoveries_in(figures, between=None):
+    for recovery in words.list_fault_recoveries(figures, between=None):
         # From the first failed request until the failures stopped.
         failing = recovery.lasted - recovery.first
         failed_count = recovery.failed - recovery.stray  # without an isolated late timeout

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.judge.ranking import STEP
+from kubedrill.judge.ranking import MIN_LEAD
 from kubedrill.report.summary.model import Grid, LimitGroup, LimitRow
 
 # The name of a row with the values of the previous run.
@@ -61,13 +61,13 @@ def _compare(row: LimitRow, earlier: LimitRow | None) -> str:
     """Return the earlier value, with 'better' or 'worse' if the change is certain.
 
     Each figure has a lower and an upper bound. A change is certain if the two ranges are at least
-    STEP seconds apart.
+    MIN_LEAD seconds apart.
     """
     if earlier is None or not earlier.measured:
         return ""
     if row.figure and earlier.figure:
-        if earlier.figure.at_least - row.figure.at_most >= STEP:
+        if earlier.figure.at_least - row.figure.at_most >= MIN_LEAD:
             return f"{earlier.measured}, now better"
-        if row.figure.at_least - earlier.figure.at_most >= STEP:
+        if row.figure.at_least - earlier.figure.at_most >= MIN_LEAD:
             return f"{earlier.measured}, now worse"
     return earlier.measured

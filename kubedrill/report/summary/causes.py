@@ -33,7 +33,7 @@ _FIX_THE_BALANCER = NextStep(
 
 
 @dataclass(frozen=True)
-class Explained:
+class Diagnosis:
     """The cause of a missed limit ('' if unknown), and the next step (None if none is obvious)."""
 
     cause: str = ""
@@ -45,7 +45,7 @@ def explain(
     missed: Requirement,
     samples: Mapping[str, Sequence[Sample]],
     history: ClusterHistory,
-) -> Explained:
+) -> Diagnosis:
     """Return why the requests of a probe have missed a limit."""
     probe = missed.rule.get("lane", "")
     window = missed.rule.get("between") or (0, float("inf"))
@@ -55,13 +55,14 @@ def explain(
     cause = _blame_pods(run, pods, failed, history) if failed else ""
     if cause:
         counts = Counter(map(failures.kind_of, failed))
-        return Explained(f"{cause} ({failures.describe(counts)})")
+        return Diagnosis(f"{cause} ({failures.describe(counts)})")
     # The judge may have found a cause already, such as the loss of etcd's quorum.
-    if explanation := missed.found.get("explanation"):
-        return Explained(explanation)
+    explanation = missed.found.get("explanation")
+    if explanation:
+        return Diagnosis(explanation)
     if failed and probe in _LOAD_BALANCED_PROBES:
         return _blame_balancer(run, missed, (failed[0].start, failed[-1].end), history)
-    return Explained()
+    return Diagnosis()
 
 
 def suggest_checkups(run: Run) -> list[NextStep]:
@@ -74,8 +75,8 @@ def suggest_checkups(run: Run) -> list[NextStep]:
         limits = on_purpose.list_limits(run, figures.lane)
         is_accepted = bool(limits) and all(limit.ok for limit in limits)
         # The display name of a Service's probe begins with NAMESPACE/NAME.
-        service = re.match(r"([a-z0-9-]+)/[a-z0-9]", words.subject(run, figures.lane))
-        if service and figures.bad and not is_accepted and words.is_users(run, figures.lane):
+        service = re.match(r"([a-z0-9-]+)/[a-z0-9]", words.name_target(run, figures.lane))
+        if service and figures.bad and not is_accepted and words.is_user_probe(run, figures.lane):
             namespaces.append(service[1])
     steps = []
     for namespace in dict.fromkeys(namespaces):
@@ -114,7 +115,18 @@ def _blame_pods(
         if dead == serving:
             return cause
         return f"{cause}, but Kubernetes went on sending requests there"
+    return _blame_stopped_pods(run, pods, serving, failed, failing_times)
 
+
+def _blame_stopped_pods(
+    run: Run,
+    pods: Sequence[ObservedPod],
+    serving: Sequence[ObservedPod],
+    failed: Sequence[Sample],
+    failing_times: Sequence[Window],
+) -> str:
+    """Return how the deletion of `serving` pods made requests fail; '' if it did not."""
+    first_failure_at = failed[0].start
     deleted_by = first_failure_at + _REPORT_LAG_SECONDS
     stopped = [pod for pod in serving if pod.stopping and pod.stopping[0] <= deleted_by]
     if not stopped:
@@ -159,11 +171,11 @@ def _list_nodes(pods: Sequence[ObservedPod]) -> str:
 
 def _blame_balancer(
     run: Run, missed: Requirement, failing: Window, history: ClusterHistory
-) -> Explained:
+) -> Diagnosis:
     """Blame the load balancer if a node was down while the other API servers kept the limit."""
     dead_nodes = [node for node in history.nodes if _was_down(node, [failing], history)]
     if not dead_nodes:
-        return Explained()
+        return Diagnosis()
     # The probe cp-N calls the API server of control-plane-N directly.
     dead_probes = {node.replace("control-plane", "cp") for node in dead_nodes}
     direct_probes = [figures for figures in run.figures if figures.lane.startswith("cp-")]
@@ -171,17 +183,17 @@ def _blame_balancer(
     were_down = f"{' and '.join(dead_nodes)} {'was' if len(dead_nodes) == 1 else 'were'} down"
     # No API server survived, or none was on a dead node: the balancer is not to blame.
     if not survivors or survivors == direct_probes:
-        return Explained(were_down)
+        return Diagnosis(were_down)
     for figures in survivors:
         shared_outages = windows.overlap(figures.windows, [failing])
         failed_seconds = sum(end - start for start, end in shared_outages)
         if failed_seconds > missed.rule.get("at_most", 0):
-            return Explained(f"{were_down}, and the other API servers failed meanwhile, too")
+            return Diagnosis(f"{were_down}, and the other API servers failed meanwhile, too")
     cause = (
         f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
     )
     # `run.endpoint` is set if the user supplied the load balancer's configuration.
     if not run.endpoint:
-        return Explained(cause, NextStep("let the load balancer check its servers more often"))
+        return Diagnosis(cause, NextStep("let the load balancer check its servers more often"))
     command = f"{_FIX_THE_BALANCER.command} {shlex.quote(run.endpoint)}"
-    return Explained(cause, NextStep(_FIX_THE_BALANCER.advice, command))
+    return Diagnosis(cause, NextStep(_FIX_THE_BALANCER.advice, command))

@@ -5,7 +5,7 @@ application, recognizable by `run.cells`). The summary has the verdict, its caus
 a table of limits grouped by fault, and further tables called *grids*.
 
 A *probe* is a repeated test request. A requirement on a probe names it in `rule["lane"]`.
-`Surroundings` holds the data beside report.json: samples, cluster history and the previous run.
+`RunContext` holds the data beside report.json: samples, cluster history and the previous run.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
 from kubedrill.report.summary import before, causes, limit_table, on_purpose, rehearsal_table
-from kubedrill.report.summary.causes import Explained
+from kubedrill.report.summary.causes import Diagnosis
 from kubedrill.report.summary.model import EarlierRun, Grid, LimitGroup, NextStep, RunSummary
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Requirement, Run
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
@@ -30,28 +30,29 @@ _READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods bes
 _REPEAT = NextStep("remove that obstacle, and run the same command again")
 
 
-def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
+def summarize(run: Run, context: RunContext) -> RunSummary:
     """Return what the page and the terminal say first about a run."""
     shorten = partial(words.shorten_nodes, run)
     groups, others_met = limit_table.arrange(run)
     grids = _list_grids(run)
     earlier = None
-    if previous := surroundings.previous:
+    previous = context.previous
+    if previous:
         earlier = EarlierRun(previous.verdict, _describe_start(previous), run.previous)
         groups = before.add_to_groups(groups, limit_table.list_all_rows(previous))
         grids = before.add_to_grids(grids, _list_grids(previous))
 
-    sentence, explained = _explain_verdict(run, surroundings)
+    sentence, diagnosis = _explain_verdict(run, context)
     all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]
-    if explained.cause and not all_causes:
-        all_causes = [explained.cause]
+    if diagnosis.cause and not all_causes:
+        all_causes = [diagnosis.cause]
 
     return RunSummary(
         verdict=run.verdict,
         sentence=shorten(sentence),
         details=tuple(map(shorten, _list_details(run))),
         causes=tuple(map(shorten, all_causes)),
-        next_steps=tuple(_list_next_steps(run, explained, has_cause=bool(all_causes))),
+        next_steps=tuple(_list_next_steps(run, diagnosis, has_cause=bool(all_causes))),
         grids=tuple(grids),
         groups=tuple(_shorten_names(run, groups)),
         others_met=others_met,
@@ -62,23 +63,26 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
     )
 
 
-def _explain_verdict(run: Run, surroundings: Surroundings) -> tuple[str, Explained]:
+def _explain_verdict(run: Run, context: RunContext) -> tuple[str, Diagnosis]:
     """Return the sentence of the verdict, and its cause with the next step."""
     sentence = sentences.verdict(run)
     # Look for a cause, the most specific first. "Agents" are the network plugin's pods.
-    if agents_requirement := lost_agents.find_missed(run):
+    agents_requirement = lost_agents.find_missed(run)
+    if agents_requirement:
         cure = lost_agents.advise(agents_requirement.found)
-        return sentence, Explained(lost_agents.CAUSE, NextStep(cure) if cure else None)
-    if limit := _find_deciding_limit(run):
-        explained = causes.explain(run, limit, surroundings.samples, surroundings.history)
+        return sentence, Diagnosis(lost_agents.CAUSE, NextStep(cure) if cure else None)
+    limit = _find_deciding_limit(run)
+    if limit:
+        diagnosis = causes.explain(run, limit, context.samples, context.history)
         # Remove the cause from the sentence, because it gets its own line.
-        return sentence.replace(f"; {limit.found.get('explanation')}", ""), explained
-    if flaw_requirement := flaws.find_missed(run):
+        return sentence.replace(f"; {limit.found.get('explanation')}", ""), diagnosis
+    flaw_requirement = flaws.find_missed(run)
+    if flaw_requirement:
         cures = "; ".join(flaw_requirement.found["cures"])
-        return sentence, Explained(step=NextStep(cures))
+        return sentence, Diagnosis(step=NextStep(cures))
     if lost_settings.has_any(run):
-        return sentence, Explained(lost_settings.CAUSE, NextStep(lost_settings.CURE))
-    return sentence, Explained()
+        return sentence, Diagnosis(lost_settings.CAUSE, NextStep(lost_settings.CURE))
+    return sentence, Diagnosis()
 
 
 def _list_grids(run: Run) -> list[Grid]:
@@ -114,7 +118,8 @@ def _list_failover_causes(run: Run) -> list[str]:
     if run.verdict != "failed":
         return []
     for requirement in sentences.list_unmet(run):
-        if failover := failovers.find(run, requirement):
+        failover = failovers.find(run, requirement)
+        if failover:
             return list(failover.causes)
     return []
 
@@ -129,11 +134,11 @@ def _list_details(run: Run) -> list[str]:
     return [line for line in sentences.details(run) if line not in repeated]
 
 
-def _list_next_steps(run: Run, explained: Explained, *, has_cause: bool) -> list[NextStep]:
+def _list_next_steps(run: Run, diagnosis: Diagnosis, *, has_cause: bool) -> list[NextStep]:
     # The host was overloaded. The advice depends on what used its CPUs.
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
-    steps = [explained.step] if explained.step else []
+    steps = [diagnosis.step] if diagnosis.step else []
     if not run.cells:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
@@ -162,9 +167,9 @@ def _list_failures_after_undo(run: Run) -> list[str]:
         limits = on_purpose.list_limits(run, figures.lane)
         is_uncovered = bool(limits) and all(limit.rule.get("between") for limit in limits)
         failed = sum(recovery.failed for recovery in figures.recoveries if recovery.after == "undo")
-        if failed and is_uncovered and words.is_users(run, figures.lane):
+        if failed and is_uncovered and words.is_user_probe(run, figures.lane):
             requests = formatting.count(failed, "more request")
-            notes.append(f"{words.subject(run, figures.lane)} lost {requests} after the undo")
+            notes.append(f"{words.name_target(run, figures.lane)} lost {requests} after the undo")
     return notes
 
 
@@ -173,7 +178,8 @@ def _describe_origin(run: Run) -> str:
     place = f" on {cluster}" if cluster else ""
     imported = run.cluster.get("imported") or {}
     # A twin is a cluster that was created to imitate another cluster.
-    if source := imported.get("like"):
+    source = imported.get("like")
+    if source:
         place = f" on a twin of {source}"
     version = f", kubedrill {run.version}" if run.version else ""
     plugin = f", {run.plugin}" if run.plugin else ""
@@ -182,5 +188,5 @@ def _describe_origin(run: Run) -> str:
 
 
 def _describe_start(run: Run) -> str:
-    start = formatting.parsed(run.started)
+    start = formatting.parse_start_time(run.started)
     return f"{start:%Y-%m-%d %H:%M} {start.tzname()}" if start else run.started

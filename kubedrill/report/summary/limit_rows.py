@@ -16,7 +16,7 @@ from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary.model import LimitRow, Mark
 from kubedrill.report.summary.on_purpose import IntendedOutage
 from kubedrill.results.old_requirements import read_found
-from kubedrill.results.run import ProbeFigures, Requirement, Run
+from kubedrill.results.run import ProbeFigures, Requirement, Run, find_longest_window
 
 _MARKS: dict[str, Mark] = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
 _OUTAGE = "longest outage"
@@ -24,20 +24,21 @@ _RECOVERY = "time to recover"
 _FAILED = "failed requests"
 
 
-def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
+def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None:
     """Return the row of a requirement; None if it was met, and has no figure."""
     mark = _MARKS[requirement.state]
     values = read_found(requirement)
-    if figures := words.find_figures(run, requirement):
-        return _of_requests(run, requirement, figures)
+    figures = words.find_figures(run, requirement)
+    if figures:
+        return _build_request_row(run, requirement, figures)
     # The kind 'within' limits how long something took.
     if requirement.kind == "within" and values:
         seconds = values["measured"]
         limit = values["limit"]
         return LimitRow(
             mark,
-            words.in_past(values["what"]),
-            words.seconds(seconds, limit),
+            words.to_past_tense(values["what"]),
+            words.format_seconds(seconds, limit),
             f"{limit:g} s",
             figure=Measurement.exact(seconds),
             share_used=seconds / limit if limit else 0,
@@ -51,12 +52,12 @@ def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
     return None if requirement.ok else LimitRow(mark, requirement.text)
 
 
-def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
+def build_unlimited_rows(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     """Return the rows of a probe without a limit: its longest outage, and its failures.
 
     Its recovery gets a row, too, if it took longer than that outage.
     """
-    start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    start, end = find_longest_window(figures.windows)
     # An outage is unfinished if it was still going on when sampling ended.
     is_unfinished = end > start and figures.is_unfinished(end)
     shortest = max((gap.shortest for gap in figures.gaps), default=figures.longest)
@@ -64,20 +65,20 @@ def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     length = _describe_seconds(end - start, is_unfinished=is_unfinished)
     rows = [_make_row(run, figures.lane, "no limit", _OUTAGE, length, figure=figure)]
     # The description is empty unless failures went on much longer than the longest outage.
-    if words.describe_lasting(words.recoveries_in(figures, None), figures.longest):
+    if words.describe_lasting(words.list_fault_recoveries(figures, None), figures.longest):
         recovery = words.describe_recovery(figures)
         rows.append(_make_row(run, figures.lane, "no limit", _RECOVERY, recovery))
     failed = f"{figures.bad} of {figures.samples}"
     return [*rows, _make_row(run, figures.lane, "no limit", _FAILED, failed)]
 
 
-def of_intended_outage(run: Run, outage: IntendedOutage) -> LimitRow:
+def build_intended_row(run: Run, outage: IntendedOutage) -> LimitRow:
     """Return the row of an outage on purpose."""
-    length = words.seconds(outage.end - outage.start)
+    length = words.format_seconds(outage.end - outage.start)
     return _make_row(run, outage.probe, "on purpose", _OUTAGE, length, "no limit")
 
 
-def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:
+def _build_request_row(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:
     """Return the row of a limit on the requests of a probe."""
     probe = figures.lane
     mark = _MARKS[requirement.state]
@@ -91,6 +92,15 @@ def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> L
     if requirement.kind == LATENCY:
         p99 = "unknown" if values.get("measured") is None else milliseconds(values["measured"])
         return _make_row(run, probe, mark, "p99 latency", p99, milliseconds(limit))
+    return _build_duration_row(run, requirement, figures)
+
+
+def _build_duration_row(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:
+    """Return the row of a limit on a probe's recovery time, or on its longest outage."""
+    probe = figures.lane
+    mark = _MARKS[requirement.state]
+    values = read_found(requirement)
+    limit = requirement.rule.get("at_most", 0)
     if requirement.kind == RECOVERY_TIME:
         quantity = _RECOVERY
         is_unfinished = values["measured"] is None
@@ -100,9 +110,9 @@ def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> L
         )
     else:
         quantity = _OUTAGE
-        gaps = outages.counted(figures, requirement.rule.get("between"))
+        gaps = outages.list_gaps_in_period(figures, requirement.rule.get("between"))
         figure = outages.measure_longest(gaps)
-        seconds = words.outage(run, requirement)
+        seconds = words.find_outage_seconds(run, requirement)
         longest_gaps = [gap for gap in gaps if gap.bad and gap.measured == seconds]
         is_unfinished = any(figures.is_unfinished(gap.end) for gap in longest_gaps)
     measured = _describe_seconds(seconds, limit, is_unfinished=is_unfinished)
@@ -114,8 +124,8 @@ def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> L
 
 def _describe_seconds(seconds: float, limit: float | None = None, *, is_unfinished: bool) -> str:
     if is_unfinished:
-        return f"over {words.seconds(seconds)}" if seconds else "unknown"
-    return words.seconds(seconds, limit) if seconds else "0 s"
+        return f"over {words.format_seconds(seconds)}" if seconds else "unknown"
+    return words.format_seconds(seconds, limit) if seconds else "0 s"
 
 
 def _make_row(
@@ -130,11 +140,11 @@ def _make_row(
 ) -> LimitRow:
     return LimitRow(
         mark,
-        f"{words.subject(run, probe)}: {quantity}",
+        f"{words.name_target(run, probe)}: {quantity}",
         measured,
         allowed,
         probe=probe,
-        is_users=words.is_users(run, probe),
+        is_users=words.is_user_probe(run, probe),
         figure=figure,
         share_used=share_used,
     )

@@ -26,9 +26,9 @@ from kubedrill.results.run import FaultSpan, Requirement, Run
 
 WHOLE_RUN = "the whole run"
 # The maximum number of titles and rows in the table, so that a summary fits into 15 lines.
-_MOST_LINES = 10
+_MAX_LINES = 10
 # A title names up to this many nodes. Beyond that, it gives only their number.
-_MOST_TARGETS = 2
+_MAX_NAMED_TARGETS = 2
 # Rows with these marks come first.
 _RANKS = {"FAIL": 0, "undecided": 1}
 # The kinds of requirements that limit an outage. Of two equal results, the first kind is shown.
@@ -78,23 +78,26 @@ def arrange(run: Run) -> tuple[list[LimitGroup], int]:
     entries = [entry for entry in _list_entries(run) if not _is_shown_elsewhere(run, entry)]
     entries = [entry for entry in entries if not _repeats_another(entry, entries)]
     entries = _shorten(entries)
+    shown = [entry.requirement for entry in entries]
+    met = [item for item in run.requirements if item.ok and not _has_own_table(run, item)]
+    return _group_by_period(entries), sum(item not in shown for item in met)
 
+
+def _group_by_period(entries: Sequence[_Entry]) -> list[LimitGroup]:
+    """Return a group of rows for each period, both in the order of their importance."""
     best_rank: dict[_Period, tuple[int, bool]] = {}
     for entry in entries:
         rank = _rank(entry.row)
         best_rank[entry.period] = min(rank, best_rank.get(entry.period, rank))
     # Sort the rows by rank, and then the groups by their highest-ranked row. Sorting is stable.
-    entries.sort(key=lambda entry: _rank(entry.row))
-    entries.sort(
+    ordered = sorted(entries, key=lambda entry: _rank(entry.row))
+    ordered.sort(
         key=lambda entry: (best_rank[entry.period], entry.period.start, entry.period.title)
     )
     groups = []
-    for period, period_entries in groupby(entries, key=lambda entry: entry.period):
+    for period, period_entries in groupby(ordered, key=lambda entry: entry.period):
         groups.append(LimitGroup(period.title, tuple(entry.row for entry in period_entries)))
-
-    shown = [entry.requirement for entry in entries]
-    met = [item for item in run.requirements if item.ok and not _has_own_table(run, item)]
-    return groups, sum(item not in shown for item in met)
+    return groups
 
 
 def _rank(row: LimitRow) -> tuple[int, bool]:
@@ -119,7 +122,8 @@ def _list_judged(run: Run) -> Iterator[_Entry]:
         # This is a cell of a rehearsal (a test of the user's application), which has its own table.
         if "event" in requirement.rule:
             continue
-        if row := limit_rows.of_requirement(run, requirement):
+        row = limit_rows.build_requirement_row(run, requirement)
+        if row:
             yield _Entry(_find_period(run, requirement, row.probe), row, requirement)
 
 
@@ -132,10 +136,10 @@ def _list_unlimited(run: Run) -> Iterator[_Entry]:
         return
     for figures in run.figures:
         is_result = run.drill == notes.MEASURE and (figures.bad or figures.lane == "api-write")
-        is_wanted = is_result or words.is_users(run, figures.lane)
+        is_wanted = is_result or words.is_user_probe(run, figures.lane)
         if is_wanted and figures.samples and not on_purpose.list_limits(run, figures.lane):
             period = _describe_sampled_time(run, figures.lane)
-            for row in limit_rows.of_unlimited_probe(run, figures):
+            for row in limit_rows.build_unlimited_rows(run, figures):
                 yield _Entry(period, row)
 
 
@@ -145,7 +149,7 @@ def _list_intended(run: Run) -> Iterator[_Entry]:
     for outage in on_purpose.list_intended(run):
         if covered_faults.isdisjoint(outage.faults):
             covered_faults.update(outage.faults)
-            row = limit_rows.of_intended_outage(run, outage)
+            row = limit_rows.build_intended_row(run, outage)
             yield _Entry(_describe_faults(run, outage.faults), row)
 
 
@@ -202,7 +206,7 @@ def _describe_same_faults(faults: Sequence[FaultSpan]) -> str:
     for fault in faults:
         all_targets += fault.target.split(", ")
     targets = list(dict.fromkeys(all_targets))
-    if len(targets) <= _MOST_TARGETS:
+    if len(targets) <= _MAX_NAMED_TARGETS:
         return f"{name} {' and '.join(targets)}".strip()
     if name.endswith(" node"):
         return f"{name.removesuffix(' node')} {len(targets)} nodes"
@@ -210,8 +214,12 @@ def _describe_same_faults(faults: Sequence[FaultSpan]) -> str:
 
 
 def _has_own_table(run: Run, requirement: Requirement) -> bool:
-    is_of_cell = "event" in requirement.rule
-    return bool(is_of_cell or controllers.read([requirement]) or failovers.find(run, requirement))
+    belongs_to_cell = "event" in requirement.rule
+    return bool(
+        belongs_to_cell
+        or controllers.read_observations([requirement])
+        or failovers.find(run, requirement)
+    )
 
 
 def _is_shown_elsewhere(run: Run, entry: _Entry) -> bool:
@@ -251,7 +259,7 @@ def _shorten(entries: Sequence[_Entry]) -> list[_Entry]:
     for entry in sorted(dispensable, key=lambda entry: entry.row.share_used):
         drill_rows = [other for other in kept if not other.row.is_users]
         titles = {other.period for other in drill_rows}
-        if len(drill_rows) + len(titles) <= _MOST_LINES:
+        if len(drill_rows) + len(titles) <= _MAX_LINES:
             break
         kept.remove(entry)
     return kept

@@ -5,7 +5,7 @@ two of three etcd members. The drill does not declare this, so it is inferred: t
 downtime of a *probe* (a repeated test request) in other periods, but not during that fault.
 
 A requirement's `rule` has the probe ('lane'), the limit ('at_most') and the period ('between'). A
-*gap* is an outage. The names of probes that call the user's Services begin with OWN.
+*gap* is an outage. The names of probes that call the user's Services begin with USER_PROBE_PREFIX.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ import math
 from dataclasses import dataclass
 
 from kubedrill.judge import windows
-from kubedrill.judge.requirements import ON_REQUESTS
-from kubedrill.results.run import OWN, FaultSpan, Gap, Requirement, Run, Window
+from kubedrill.judge.requirements import REQUEST_KINDS
+from kubedrill.results.run import USER_PROBE_PREFIX, FaultSpan, Gap, Requirement, Run, Window
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ def number_faults(run: Run) -> dict[int, FaultSpan]:
 
 def list_limits(run: Run, probe: str) -> list[Requirement]:
     """Return the requirements on the requests of one probe."""
-    on_requests = [item for item in run.requirements if item.kind in ON_REQUESTS]
+    on_requests = [item for item in run.requirements if item.kind in REQUEST_KINDS]
     return [item for item in on_requests if item.rule.get("lane") == probe]
 
 
@@ -54,7 +54,7 @@ def list_intended(run: Run) -> list[IntendedOutage]:
     for figures in run.figures:
         limits = list_limits(run, figures.lane)
         allowances = [limit.rule["at_most"] for limit in limits if limit.kind == "gap"]
-        if figures.lane.startswith(OWN) or not allowances:
+        if figures.lane.startswith(USER_PROBE_PREFIX) or not allowances:
             continue
         for gap in figures.gaps:
             if gap.measured <= max(allowances) or any(_covers(limit, gap) for limit in limits):
@@ -65,21 +65,21 @@ def list_intended(run: Run) -> list[IntendedOutage]:
     return sorted(outages, key=lambda outage: outage.end - outage.start, reverse=True)
 
 
-def list_free_times(run: Run, probe: str) -> list[Window]:
+def list_expected_downtimes(run: Run, probe: str) -> list[Window]:
     """Return the periods in which a probe's failures are expected, and no limit applies.
 
     Each lasts from the fault of an intended outage until the next fault after that outage.
     """
-    if probe.startswith(OWN):
+    if probe.startswith(USER_PROBE_PREFIX):
         return []
     faults = number_faults(run)
-    free_times = []
+    expected_downtimes = []
     for outage in list_intended(run):
         start = faults[outage.faults[0]].injected
         later_starts = [fault.injected for fault in faults.values() if fault.injected > outage.end]
-        free_times.append((start, min(later_starts, default=math.inf)))
+        expected_downtimes.append((start, min(later_starts, default=math.inf)))
     judged_times = [limit.rule.get("between") or (0, math.inf) for limit in list_limits(run, probe)]
-    return windows.subtract(windows.unite(free_times), judged_times)
+    return windows.subtract(windows.unite(expected_downtimes), judged_times)
 
 
 def _covers(limit: Requirement, gap: Gap) -> bool:

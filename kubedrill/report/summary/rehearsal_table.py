@@ -33,7 +33,7 @@ def list_grids(run: Run) -> list[Grid]:
     """Return the table of a rehearsal, and the one with the fixes; nothing for a drill."""
     grids = [_build_grid(run.cells, "")] if _list_relevant_cells(run) else []
     if run.with_fixes:
-        grids.append(_build_grid(run.with_fixes, cells.change(run)))
+        grids.append(_build_grid(run.with_fixes, cells.describe_fix_effect(run)))
     return grids
 
 
@@ -62,7 +62,7 @@ def list_warnings(run: Run) -> list[str]:
     notes = [f"during {event}, {text}" for text, event in first_events.items()]
     # If a node crash passed although a share of the requests failed, say why that is unavoidable.
     if not list_causes(run) and any(map(cells.shows_share, _list_cells_of_services(run))):
-        notes.append(cells.UNAVOIDABLE)
+        notes.append(cells.CRASH_EXPLANATION)
     return notes
 
 
@@ -87,7 +87,7 @@ def _build_grid(all_cells: Sequence[Cell], title: str) -> Grid:
     rows = []
     # Rows with a failed cell come first.
     for name, row in sorted(table.rows, key=lambda named_row: named_row[0] not in failing):
-        rows.append((_ROW_NAMES.get(name, name), *map(cells.line, row)))
+        rows.append((_ROW_NAMES.get(name, name), *map(cells.format_short, row)))
     allowed = []
     for event in table.events:
         event_cells = [cell for cell in all_cells if cell.event == event]
@@ -109,7 +109,7 @@ def _describe_allowed(event_cells: Sequence[Cell]) -> str:
     for cell in event_cells:
         # `main_limit` prefers a missed limit. Clear `missed`, so the result is the same for all
         # rows.
-        kind = cell_sentences.main_limit(replace(cell, missed=()))
+        kind = cell_sentences.find_main_limit(replace(cell, missed=()))
         if kind:
             limits.add(cell_sentences.describe_briefly(kind, cell.limits[kind]))
     if not limits:

@@ -25,7 +25,7 @@ _UNREADABLE = (OSError, ValueError, TypeError, KeyError)
 
 
 @dataclass(frozen=True)
-class Surroundings:
+class RunContext:
     """What is stored beside a run. `samples` needs only the probes that have missed a limit."""
 
     samples: Mapping[str, Sequence[Sample]] = field(default_factory=dict)
@@ -33,7 +33,7 @@ class Surroundings:
     previous: Run | None = None
 
 
-def read(run: Run, directory: Path) -> Surroundings:
+def read(run: Run, directory: Path) -> RunContext:
     """Return what the directory of a run holds. A part that is missing or broken is left out."""
     samples = {}
     missed = [requirement for requirement in run.requirements if not requirement.ok]
@@ -43,7 +43,7 @@ def read(run: Run, directory: Path) -> Surroundings:
         with contextlib.suppress(*_UNREADABLE):
             samples[str(probe)] = runs.read_samples(directory, str(probe))
     previous = _load(directory.parent / run.previous) if run.previous else None
-    return Surroundings(samples, observed.load(directory), previous)
+    return RunContext(samples, observed.load(directory), previous)
 
 
 def find_previous(run: Run, directory: Path) -> str:
